@@ -164,8 +164,7 @@ class Run:
     ) -> None:
         """Start one, without servers. *options* are others of ./master's, such as "--timeout=2" or "--fsync=always".
 
-        *trace*: record what every process does, for `history`, `report` and `diagram`; the record goes with the run.
-        Raises DaadkvsError where it can't begin.
+        *trace*: record what every process does, for `history`, `report` and `diagram`. Raises DaadkvsError.
         """
         chosen = [] if gossip_interval is None else [f"--gossip-interval={gossip_interval}"]
         chosen += [] if data_dir is None else [f"--data-dir={os.path.abspath(data_dir)}"]
@@ -174,10 +173,8 @@ class Run:
         begun = self._talk.ask(b"", 1)[0]
         self.version: str = begun["version"]
         self.pid: int = self._talk.process.pid  # the master's
-        self._trace: str | None = begun.get("trace")
-        self._history: str | None = begun.get("history")
-        self.events: list[Event] = []
-        """All that has happened by itself so far: deaths and warnings."""
+        self._trace, self._history = begun.get("trace"), begun.get("history")
+        self.events: list[Event] = []  # all that has happened by itself so far: deaths and warnings
 
     def close(self) -> None:
         """End all processes of the run, and remove its files. A command that somebody still waits for is given up."""
