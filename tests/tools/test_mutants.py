@@ -335,7 +335,7 @@ MUTANTS = [
     ),
     Mutant(
         "stabilize gathers, and forgets to scatter",
-        "router.py",
+        "control/stabilize.py",
         "        steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})\n",
         "        pass\n",
     ),
