@@ -6,7 +6,7 @@
     scripts/bench.py --json             JSON in place of the table, for programs
     scripts/bench.py --profile          what a put costs the master, the clients and the servers
     scripts/bench.py --against COMMAND  the same scripts through another program that reads the nine commands
-    scripts/bench.py --plot FILE        throughput and stabilize against the number of servers and of keys, as a picture
+    scripts/bench.py --plot FILE        how the figures change with the number of servers and of keys, as a picture
                                         (needs matplotlib: make plots)
 
 Machines differ and are shared, so only ratios within one run count: a figure over its baseline, which is a bare program

@@ -21,8 +21,9 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from importlib.util import find_spec
+from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -67,25 +68,8 @@ def scale_200() -> list[Row]:
     return rows
 
 
-def scale_1000() -> list[Row]:
-    """10, 100 and 1,000 servers, fully connected, with up to 100 clients: what a join costs, and whole runs."""
-    if _available_bytes() < MOST_BYTES:
-        print(f"1,000 servers are not measured: they need {MOST_BYTES >> 30} GiB of memory", file=sys.stderr)
-        return []
-    rows, before = [], None
-    for servers, cost in _join_costs((10, 100, 1000)).items():
-        baseline, ratio = (f"with a tenth of them: {before * 1e3:.1f} ms", cost / before) if before else ("", 1.0)
-        what = f"a join, as the last of {servers:,} servers: CPU of all processes"
-        rows.append(Row(what, f"{cost * 1e3:.1f} ms", baseline, ratio, "×", 1.5, False))
-        before = cost
-    for servers, goal in ((10, 5), (100, 15), (1000, 60)):
-        clients = min(servers, 100)
-        script = cluster(servers, clients, CLIENTS) + _writes(clients) + "stabilize\n" + prints(servers)
-        seconds = _run(script, servers)
-        what = f"{servers:,} + {clients}, fully connected, 5,000 puts, stabilize, print"
-        rows.append(Row(what, f"{seconds:.1f} s", "", seconds, "s", goal, False))
-    return rows
-
+SIZES = {10: 5, 100: 15, 1000: 60}
+"""Number of servers -> how many seconds a whole run may take."""
 
 MOST_BYTES = 12 << 30
 """How much memory 1,000 servers may need."""
@@ -94,19 +78,55 @@ JOINS = 9
 """Over how many joins a cost is measured."""
 
 
-def _join_costs(sizes: tuple[int, ...]) -> dict[int, float]:
-    """The CPU seconds that all processes need for a join, by the number of servers that there are afterwards."""
-    costs = {}
-    with conversation() as talk:
-        talk.do("joinServer 0\njoinClient 9999 0", 9999)
-        running = 1
-        for size in sizes:
-            for until in (size - JOINS, size):
-                before = cpu_seconds([talk.process.pid, *talk.pids("")])
-                talk.do("".join(f"joinServer {server}\n" for server in range(running, until)), 9999)
-                costs[size] = (cpu_seconds([talk.process.pid, *talk.pids("")]) - before) / JOINS
-                running = until
-    return costs
+def scale_1000() -> list[Row]:
+    """10, 100 and 1,000 servers, fully connected, with up to 100 clients: what a join costs, and whole runs."""
+    rows, before, sizes = [], None, _sizes()
+    for servers, cost in zip(sizes, _join_costs(sizes), strict=True):
+        baseline, ratio = (f"with a tenth of them: {before * 1e3:.1f} ms", cost / before) if before else ("", 1.0)
+        what = f"a join, as the last of {servers:,} servers: CPU of all processes"
+        rows.append(Row(what, f"{cost * 1e3:.1f} ms", baseline, ratio, "×", 1.5 if before else None, False))
+        before = cost
+    for servers in sizes:
+        seconds = _run_mesh(servers)
+        what = f"{servers:,} + {min(servers, 100)}, fully connected, 5,000 puts, stabilize, print"
+        rows.append(Row(what, f"{seconds:.1f} s", "", seconds, "s", SIZES[servers], False))
+    return rows
+
+
+def _sizes() -> list[int]:
+    """Those of `SIZES` for which this machine has the memory."""
+    if _available_bytes() >= MOST_BYTES:
+        return [*SIZES]
+    print(f"1,000 servers are not measured: they need {MOST_BYTES >> 30} GiB of memory", file=sys.stderr)
+    return [*SIZES][:-1]
+
+
+def _join_costs(sizes: list[int]) -> list[float]:
+    """The CPU seconds that all processes need for one of the last joins of a cluster of each size, with its gossip.
+
+    The clusters run side by side, and take turns. Much of a join is the system's work of handing out memory, and a
+    virtual machine may do that several times more slowly once a few gigabytes are in use, by whichever program.
+    """
+    with ExitStack() as stack:
+        talks = {size: stack.enter_context(conversation()) for size in sizes}
+
+        def used() -> list[float]:
+            time.sleep(2)  # until gossip has come to rest
+            return [cpu_seconds([talk.process.pid, *talk.pids("")]) for talk in talks.values()]
+
+        for size, talk in talks.items():
+            talk.do(cluster(size - JOINS, 1, CLIENTS), CLIENTS)
+        readings = [used()]
+        for left in range(JOINS, 0, -1):
+            for size, talk in talks.items():
+                talk.do(f"joinServer {size - left}", CLIENTS)
+            readings.append(used())
+    return [statistics.median(b - a for a, b in pairwise(column)) for column in zip(*readings, strict=True)]
+
+
+def _run_mesh(servers: int) -> float:
+    clients = min(servers, 100)
+    return _run(cluster(servers, clients, CLIENTS) + _writes(clients) + "stabilize\n" + prints(servers), servers)
 
 
 def _available_bytes() -> int:
@@ -331,30 +351,30 @@ def _few_new(place: Place) -> float:
 
 
 def hosts() -> list[Row]:
-    """5 servers and 5 clients on 3 hosts."""
+    """5 servers and 5 clients on 3 hosts, by ssh and with Dask."""
     if reason := _why_not():
         print(f"several hosts are not measured: {reason}", file=sys.stderr)
         return []
+    return _three_hosts("3 hosts by ssh", False, 1.5) + _three_hosts("3 hosts with Dask", True, 3)
+
+
+def _three_hosts(name: str, with_dask: bool, first_answer_goal: float) -> list[Row]:
     rows = []
-    with _hosts(3, with_dask=True) as there:
-        far, near, ratio = _compare(there, _first_answer)
-        rows.append(Row("3 hosts of a Dask cluster: 5 + 5 up, and the first answer", f"{far:.2f} s",
-                        f"one machine: {near:.2f} s", far, "s", 3, False))  # fmt: skip
-    with _hosts(3) as there:
+    with _hosts(3, with_dask) as there:
         far, near, _ = _compare(there, _first_answer)
-        rows.append(Row("3 hosts: 5 + 5 up, and the first answer", f"{far:.2f} s", f"one machine: {near:.2f} s",
-                        far, "s", 1.5, False))  # fmt: skip
+        rows.append(Row(f"{name}: 5 + 5 up, and the first answer", f"{far:.2f} s", f"one machine: {near:.2f} s",
+                        far, "s", first_answer_goal, False))  # fmt: skip
         far, near, ratio = _compare(there, _get)
-        rows.append(Row("3 hosts: a lone get", f"{far * 1e6:,.0f} µs", f"one machine: {near * 1e6:,.0f} µs",
+        rows.append(Row(f"{name}: a lone get", f"{far * 1e6:,.0f} µs", f"one machine: {near * 1e6:,.0f} µs",
                         ratio, "×", 2.5, False))  # fmt: skip
         far, near, ratio = _compare(there, _grouped_puts)
-        rows.append(Row("3 hosts: 20,000 puts of 16 bytes, in groups", f"{20000 / far:,.0f}/s",
+        rows.append(Row(f"{name}: 20,000 puts of 16 bytes, in groups", f"{20000 / far:,.0f}/s",
                         f"one machine: {20000 / near:,.0f}/s", 1 / ratio, "×", 0.5, True))  # fmt: skip
         far, near, ratio = _compare(there, _stabilize)
-        rows.append(Row("3 hosts: stabilize of 5 with 4,000 new writes of 800 bytes", f"{far:.3f} s",
+        rows.append(Row(f"{name}: stabilize of 5 with 4,000 new writes of 800 bytes", f"{far:.3f} s",
                         f"one machine: {near:.3f} s", ratio, "×", 2, False))  # fmt: skip
         far, near, ratio = _compare(there, _few_new)
-        rows.append(Row("3 hosts: stabilize of 5 with 10 new writes", f"{far * 1e3:.2f} ms",
+        rows.append(Row(f"{name}: stabilize of 5 with 10 new writes", f"{far * 1e3:.2f} ms",
                         f"one machine: {near * 1e3:.2f} ms", ratio, "×", 2, False))  # fmt: skip
     return rows
 
@@ -368,7 +388,7 @@ def hosts_100() -> list[Row]:
     with _hosts(4) as there:
         far, near, ratio = _compare(there, lambda place: run_script(script, *place.options, prefix=place.prefix), 1)
     return [
-        Row("4 hosts: 100 + 100, fully connected, 5,000 puts, stabilize, print", f"{far:.1f} s",
+        Row("4 hosts by ssh: 100 + 100, fully connected, 5,000 puts, stabilize, print", f"{far:.1f} s",
             f"one machine: {near:.1f} s", ratio, "×", 5, False)
     ]  # fmt: skip
 
@@ -377,7 +397,7 @@ def hosts_100() -> list[Row]:
 
 
 def plot(path: str) -> None:
-    """Draw throughput and stabilize against the number of servers and of keys, into a file. Needs matplotlib."""
+    """Draw how throughput, stabilize, joins and whole runs change with size, into a file. Needs matplotlib."""
     import matplotlib
 
     matplotlib.use("agg")
@@ -405,7 +425,7 @@ def plot(path: str) -> None:
                 return talk.do("stabilize")
 
             few.append(median(few_writes, 11) * 1e3)
-    figure, ((a, b), (c, d)) = pyplot.subplots(2, 2, figsize=(10, 6.5), layout="constrained")
+    figure, ((a, b), (c, d), (e, f)) = pyplot.subplots(3, 2, figsize=(10, 9.5), layout="constrained")
     a.plot(servers, rates, "o-")
     a.set(xlabel="servers, each with a client", ylabel="puts per second", title="Throughput: 20,000 puts of 16 bytes")
     b.plot(servers, fresh, "o-", label="after 20,000 puts over 1,000 keys")
@@ -416,9 +436,14 @@ def plot(path: str) -> None:
     c.set(xlabel="keys in the store", ylabel="puts per second", title="Throughput: 5 servers, 5 clients")
     d.semilogx(keys, few, "o-")
     d.set(xlabel="keys in the store", ylabel="ms", title="stabilize with 10 new writes, 5 servers")
-    for axes in (a, c, d):
-        axes.set_ylim(bottom=0)
-    for axes in (a, b, c, d):
+    sizes = _sizes()
+    e.semilogx(sizes, [cost * 1e3 for cost in _join_costs(sizes)], "o-")
+    e.set(xlabel="servers, fully connected", ylabel="ms of CPU, all processes", title="The last joinServer")
+    f.loglog(sizes, [*map(_run_mesh, sizes)], "o-")
+    f.set(xlabel="servers, fully connected", ylabel="s", title="A whole run: start, 5,000 puts, stabilize, print")
+    for axes in (a, c, d, e):
+        axes.set_ylim(0, 1.1 * axes.get_ylim()[1])
+    for axes in figure.axes:
         axes.grid(alpha=0.3)
     matplotlib.rcParams["svg.hashsalt"] = "daadkvs"
     figure.savefig(path, metadata={"Date": None} if path.endswith(".svg") else None)
