@@ -1,13 +1,12 @@
 """The servers and clients of a run: their ids, their processes, and their connections, with the shapes of these.
 
-May live here: what the master remembers of them, questions about that, the detection of connections that have ended,
-and the state of the cluster at one moment, as values. May not: calls to other processes; what follows from a death
-(control/failure_detection.py); how a state is shown (console/status.py); what a shape means (delay_and_loss.py).
+May live here: what the master remembers of them, questions about that, and the state of the cluster at one moment, as
+values. May not: calls to other processes; noticing a death, and what follows from it (control/failure_detection.py);
+how a state is shown (console/status.py); what a shape means (delay_and_loss.py).
 """
 
 from __future__ import annotations
 
-import selectors
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -79,8 +78,6 @@ class Members:
         self.clients: dict[int, Client] = {}
         self.links = Links()
         """The book of links: each running server's neighbours."""
-        self._watched = selectors.DefaultSelector()  # it needs no more time for a thousand connections than for ten
-        self._closed: list[Server | Client] = []
 
     # -- questions -----------------------------------------------------------------------------------------
 
@@ -158,28 +155,6 @@ class Members:
         members: dict[int, Server | Client] = {**self.servers, **self.clients}
         hosts = {ident: member.host for ident, member in members.items()}
         return {ident: host.name for ident, host in hosts.items() if host is not None and host.name}
-
-    # -- connections that end ------------------------------------------------------------------------------
-
-    def watch(self, remote: transport.Remote, end: Server | Client) -> None:
-        """From now on, `ended` returns *end* once this connection to its process has ended."""
-        self._watched.register(remote.descriptor, selectors.EVENT_READ, (remote, end))
-
-    def unwatch(self, remote: transport.Remote) -> None:
-        """Stop watching a connection, and close it."""
-        self._watched.unregister(remote.descriptor)
-        remote.close()
-
-    def has_closed(self, end: Server | Client) -> None:
-        """Have `ended` return *end* the next time: a call has failed, so its connection is closed at this end."""
-        self._closed.append(end)
-
-    def ended(self) -> list[Server | Client]:
-        """The members to which a connection has ended, for a server also that to its watchdog, by id. Never blocks."""
-        ended, self._closed = self._closed, []
-        readable = [key.data for key, _ in self._watched.select(0)]  # some have only sent an answer
-        ended += [end for remote, end in readable if not remote.alive]
-        return sorted(ended, key=lambda end: end.ident)
 
 
 # -- the state of the cluster at one moment ----------------------------------------------------------------

@@ -87,6 +87,7 @@ class Cluster:
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._group_calls: GroupCalls
         self._members = Members()
+        self._supervisor = Supervisor(self._members, settings.timeout, report)
         self._is_closed = False
         if any(settings.shape):
             self._have_shapes()
@@ -102,7 +103,6 @@ class Cluster:
         except BaseException:
             self._run.remove()
             raise
-        self._supervisor = Supervisor(self._members, settings.timeout, report)
         self._starter = Starter(settings, self._members, self._supervisor, self._hosts, self._clock.next, warn)
 
     def _open_hosts(self, data: DataDirectory | None) -> Hosts:
@@ -141,13 +141,7 @@ class Cluster:
         if self._is_closed:
             return
         self._is_closed = True
-        for server in self._members.servers.values():
-            for remote in (server.watchdog, server.remote):
-                if remote is not None:
-                    remote.close()
-        for client in self._members.clients.values():
-            if client.remote is not None:
-                client.remote.close()
+        self._supervisor.close()
         self._hosts.end()
         self._run.remove()
         for ident, server in self._members.servers.items():

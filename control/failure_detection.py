@@ -9,6 +9,7 @@ goes on. Otherwise its watchdog kills it, and it counts as killed from then on, 
 
 from __future__ import annotations
 
+import selectors
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -93,6 +94,8 @@ class Supervisor:
         self._members = members
         self._timeout = timeout
         self._report = report
+        self._open = selectors.DefaultSelector()  # it needs no more time for a thousand connections than for ten
+        self._closed: dict[transport.Remote, Server | Client] = {}  # those that a failed call has closed at this end
 
     @contextmanager
     def patience(self, seconds: float) -> Iterator[None]:
@@ -231,11 +234,42 @@ class Supervisor:
                 except transport.Failure as failure:
                     self.lose_client(client, failure)
 
+    # -- connections that end ------------------------------------------------------------------------------
+
+    def watch(self, remote: transport.Remote, end: Server | Client) -> None:
+        """Have `notice_deaths` report *end* once this connection to it, or to its watchdog, has ended."""
+
+        def closing() -> None:  # a selector says nothing of a descriptor that is closed
+            self._open.unregister(remote.descriptor)
+            self._closed[remote] = end
+
+        self._open.register(remote.descriptor, selectors.EVENT_READ, (remote, end))
+        remote.on_close = closing
+
+    def _unwatch(self, remote: transport.Remote) -> None:
+        """Close a connection, and forget it."""
+        remote.close()
+        self._closed.pop(remote, None)
+
+    def _ended(self) -> list[Server | Client]:
+        """The members to which a connection has ended, by id. Never blocks."""
+        readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
+        ended = [end for remote, end in readable if not remote.alive]
+        return sorted([*ended, *self._closed.values()], key=lambda end: end.ident)
+
+    def close(self) -> None:
+        """Close all connections, which makes their processes end."""
+        remotes = [remote for server in self._members.servers.values() for remote in (server.watchdog, server.remote)]
+        for remote in (*remotes, *(client.remote for client in self._members.clients.values())):
+            if remote is not None:
+                remote.close()
+        self._open.close()
+
     # -- deaths --------------------------------------------------------------------------------------------
 
     def notice_deaths(self) -> None:
         """Report the servers and clients that have died by themselves. From then on they count as killed."""
-        for end in self._members.ended():
+        for end in self._ended():
             if isinstance(end, Client):
                 self.lose_client(end, _ending(end))
             else:
@@ -304,7 +338,7 @@ class Supervisor:
         """Kill a watchdog, together with its server. The next joinServer starts another watchdog."""
         if server.watchdog is None:
             return
-        self._members.unwatch(server.watchdog)
+        self._unwatch(server.watchdog)
         server.watchdog = None
         if server.pid:
             _kill(server, server.pid)
@@ -314,7 +348,7 @@ class Supervisor:
         """Note that a server's process has ended."""
         server.pid = 0
         if server.remote is not None:
-            self._members.unwatch(server.remote)
+            self._unwatch(server.remote)
             server.remote = None
 
     def lose_client(self, client: Client, failure: transport.Failure, limit: float | None = None) -> None:
@@ -325,7 +359,7 @@ class Supervisor:
         if client.remote is None:
             return
         self._report(client.ident, _how_lost(client, client.loss or failure, limit or self._timeout))
-        self._members.unwatch(client.remote)
+        self._unwatch(client.remote)
         client.remote = None
         client.connections = []
         self.kill_client(client)
@@ -399,7 +433,6 @@ class GroupCalls:
             answers, losses = self._pending[client].wait(max(0.0, self._deadline - time.monotonic()))
         except (KeyError, transport.Failure) as failure:
             end.loss = failure if isinstance(failure, transport.Failure) else None
-            self._members.has_closed(end)
             return None
         return MemberAnswer(None if answers is None else msgpack.unpackb(answers), losses[-1][1] if losses else None)
 

@@ -59,14 +59,14 @@ class Starter:
                 "watchdog", server.ident, f"watchdog-{server.ident}-{incarnation}"
             )
             server.watchdog = host.connect(address, self._supervisor.limit)
-            self._members.watch(server.watchdog, server)
+            self._supervisor.watch(server.watchdog, server)
         address = host.new_address(f"server-{server.ident}-{incarnation}")
         started = server.watchdog.call("start", address, self._options(server.ident, host, incarnation))
         if isinstance(started, str):
             raise transport.NoRoom(started)
         server.pid, server.address = started
         server.remote = host.connect(server.address, self._supervisor.limit)
-        self._members.watch(server.remote, server)
+        self._supervisor.watch(server.remote, server)
         return self._await_recovery(server.remote)
 
     def _options(self, ident: int, host: Host, incarnation: int) -> bytes:
@@ -127,5 +127,5 @@ class Starter:
         except (transport.Failure, MemoryError):
             self._supervisor.kill_client(client)
             raise
-        self._members.watch(client.remote, client)
+        self._supervisor.watch(client.remote, client)
         return client

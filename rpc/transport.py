@@ -225,6 +225,8 @@ class Remote:
         """The descriptor on which the end of the connection can be polled; valid until the connection is closed."""
         self._connection, self._stream = make_connection(sock, Service(), timeout)
         self._ended: Failure | None = None
+        self.on_close: Callable[[], None] | None = None
+        """Called once, when the connection is closed at this end, also by a call that has failed."""
 
     def call(self, name: str, *args: Any, timeout: float | None = None) -> Any:
         """Have the other side carry out its exposed method *name*, and wait for the answer, as `Pending.wait`."""
@@ -312,5 +314,8 @@ class Remote:
 
     def close(self) -> None:
         """End the connection; never blocks."""
+        on_close, self.on_close = self.on_close, None
+        if on_close is not None:
+            on_close()
         self._stream.close()
         self._connection.close()
