@@ -1,6 +1,6 @@
 """Random scripts for scripts/generate.py: puts and gets of many clients, with faults in between.
 
-May live here: which commands a script has. May not: what they must print (outcomes/oracle.py) and how a run is judged
+May live here: which commands a script has. May not: what they must print (workshop/oracle.py) and how a run is judged
 (history_checker/verdict.py). A script runs without errors: no command asks for what is impossible. Equal plans give
 equal scripts.
 """

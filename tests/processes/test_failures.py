@@ -20,11 +20,11 @@ import pytest
 from client import _Client
 from log_format import pack_record
 from messages import Operation
-from outcomes.oracle import Oracle, random_script
 from rpc import transport
 from server import Options, Server, _Service
 from server_choice import ServerLost
 from workshop.driver import LIMIT_SECONDS, ROOT, Conversation, Output, run, wait_until
+from workshop.oracle import Oracle, random_script
 
 NO_GOSSIP = ("--gossip-interval", "0")
 STABILIZE_SECONDS = 5.0

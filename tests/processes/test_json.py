@@ -17,10 +17,10 @@ import jsonschema
 import pytest
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
 
-from outcomes.oracle import random_script
 from report.story_from_traces import tell
 from rpc.tracing import read_run
 from workshop.driver import LIMIT_SECONDS, ROOT, Conversation, command, processes, run, run_directory, wait_until
+from workshop.oracle import random_script
 
 
 class Talk:

@@ -21,8 +21,8 @@ from random import Random
 import pytest
 from support.stalls import slept
 
-from outcomes.oracle import random_script
 from workshop.driver import Conversation, run, state, wait_until
+from workshop.oracle import random_script
 
 EPISODES = 12
 

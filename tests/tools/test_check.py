@@ -24,8 +24,8 @@ from support.sources import FOLDERS
 
 from history_checker import contradictions
 from history_checker.verdict import Verdict, check
-from outcomes.oracle import random_script
 from workshop.driver import ROOT, run
+from workshop.oracle import random_script
 
 HEADER = {"history": 1, "gossip_interval": 0, "kept_stores": False}
 GOSSIP = HEADER | {"gossip_interval": 1}

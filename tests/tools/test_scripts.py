@@ -13,8 +13,8 @@ from random import Random
 
 import pytest
 
-from outcomes.oracle import OBSERVER, Oracle, check, random_script
 from workshop.driver import ROOT, Conversation, Result, command, run
+from workshop.oracle import OBSERVER, Oracle, check, random_script
 
 INTERVALS = ("0", "0.002", "0.01", "1")
 MIB = 1 << 20

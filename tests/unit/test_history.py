@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from history_checker.verdict import check
-from outcomes.oracle import random_script
 from workshop.driver import Conversation, run, wait_until
+from workshop.oracle import random_script
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
