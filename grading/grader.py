@@ -13,9 +13,8 @@ from typing import NamedTuple
 
 from grading.case_settings import Case
 from grading.output_comparison import NOTHING, Difference, Mark, mark
-from grading.parallel_runs import Workers
+from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
-from grading.sandbox_worker import Job
 from grading.submissions import Submission
 
 # -- results ------------------------------------------------------------------------------------------------

@@ -1,35 +1,72 @@
-"""Many programs at a time, each run by a worker (grading/sandbox_worker.py).
+"""Many programs at a time, each run by a worker: a process of ours that runs one program after another.
 
-May live here: starting workers, and who gets which job. May not: what a worker does, and what an output is worth.
+May live here: starting workers, who gets which job, what a worker does from its start to its end, and which folders its
+programs see. May not: limits and the end of a program (grading/sandbox.py), and what an output is worth.
+
+A worker has one thread, so that it may fork and go on in Python, and it is the subreaper of what it runs, so that all
+that descends from it belongs to one program. It is a Python of its own that imports little: all that a worker has is
+copied into each program of ours that starts warm, and into each process of that.
 """
 
 from __future__ import annotations
 
+import gc
 import io
 import os
 import pickle
+import pwd
+import re
 import select
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property, lru_cache
+from importlib import import_module
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
-from grading.sandbox import Ran
-from grading.sandbox_worker import ENDING, Job, remove
+from grading import linux_namespaces
+from grading.linux_namespaces import become_subreaper, end_descendants, end_with_parent
+from grading.sandbox import VARIABLES, Input, Limits, Own, Program, Ran, run
+
+ENDING = (signal.SIGINT, signal.SIGTERM)
+"""The signals that end a grader. They are blocked in a worker until it can deal with them."""
+
+
+class Job(NamedTuple):
+    """A program to be run with a script."""
+
+    token: Any
+    """Whatever the caller knows it by; a worker isn't told."""
+    command: tuple[str, ...]
+    folder: Path | None
+    """What is copied to where the program runs; None for an empty folder."""
+    origin: Path | None
+    """What else the files there may refer to."""
+    given: Input
+    limits: Limits
+    warm: bool = False
+    """Whether the workers' own program is run, with what follows the first word of the command as its arguments."""
+    builds: bool = False
+    """Whether the folder gets what the program has left in its copy, if that has ended well. It may use the network."""
+
+
+# -- the grader's end ------------------------------------------------------------------------------------
 
 BEGIN = """
 import sys
 root, fd, folder, isolate, user, own, parent = sys.argv[1:]
 sys.path = [root, *filter(None, sys.path)]
 from pathlib import Path
-from grading.sandbox_worker import main
+from grading.parallel_runs import main
 main(int(fd), Path(folder), isolate == "True", user or None, own or None, int(parent))
 """
-"""The program of a worker; its arguments are those of `worker.main`, after the folder that Daadkvs is in."""
+"""The program of a worker; its arguments are those of `main`, after the folder that Daadkvs is in."""
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -56,7 +93,7 @@ class Workers:
     ) -> None:
         """*isolate*: in namespaces, where they are allowed. *user*: whose rights programs have.
 
-        *own*: the module of jobs that are `warm` (`worker.main`).
+        *own*: the module of jobs that are `warm` (`main`).
         """
         self._number = number
         self._isolate = isolate
@@ -141,3 +178,180 @@ class Workers:
             worker.stream.close()
         except OSError:
             pass  # what it was sent last is lost with it
+
+
+# -- a worker --------------------------------------------------------------------------------------------
+
+
+def main(fd: int, parent_folder: Path, isolate: bool, user: str | None, own: str | None, parent: int) -> None:
+    """Be a worker, until whoever is the process *parent* closes the other end of the socket *fd*. Never returns.
+
+    Over the socket come jobs, and back goes what came of each, all pickled. *own*: the module of jobs that are `warm`;
+    its `get_ready` is called before the first of them, and its `be_master` in each.
+
+    It ends within the handler of the signal: an exception that a handler raises is lost where Python runs it within a
+    fork, and a worker forks often.
+    """
+    end_with_parent(signal.SIGTERM)  # which waits until it is unblocked below
+    become_subreaper()
+    if (toolchains := Path.home() / ".rustup").is_dir():  # where cargo looks for its compiler, unless HOME is another
+        os.environ.setdefault("RUSTUP_HOME", str(toolchains))
+    isolated = isolate and linux_namespaces.are_allowed()
+    folder = parent_folder / str(os.getpid())
+    try:
+        folder.mkdir(mode=0o700)
+    except FileNotFoundError:
+        return  # who started us is dead, and another worker has removed the folder
+
+    def leave(*_: object) -> NoReturn:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        end_descendants()
+        remove(folder)
+        if os.getppid() != parent:
+            remove(parent_folder)  # nobody else is left to do it
+        os._exit(0)
+
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # who started us ends us
+    signal.signal(signal.SIGTERM, leave)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
+    try:
+        room = _Room(folder, user, own)
+        gc.freeze()  # what is there stays shared with what is forked
+        with socket.socket(fileno=fd) as connection, connection.makefile("rwb") as jobs:
+            while os.getppid() == parent:
+                job = pickle.load(jobs)
+                pickle.dump(room.run(job, isolated), jobs)
+                jobs.flush()
+    except (EOFError, OSError):
+        pass  # nobody has more to do for us
+    finally:
+        leave()
+
+
+class _Room:
+    """The private folder of a worker's programs: each finds there what it was handed in with, and nothing else."""
+
+    def __init__(self, folder: Path, user: str | None, own: str | None) -> None:
+        self.folder = folder
+        self._user = user
+        self._module = own
+
+    @cached_property
+    def _own(self) -> Own | None:
+        """The workers' own program, ready to be forked."""
+        if self._module is None:
+            return None
+        module = import_module(self._module)
+        module.get_ready()
+        gc.freeze()
+        be_master: Own = module.be_master
+        return be_master
+
+    def run(self, job: Job, isolated: bool) -> Ran:
+        """Run a job in it."""
+        work, scratch = self.folder / "submission", self.folder / "tmp"
+        try:
+            self._prepare(job, work, scratch)
+            variables = {"HOME": str(scratch), "TMPDIR": str(scratch)}
+            own = self._own if job.warm else None
+            if own is not None:  # which leaves no files
+                variables["TMPDIR"] = os.environ.get("TMPDIR", "/tmp")
+            # Our own program listens on no port, and gets away from nobody.
+            isolated = isolated and own is None and not job.builds
+            private, kept = _places(job.command, job.origin, work) if isolated else ([], [])
+            program = Program(job.command, work, variables, job.limits, isolated, self._user, own, private, kept)
+            shared = [place for place in _TEMPORARY if place not in private]
+            shared += [] if isolated else ["the network"]
+            ran = run(program, job.given)
+            if job.builds and job.folder and (ran.ending, ran.status) == ("ended", 0):
+                remove(job.folder)
+                work.rename(job.folder)
+            return ran._replace(shared=() if own or job.builds else tuple(shared))
+        except OSError as error:
+            return Ran(b"", b"", "failed", error.errno or 1)
+
+    def _prepare(self, job: Job, work: Path, scratch: Path) -> None:
+        for folder, contents in ((scratch, None), (work, job.folder)):
+            if folder.is_dir() and (contents is not None or any(folder.iterdir())):
+                remove(folder)  # what the last one has left
+            if contents is not None:
+                shutil.copytree(contents, folder, symlinks=True)
+            elif not folder.is_dir():
+                folder.mkdir()
+        if self._user:
+            _give(self.folder, pwd.getpwnam(self._user))
+
+
+# -- folders for temporary files ----------------------------------------------------------------------------
+
+_TEMPORARY = tuple(place for place in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(place))
+"""Where programs write whatever TMPDIR says."""
+
+
+@lru_cache
+def _places(command: Sequence[str], origin: Path | None, work: Path) -> tuple[list[str], list[str]]:
+    """Which of these folders a program can have for itself, and the folders below them that it sees all the same.
+
+    It needs what its command names, the Python that runs us, and what was handed in, to which its files may refer. Each
+    is there with all that stands around it, up to the folder for temporary files. A program that lies in that folder
+    itself may need everything there, so it can't have one of its own.
+    """
+    named = "\n".join(_named(command, origin, work)).replace(str(work), ".")
+    private, kept = [], [str(work.parent)]
+    for place in _TEMPORARY:
+        found = [entry for entry in os.scandir(place) if _names(named, entry.path)]
+        if all(entry.is_dir() for entry in found) and not _names(named, place, alone=True):
+            private.append(place)
+            kept += [entry.path for entry in found]
+    return private, [path for path in kept if path.startswith(tuple(f"{place}/" for place in private))]
+
+
+def _named(command: Sequence[str], origin: Path | None, work: Path) -> Iterator[str]:
+    """Texts with the paths of all that a program needs."""
+    yield from (os.environ[name] for name in VARIABLES if name in os.environ)
+    words = [*command, sys.prefix, sys.base_prefix, *sys.path]  # where its packages may be, too
+    if origin and origin.is_dir():
+        words.append(str(origin))
+    program = str(work / command[0]) if "/" in command[0] else shutil.which(command[0]) or command[0]
+    words.append(program)
+    with suppress(OSError), open(program, "rb") as file:
+        start = file.readline(256)
+        words += os.fsdecode(start[2:]).split() if start.startswith(b"#!") else []
+    for word in words:
+        yield word
+        yield from _steps(str(work / word))
+
+
+def _steps(path: str) -> Iterator[str]:
+    """A path, and where it leads, one link after the other."""
+    path = os.path.normpath(path)
+    yield path
+    link = next((place for place in (*map(str, reversed(Path(path).parents)), path) if os.path.islink(place)), None)
+    if link and os.path.exists(path):  # which links in a circle don't
+        yield from _steps(os.path.join(os.path.dirname(link), os.readlink(link)) + path[len(link) :])
+
+
+def _names(text: str, path: str, alone: bool = False) -> bool:
+    """Whether a text names a path, or one below it. *alone*: only the path itself."""
+    more = r"/?(?![\w.+@~%/-])" if alone else r"(?![\w.+@~%-])"
+    return path in text and re.search(r"(?<![\w.+@~%/-])" + re.escape(path) + more, text) is not None
+
+
+def _give(folder: Path, account: pwd.struct_passwd) -> None:
+    for place, folders, files in os.walk(folder):
+        for name in (".", *folders, *files):
+            os.chown(os.path.join(place, name), account.pw_uid, account.pw_gid, follow_symlinks=False)
+
+
+def remove(folder: Path) -> None:
+    """Remove a folder, also where a program has forbidden that to us in it."""
+
+    def allow(remove: Any, path: str, _: object) -> None:
+        try:
+            os.chmod(os.path.dirname(path), 0o700)
+            os.chmod(path, 0o700)
+            remove(path)
+        except OSError:
+            pass
+
+    shutil.rmtree(folder, onerror=allow)

@@ -7,7 +7,7 @@ Theory of operation
 -------------------
 Each process has one job, and forks the next one:
 
-    worker       runs one program after another (sandbox_worker.py): feeds it, takes what it prints, keeps the time,
+    worker       runs one program after another (parallel_runs.py): feeds it, takes what it prints, keeps the time,
       │          counts processes, and kills whatever is left
       └ gate     enters namespaces, which the worker can't, since nobody gets out again; then it only waits
         └ first      is process 1 in there, to whom orphans come, so that the program needn't be; it tells the worker

@@ -25,9 +25,8 @@ from typing import TypeVar
 
 from grading.case_settings import Changeable
 from grading.crash_messages import last_words
-from grading.parallel_runs import Workers
+from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
-from grading.sandbox_worker import Job
 
 T = TypeVar("T")
 

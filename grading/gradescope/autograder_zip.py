@@ -35,7 +35,6 @@ _MODULES = (
     "output_comparison.py",
     "sandbox.py",
     "submissions.py",
-    "sandbox_worker.py",
     "parallel_runs.py",
 )
 """What runs on Gradescope; it needs Python's own library alone."""

@@ -13,9 +13,8 @@ from typing import Any
 import pytest
 
 from grading import linux_namespaces
-from grading.parallel_runs import Workers
+from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits
-from grading.sandbox_worker import Job
 from workshop.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
