@@ -1,7 +1,7 @@
 """The folders that a run makes for itself: their names, and how to recognize the folders of this user's own runs.
 
 May live here: these names, the file `owner`, and the conditions under which a folder is trusted. May not: anything
-that needs more than Python itself, since scripts/cleanup.py uses this file and must work without any packages.
+that needs more than Python itself, since control/cleanup.py uses this file and must work without any packages.
 
     /tmp/daadkvs-UID-HASH-RANDOM                   the *run directory*: sockets, and temporary stores; UID is
                                                    the user's, HASH is of this checkout's path. If /tmp can't be

@@ -1,7 +1,7 @@
 """What the system says of processes, and killing one of which another process is the parent.
 
 May live here: this, for any process of the machine. May not: what a process is to Daadkvs, and anything that is not
-part of Python itself, since scripts/cleanup.py uses this file and must work without any packages.
+part of Python itself, since control/cleanup.py uses this file and must work without any packages.
 
 Linux tells it by the files in /proc; where there are none, `ps` does.
 """

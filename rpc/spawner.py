@@ -10,7 +10,7 @@ opens anything. The spawner imports what every role needs, and then forks watchd
 them. (A watchdog forks its server itself, in order to be its parent.)
 
 All of them are one process group in a session of their own, so a Ctrl-C at the terminal reaches the master alone.
-Their current folder is the run directory; scripts/cleanup.py recognizes them by that folder and by the session.
+Their current folder is the run directory; control/cleanup.py recognizes them by that folder and by the session.
 When the master is gone, for whatever reason, each process sees its connection end: watchdogs kill their servers and
 end, clients end, and the spawner waits for them all, removes the run's folders, and kills what is left of the group,
 since a frozen process can't see anything.

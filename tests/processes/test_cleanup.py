@@ -16,8 +16,8 @@ import pytest
 from support.sources import copy_sources
 
 from control import run_directory as rooms
+from control.cleanup import Cleanup, _runs
 from rpc import process_table as system
-from scripts import cleanup as script
 from workshop.driver import LIMIT_SECONDS, Conversation, processes, run_directory, state, wait_until
 
 pytestmark = pytest.mark.long
@@ -481,13 +481,13 @@ def test_a_folder_that_is_exchanged_meanwhile_stays(shared: Path, monkeypatch: p
         folder.mkdir(mode=0o700)
         (folder / "file").touch()
     with ExitStack() as stack:
-        runs = script._runs()
+        runs = _runs()
         stack.callback(runs.close)  # type: ignore[attr-defined]
         run = next(runs)
         path.rename(aside)
         path.symlink_to(precious) if by == "a link" else precious.rename(path)
         with pytest.raises(OSError, match=r"Not a directory|not empty"):
-            script._Cleanup(orphans_only=True)._remove(run, run.parent, None)  # type: ignore[arg-type]
+            Cleanup(orphans_only=True)._remove(run, run.parent, None)  # type: ignore[arg-type]
     assert not (aside / "file").exists()
     assert (path / "file").exists()
 
