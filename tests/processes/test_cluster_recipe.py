@@ -45,8 +45,10 @@ def start_dask(host: Host, commands: str, until: str) -> None:
     wait_until(lambda: until in log.read_text(), f"{until!r} on {host.name}")
 
 
-@pytest.mark.skipif(shutil.which("openssl") is None, reason="no openssl")
-def test_the_recipe_by_hand(lab: Lab) -> None:
+def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
+    """Start the cluster; returns the command that runs the tour there."""
+    if shutil.which("openssl") is None:
+        pytest.skip("no openssl")
     driver = lab["driver"]
     certificates, copies, scheduler, workers, master = steps()
 
@@ -68,6 +70,26 @@ def test_the_recipe_by_hand(lab: Lab) -> None:
         start_dask(lab[name], workers[1], "Registered to:")
 
     assert master[0] == "the driver, in the checkout"
-    printed = driver.do(*in_shell(f"cd {ROOT}\n" + master[1].replace("./master", f"{sys.executable} master.py")))
+    return in_shell(f"exec 2>&1; cd {ROOT}\n" + master[1].replace("./master", f"{sys.executable} master.py"))
+
+
+def test_the_recipe_by_hand(lab: Lab) -> None:
+    printed = lab["driver"].do(*follow_the_recipe(lab))
     assert printed.encode() == run((ROOT / "examples" / "tour.txt").read_bytes()).stdout
     assert printed
+
+
+def test_a_host_comes_back_after_dask_has_given_it_up(lab: Lab, request: pytest.FixtureRequest) -> None:
+    """Dask does that after half a minute. The next run uses the host, and has no warning about it."""
+    if not request.config.getoption("--hosts"):
+        pytest.skip("tried with --hosts")
+    *shell, tour = follow_the_recipe(lab)
+    log, scheduler = lab["beta"].path("/tmp/log"), lab["head"].path("/tmp/log")
+    lab["beta"].cut()
+    wait_until(lambda: "Stopping worker" in log.read_text(), "the end of the worker", 120, 0.2)
+    wait_until(lambda: "Remove worker" in scheduler.read_text(), "a scheduler without it", 120, 0.2)
+    lab["beta"].join()
+    wait_until(lambda: log.read_text().count("Registered to:") > 1, "another worker", 120, 0.2)
+    lab["driver"].path("/tmp/places").write_text("0-99: beta\n")
+    printed = lab["driver"].do(*shell, f"{tour.rstrip()} --place /tmp/places")
+    assert printed.encode() == run((ROOT / "examples" / "tour.txt").read_bytes()).stdout
