@@ -206,7 +206,7 @@ def _add_options_of_servers(parser: argparse.ArgumentParser) -> None:
         "--gossip-interval",
         metavar="SECONDS",
         type=seconds,
-        help="how long nothing new must reach a server before it gossips; 0 turns gossip off (default: 1)",
+        help="a server gossips when it has received nothing new for this long; 0 turns gossip off (default: 1)",
     )
     parser.add_argument(
         "--fsync",
@@ -246,7 +246,7 @@ def _add_options_of_links(parser: argparse.ArgumentParser) -> None:
         "--seed",
         metavar="N",
         type=_seed,
-        help="what delays and losses are drawn from (default: a random number, which the history tells)",
+        help="the seed for random delays and losses (default: a random number, which --history records)",
     )
 
 
@@ -260,7 +260,7 @@ def _add_options_of_master(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--record",
         action="store_true",
-        help="with --json: keep a history and a trace, which go with the run; the first object says where they are",
+        help="with --json: keep a history and a trace until the run ends; the first object says where they are",
     )
     parser.add_argument(
         "--show",
@@ -328,5 +328,5 @@ def _add_options_of_engine(parser: argparse.ArgumentParser) -> None:
         "--host-timeout",
         metavar="SECONDS",
         type=seconds,
-        help="after how long without a sign of it a host counts as lost, with all that is on it (default: 5)",
+        help="a host that is unreachable for this long counts as lost, with all its processes (default: 5)",
     )

@@ -107,7 +107,7 @@ class Checker:
     # -- lines ---------------------------------------------------------------------------------------------
 
     def take(self, line: int, entry: dict[str, Any]) -> None:
-        """Take the next line of the history, whose fields are well formed (`lines.wrong_with`)."""
+        """Take the next line of the history, whose fields are well formed (`verdict.wrong_with`)."""
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
         if entry["index"] != line - 2:
             raise Unknown(

@@ -180,7 +180,7 @@ class EngineHosts:
             raise EngineError(f"its agent can't be reached from here at {about['ip']}: {reason}") from error
 
     def _pack(self, host: Found, lock_wait: float) -> bytes:
-        """All that is sent to a host, as `delivery.deliver` takes it."""
+        """All that is sent to a host, as `agent_start.deliver` takes it."""
         terms = Terms(
             host=host.name,
             ip=host.ip,

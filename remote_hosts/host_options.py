@@ -37,7 +37,7 @@ class Way(Protocol):
         """The hosts that there are now. Raises EngineError."""
 
     def start_agent(self, host: Found, parcel: bytes) -> dict[str, Any]:
-        """Start an agent (`delivery.deliver`); returns what it says of itself. Raises EngineError."""
+        """Start an agent (`agent_start.deliver`); returns what it says of itself. Raises EngineError."""
 
     def end_agent(self, host: Found) -> None:
         """Have the agent that was started last on a host killed, also if it is still being started. Raises nothing."""
