@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import faulthandler
+import gc
 import os
 import signal
 import sys
 
 import pytest
-from hypothesis import settings
+from hypothesis import Phase, settings
 from support.browser import chromium, downloads, firefox, playwright
 from support.hosts import cluster, clusters_can_be_had, fresh_cluster, hosts_can_be_had
 
@@ -30,6 +31,7 @@ if sys.flags.optimize:
 
 settings.register_profile("default", deadline=None, derandomize=True, database=None)
 settings.load_profile("default")
+settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
 
 
 SEARCHES = {"seeds": 6, "schedules": 4_000, "hosts": 0, "search": False}
@@ -63,13 +65,22 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave the long tests out, unless somebody asks for all."""
     if not config.option.all:
-        long = [item for item in items if item.get_closest_marker("long")]
+        long = [item for item in items if is_long(item)]
         config.hook.pytest_deselected(items=long)
-        items[:] = [item for item in items if item not in long]
+        items[:] = [item for item in items if not is_long(item)]
+
+
+def is_long(item: pytest.Function) -> bool:
+    """Whether a test is marked as long, or needs a browser or an installation, which take long to set up."""
+    return bool(item.get_closest_marker("long") or {"playwright", "installed"} & {*item.fixturenames})
+
+
+def pytest_collection_finish() -> None:
+    gc.freeze()  # thousands of tests, which each full collection would look through again
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--all", action="store_true", help="run the long tests, too: all that is marked with `long`")
+    parser.addoption("--all", action="store_true", help="run the long tests, too")
     parser.addoption(
         "--seeds",
         type=int,

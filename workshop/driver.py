@@ -282,12 +282,13 @@ def titles(*pids: int) -> dict[int, str]:
 def wait_until(condition: object, what: str, seconds: float = LIMIT_SECONDS, poll_seconds: float = 0.005) -> None:
     """Poll for something that cannot be awaited, such as the end of a process that is not a child of ours.
 
-    Raises AssertionError after *seconds*.
+    The longer it takes, the less often it is looked for. Raises AssertionError after *seconds*.
     """
-    deadline = time.monotonic() + seconds
+    begun = time.monotonic()
     while not condition():  # type: ignore[operator]
-        assert time.monotonic() < deadline, f"still waiting for {what}"
-        time.sleep(poll_seconds)
+        waited = time.monotonic() - begun
+        assert waited < seconds, f"still waiting for {what}"
+        time.sleep(max(poll_seconds, waited / 50))
 
 
 # -- a browser ---------------------------------------------------------------------------------------------

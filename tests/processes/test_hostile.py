@@ -206,13 +206,19 @@ def boxed(*arguments: Any) -> tuple[Any, ...]:
     return consts.HANDLE_CALLATTR, packed
 
 
-BOMB = zlib.compress(b"\1" + bytes(1 << 30), 9)
+def bomb() -> bytes:
+    """A request with a gibibyte of zeros, compressed. One block is repeated, since compressing all takes seconds."""
+    packer = zlib.compressobj(9)
+    head, block = (packer.compress(part) + packer.flush(zlib.Z_FULL_FLUSH) for part in (b"\1", bytes(MIB)))
+    adler32 = struct.pack("!HH", 2 * (1 + 1024 * MIB) % 65521, 2)
+    return head + block * 1024 + packer.flush()[:-4] + adler32
+
 
 NO_RPYC = {
     "a huge length": struct.pack("!LB", 0xFFFFFFFF, 0) + b"x" * 100,
     "a length just too large": struct.pack("!LB", transport.MAX_MESSAGE, 0) + b"x" * 100,
     "compressed": frame(zlib.compress(b"\1\x10\x00"), 1),
-    "a bomb": frame(BOMB, 1),
+    "a bomb": frame(bomb(), 1),
     "no kind of message": frame(b"\x09\x00"),
     "no brine": frame(b"\1\xff\xff\xff"),
     "brine that ends too soon": frame(b"\1" + brine.TAG_STR_L4 + b"\xff\xff\xff\xff"),
@@ -477,6 +483,7 @@ def host(tmp_path: Path) -> Iterator[Host]:
         assert again.call("print_store") == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("what", NO_RPYC)
 def test_a_peer_that_sends_no_rpyc_is_disconnected_at_once(host: Host, what: str) -> None:
     before = memory(host.pid, "VmHWM")
@@ -592,6 +599,7 @@ def test_only_calls_by_name_are_answered(host: Host) -> None:
         assert "KeyError" in refused(lambda: connection.root)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name",
     [
@@ -709,6 +717,7 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ARGUMENTS)
 def test_wrong_arguments_are_refused_and_change_nothing(host: Host, method: str) -> None:
     before = host.contents()
@@ -769,6 +778,7 @@ MALFORMED = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["execute", "execute_group"])
 def test_malformed_operations_are_refused_whole(host: Host, method: str) -> None:
     """Also if valid ones precede them: nothing of the call is carried out, and nothing is logged."""

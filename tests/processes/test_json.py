@@ -366,6 +366,7 @@ LESSONS = sorted(set((ROOT / "examples").glob("*.txt")) - {ROOT / "examples" / "
 """All but the one with a hundred servers, whose trace takes long to read."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda path: path.stem)
 def test_why_is_what_the_report_says(lesson: Path, tmp_path: Path) -> None:
     """Of one and the same run; a report knows more of what became of those that are gone."""

@@ -19,6 +19,7 @@ def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "options", "told"),
     [

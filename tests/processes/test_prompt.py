@@ -657,6 +657,7 @@ def test_ctrl_c_drops_the_line(tmp_path: Path, term: str) -> None:
         assert terminal.do("get 5 k") == ["k:some value"]
 
 
+@pytest.mark.long
 @both
 @pytest.mark.parametrize("line", ["get 5 k", "put 5 k w", "printStore 0", "stabilize", "breakConnection 0 1"])
 def test_ctrl_c_gives_up_waiting(tmp_path: Path, line: str, term: str) -> None:

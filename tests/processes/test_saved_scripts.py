@@ -38,6 +38,7 @@ SAVED = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
 def test_an_ordinary_file_gives_what_a_clean_one_gives(saved: bytes, tmp_path: Path) -> None:
     """From standard input, and from a file; and what it can print is the same."""

@@ -92,6 +92,7 @@ for path in pathlib.Path("{root}").rglob("*.json"):
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["ann lee", "ann@example.com", "Bob"])
 def test_settings_of_a_submission_are_for_who_has_that_name_or_address(tests: Path, tmp_path: Path, name: str) -> None:
     hand_in(tests, {"tests.toml": f"[submissions.'{name}']\npattern = '(?P<value>.*)'\n"})

@@ -29,7 +29,7 @@ PARTS = ("*.py", "__pycache__", *FOLDERS, "tests", "pyproject.toml")
 
 def pytest_run(*arguments: str) -> tuple[str, ...]:
     """A run of some tests."""
-    return ("-m", "pytest", "-x", *arguments)
+    return ("-m", "pytest", "-x", "--tb=line", "--hypothesis-profile=unshrunk", *arguments)
 
 
 def given_up(which: str, seeds: int) -> tuple[str, ...]:
@@ -823,6 +823,7 @@ def test_each_schedule_is_that_of_a_mistake() -> None:
     assert sorted(SCHEDULES.iterdir()) == sorted(schedule_of(m) for m in MUTANTS if m.catcher is SIMULATOR)
 
 
+@pytest.mark.long
 def test_a_copy_without_a_mistake_passes(tmp_path: Path) -> None:
     """(All of the catchers pass in the project itself: they are part of its tests.)"""
     copy(tmp_path)

@@ -134,6 +134,7 @@ def test_a_server_that_really_dies_prints_what_is_among_the_outcomes() -> None:
 # -- the real rooms --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_each_outcome_comes_about_in_the_real_rooms(seed: int) -> None:
     played = 0

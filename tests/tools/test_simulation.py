@@ -23,7 +23,7 @@ SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("*.txt"))
 
 def test_random_schedules_break_no_promise(request: pytest.FixtureRequest) -> None:
     seeds = request.config.getoption("--schedules") // SCHEDULES_PER_SEED
-    failure = check_seeds(range(seeds if request.config.option.all else seeds // 4), os.cpu_count() or 1)
+    failure = check_seeds(range(seeds if request.config.option.all else seeds // 10), os.cpu_count() or 1)
     assert failure is None, failure
 
 

@@ -259,6 +259,7 @@ def test_concurrent_writes_are_named(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
 @pytest.mark.parametrize("seed", range(3))
 def test_the_story_agrees_with_the_run(seed: int, options: tuple[str, ...], tmp_path: Path) -> None:

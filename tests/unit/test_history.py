@@ -115,6 +115,7 @@ def test_bytes_of_every_kind_come_back(tmp_path: Path) -> None:
     assert pairs == sorted([(any_byte, value), (b"a", b"b:c"), (b"a:b", b"c")])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_a_history_changes_nothing_else_and_is_the_same_with_and_without_pipeline(seed: int, tmp_path: Path) -> None:
     script = b"".join(random_script(Random(seed), 250))
