@@ -1,7 +1,7 @@
 """Grading submissions: what was handed in is run with every case, and the marks of its runs are put together.
 
 May live here: who is run with what, scores, and what is said about them in words. May not: how a submission is started
-(grading/submissions.py), how a program is run (grading/parallel_runs.py), marks (grading/output_comparison.py), and
+(grading/submissions.py), how a program is run (grading/parallel_runs.py), marks (grading/scoring.py), and
 formats (grading/mark_formats.py).
 """
 
@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from grading.case_settings import Case
-from grading.output_comparison import NOTHING, Difference, Mark, mark
 from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
+from grading.scoring import NOTHING, Difference, Mark, mark
 from grading.submissions import Submission
 
 # -- results ------------------------------------------------------------------------------------------------

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from grading.case_settings import Changeable
-from grading.crash_messages import last_words
+from grading.crashes import last_words
 from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
 

@@ -1,7 +1,7 @@
 """Tells the story of a run from the events of its traces.
 
 May live here: what the events of rpc/tracing.py mean. May not: files, what a story consists of (report/story.py), why
-operations were answered as they were (report/event_sentences.py), and how anything looks (report/report_page.py).
+operations were answered as they were (report/event_sentences.py), and how anything looks (report/html_and_shiviz.py).
 
 Theory of operation
 -------------------

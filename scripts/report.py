@@ -24,7 +24,7 @@ import gc
 from collections.abc import Sequence
 from pathlib import Path
 
-from report.report_page import comparison, page, shiviz
+from report.html_and_shiviz import comparison, page, shiviz
 from report.story import Story
 from report.story_from_traces import tell
 from report.svg_diagram import draw

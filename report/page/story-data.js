@@ -1,6 +1,6 @@
 // The story of a run: how it is unpacked, and what is looked up in it often. Nothing here draws.
 //
-// report/story_from_traces.py has told it; report/report_page.py has packed it, where the format stands.
+// report/story_from_traces.py has told it; report/html_and_shiviz.py has packed it, where the format stands.
 
 // -- unpacking ----------------------------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ import pytest
 from support.pages import report, use
 from support.scripts import FAULTS, SESSIONS, generated
 
-from report.report_page import EXPORT, IMPORT, MODULES, OWNED, PARTS
+from report.html_and_shiviz import EXPORT, IMPORT, MODULES, OWNED, PARTS
 from workshop.driver import ROOT, opened, run
 
 MOST_ELEMENTS = 6_000

@@ -17,7 +17,7 @@ from support.scripts import FAULTS, SESSIONS, generated
 from support.terminal import Terminal
 
 from control.err_dep_sentences import shown
-from report.report_page import SHIVIZ_PARSER, differences, shiviz
+from report.html_and_shiviz import SHIVIZ_PARSER, differences, shiviz
 from report.story import Story, StoryOperation
 from report.story_from_traces import tell
 from rpc import tracing

@@ -2,11 +2,6 @@
 
 May live here: comparing answers with what is right, credit, and differences. May not: which line answers which command
 (grading/answer_matching.py), running programs, and how marks look.
-
-A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
-stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a
-script, and some programs end with any number. An exception that only says that there is no more input is no crash:
-whoever meets it has read everything.
 """
 
 from __future__ import annotations
@@ -18,7 +13,7 @@ from typing import NamedTuple
 
 from grading.answer_matching import lines_lost, match, read_lines, with_keys
 from grading.case_settings import Answer, Case, to_text
-from grading.crash_messages import ended_with_input, last_words, shows_failure
+from grading.crashes import crash_of, last_words
 from grading.sandbox import Ran
 
 _MOST_SHOWN = 3
@@ -61,7 +56,7 @@ class Mark(NamedTuple):
 
 def mark(case: Case, ran: Ran) -> Mark:
     """Judge what came of a run."""
-    crash = _crash(case, ran)
+    crash = crash_of(case, ran)
     lines = read_lines(ran.stdout, case.settings.pattern)
     in_order = ran.ending == "ended" and not crash and (bool(ran.stdout.strip()) or not case.awaited)
     said, chatter = with_keys(lines, case.keys, case.values if case.settings.pattern else frozenset())
@@ -105,21 +100,6 @@ def _worth(came: Sequence[bytes] | None, right: Answer, free: bool) -> int:
     found = [places[line] for line in dict.fromkeys(came) if line in places]
     unsorted = not free and found != sorted(found)
     return max(1, len(right)) - lines_lost(len(right), len(came), len(found), unsorted)
-
-
-def _crash(case: Case, ran: Ran) -> str:
-    """How a program has crashed, in a sentence; empty if it hasn't."""
-    if ran.ending != "ended" or ran.status == 0:
-        return ""
-    if ran.status < 0:
-        return f"It was ended by signal {-ran.status}."
-    if ended_with_input(ran.stderr):
-        return ""
-    if shows_failure(ran.stderr):
-        return f"It crashed, with exit status {ran.status}."
-    if not ran.stdout and not case.settings.errors:
-        return f"It ended with exit status {ran.status}, and had printed nothing."
-    return ""
 
 
 def _why(case: Case, number: int, came: Sequence[bytes] | None, right: Answer, in_order: bool) -> Iterator[str]:

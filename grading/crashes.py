@@ -1,9 +1,12 @@
-"""What a program that has failed says about it: the few lines of its stderr that tell, among the many that don't.
+"""Whether a graded program has crashed, and which few lines of its stderr say why.
 
-Compilers are understood as well.
+May live here: what counts as a crash, and how interpreters, runtimes and compilers write about failures. May not: what
+a crash costs (grading/scoring.py).
 
-May live here: how interpreters and runtimes write about failures. May not: what a failure costs
-(grading/output_comparison.py).
+A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
+stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a
+script, and some programs end with any number. An exception that only says that there is no more input is no crash:
+whoever meets it has read everything.
 
 | language | what tells | where it happened |
 |---|---|---|
@@ -16,6 +19,9 @@ May live here: how interpreters and runtimes write about failures. May not: what
 from __future__ import annotations
 
 import re
+
+from grading.case_settings import Case
+from grading.sandbox import Ran
 
 _TRACEBACK = "Traceback (most recent call last):\n"
 
@@ -33,6 +39,21 @@ _PRIVATE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<
 """What is different each time: the folder of a run, and the number of a thread."""
 
 _LONGEST = 200
+
+
+def crash_of(case: Case, ran: Ran) -> str:
+    """How a program has crashed, in a sentence; empty if it hasn't."""
+    if ran.ending != "ended" or ran.status == 0:
+        return ""
+    if ran.status < 0:
+        return f"It was ended by signal {-ran.status}."
+    if ended_with_input(ran.stderr):
+        return ""
+    if shows_failure(ran.stderr):
+        return f"It crashed, with exit status {ran.status}."
+    if not ran.stdout and not case.settings.errors:
+        return f"It ended with exit status {ran.status}, and had printed nothing."
+    return ""
 
 
 def last_words(stderr: bytes) -> list[str]:

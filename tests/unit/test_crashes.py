@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from grading.crash_messages import ended_with_input, last_words
+from grading.crashes import ended_with_input, last_words
 
 JAVA = """\
 Exception in thread "main" java.lang.RuntimeException: could not
