@@ -110,17 +110,20 @@ class Outcomes(NamedTuple):
         undecided = False
         for deaths in _deaths(self.script, self.deaths):
             case = _Case(self.script, deaths, self.gossip)
-            if case.whole(LIMIT, wanted=stdout).outputs:
+            if case.whole(LIMIT, STEPS, wanted=stdout).outputs:
                 return True
             undecided = undecided or not case.is_decided
         return None if undecided else False
 
 
-def outcomes(script: bytes, *, limit: int = LIMIT, deaths: int = 0, gossip: bool = True) -> Outcomes:
+def outcomes(
+    script: bytes, *, limit: int = LIMIT, deaths: int = 0, gossip: bool = True, steps: int = STEPS
+) -> Outcomes:
     """All outputs of a script, up to *limit* of them.
 
     *deaths*: how many servers may die by themselves, between any two commands. *gossip*: False as for
-    --gossip-interval 0. Takes seconds where outputs are few. Lines that are errors print nothing, as in a run.
+    --gossip-interval 0. *steps*: after how many the search for whole outputs gives up, and lists only some.
+    Takes seconds where outputs are few. Lines that are errors print nothing, as in a run.
     Raises NotText where the whole script is something else than text.
     """
     found: dict[bytes, Outcome] = {}
@@ -129,7 +132,7 @@ def outcomes(script: bytes, *, limit: int = LIMIT, deaths: int = 0, gossip: bool
     for dead in _deaths(script, deaths):
         case = _Case(script, dead, gossip)
         first = first or case
-        whole = case.whole(limit)
+        whole = case.whole(limit, steps)
         is_complete = is_complete and whole.is_complete
         at_least = max(at_least, whole.at_least)
         for stdout, state in whole.outputs.items():
@@ -296,11 +299,11 @@ class _Case:
         answers = self._answers[step.line]
         return [key for key, versions in answers.items() if len(versions) > 1 or step.line in self._undecided]
 
-    def whole(self, limit: int, wanted: bytes | None = None) -> _Whole:
+    def whole(self, limit: int, steps: int, wanted: bytes | None = None) -> _Whole:
         """The outputs, or just the one that is *wanted*, if it is possible."""
         world = self._world(live_puts(self.plan, self.open_keys))
         sessions = {(s.client, s.key) for s in self.plan.steps if isinstance(s, Get) and self.open_keys(s)}
-        walk = _Walk(self, Search(world, Budget(STEPS), sessions, keeps=True), limit, wanted)
+        walk = _Walk(self, Search(world, Budget(steps), sessions, keeps=True), limit, wanted)
         whole = walk.run()
         self.is_decided = self.is_decided and not walk.gave_up
         return whole

@@ -22,6 +22,9 @@ from text_encodings import clean
 MOST_COMMANDS = 400
 """For longer scripts, outcomes are not listed: the search could take long, and a reader could not use them."""
 
+COUNTING_STEPS = 40_000
+"""How long outputs are counted: about a second. After that, the page says that there are more than were found."""
+
 
 class Mismatch(Exception):
     """A file does not belong to the run; the text says so."""
@@ -113,7 +116,7 @@ def assess_script(story: Story, script: Path) -> dict[str, Any] | None:
     story.lines = _with_comments(story.lines, raw, ran)
     if len(ran) > MOST_COMMANDS:
         return None
-    found = outcomes(source, gossip=not _is_without_gossip(story.options))
+    found = outcomes(source, gossip=not _is_without_gossip(story.options), steps=COUNTING_STEPS)
     lines = [
         {"event": ran[answers.line].event, "where": f"line {answers.line}", "text": answers_text(answers)}
         for answers in found.lines

@@ -26,7 +26,7 @@ def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 def data_of(page: Path) -> str:
-    """The data of all runs on a page that scripts/report.py has made, as JSON; report/html_and_shiviz.py has the format."""
+    """The data of all runs on a page of a report, as JSON; report/html_and_shiviz.py has the format."""
     found = re.findall(r'<script type="text/plain" class="run">(.*?)</script>', page.read_text("utf-8"))
     assert found
     return "\n".join(zlib.decompress(base64.b64decode(run)).decode("utf-8") for run in found)

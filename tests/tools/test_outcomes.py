@@ -336,3 +336,13 @@ def test_the_page_shows_an_output_in_the_script(chromium: Any, tmp_path: Path) -
         assert shown.inner_text("tr.gossip").strip() == "gossip 0→1 between line 6 and line 7"
         assert shown.inner_text(".printed") == "colour:<red>"
         assert "unknown command: jump" in shown.inner_text("tr.error")
+
+
+@pytest.mark.parametrize("steps", [1, 10])
+def test_a_search_with_few_steps_claims_only_what_is_true(steps):
+    script = (ROOT / "examples" / "9-outcomes.txt").read_bytes()
+    whole, part = outcomes(script), outcomes(script, steps=steps)
+    assert whole.is_complete and not part.is_complete and not part.is_always_the_same
+    assert {one.stdout for one in part.outcomes} < {one.stdout for one in whole.outcomes}
+    assert part.at_least <= len(whole.outcomes)
+    assert part.lines == whole.lines
