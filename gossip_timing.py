@@ -13,6 +13,9 @@ pauses does not hold it up for ever.
 
 from __future__ import annotations
 
+INTERVAL_SECONDS = 1.0
+"""The gossip interval, unless --gossip-interval says otherwise."""
+
 PATIENCE_INTERVALS = 5
 """After how many intervals news is passed on, even if there is still more arriving."""
 

@@ -19,7 +19,7 @@ from control import grammar
 from control.option_defaults import ENGINE, Arguments
 from control.script_reader import script_path
 from delay_and_loss import Shape, loss_of, time_of
-from timeouts_and_limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS
+from timeouts_and_limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS, STABILIZE_SILENT_SECONDS
 
 Value = TypeVar("Value")
 
@@ -206,7 +206,8 @@ def _add_options_of_servers(parser: argparse.ArgumentParser) -> None:
         "--gossip-interval",
         metavar="SECONDS",
         type=seconds,
-        help="a server gossips when it has received nothing new for this long; 0 turns gossip off (default: 1)",
+        help="a server gossips when it has received nothing new for this long; 0 turns gossip off "
+        f"(default: {Arguments.gossip_interval:g})",
     )
     parser.add_argument(
         "--fsync",
@@ -218,8 +219,8 @@ def _add_options_of_servers(parser: argparse.ArgumentParser) -> None:
         "--timeout",
         metavar="SECONDS",
         type=seconds,
-        help="after how long without progress a server counts as dead, and is killed (default: 10; at most 2 s "
-        "within stabilize)",
+        help="after how long without progress a server counts as dead, and is killed "
+        f"(default: {Arguments.timeout:g}; at most {STABILIZE_SILENT_SECONDS[0]:g} s within stabilize)",
     )
 
 
@@ -328,5 +329,6 @@ def _add_options_of_engine(parser: argparse.ArgumentParser) -> None:
         "--host-timeout",
         metavar="SECONDS",
         type=seconds,
-        help="a host that is unreachable for this long counts as lost, with all its processes (default: 5)",
+        help="a host that is unreachable for this long counts as lost, with all its processes "
+        f"(default: {Arguments.host_timeout:g})",
     )

@@ -81,6 +81,18 @@ class Members:
 
     # -- questions -----------------------------------------------------------------------------------------
 
+    def check_server_may_join(self, ident: int) -> None:
+        """Raise CommandError unless a server with this id may be started. An id keeps its kind for the whole run."""
+        if ident in self.clients:
+            raise CommandError(f"id {ident} is taken by a client")
+        if ident in self.servers and self.servers[ident].running:
+            raise CommandError(f"server {ident} is already running")
+
+    def check_client_may_join(self, ident: int) -> None:
+        """Raise CommandError unless a client may have this id. It may be running already."""
+        if ident in self.servers:
+            raise CommandError(f"id {ident} is taken by a server")
+
     def running_server(self, ident: int) -> Server:
         """The server with this id. Raises CommandError if it is not running."""
         if ident in self.clients:

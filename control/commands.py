@@ -166,11 +166,8 @@ class Cluster:
 
     def _join_server(self, command: Command) -> None:
         (ident,) = command.ids
-        if ident in self._members.clients:
-            raise CommandError(f"id {ident} is taken by a client")
+        self._members.check_server_may_join(ident)
         server = self._members.servers.get(ident) or Server(ident)
-        if server.running:
-            raise CommandError(f"server {ident} is already running")
         try:
             server.host = self._hosts.of_server(ident)
             lost = ident in self._members.servers and not server.host.has_store(ident)
@@ -201,8 +198,7 @@ class Cluster:
 
     def _join_client(self, command: Command) -> None:
         ident, server_ident = command.ids
-        if ident in self._members.servers:
-            raise CommandError(f"id {ident} is taken by a server")
+        self._members.check_client_may_join(ident)
         self._members.running_server(server_ident)
         client = self._members.clients.get(ident)
         if client is None or not client.running:

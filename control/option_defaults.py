@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from gossip_timing import INTERVAL_SECONDS
 from parallel_commands import ANSWER_BYTES
 from rpc import tracing
 from text_encodings import NotText, clean
@@ -33,7 +34,7 @@ class Arguments:
     """A parsed command line. The values here are those of an empty one. Times are in seconds."""
 
     data_dir: Path | None = None
-    gossip_interval = 1.0
+    gossip_interval = INTERVAL_SECONDS
     fsync = "never"
     timeout = SILENT_SECONDS
     json = False

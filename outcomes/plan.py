@@ -221,13 +221,10 @@ class _Planner:
 
     def _join_server(self, command: Command) -> None:
         (ident,) = command.ids
-        if ident in self._clients:
-            raise CommandError(f"id {ident} is taken by a client")
         self._matters(ident)
+        self._members.check_server_may_join(ident)
         server = self._members.servers.setdefault(ident, _Server(ident))
         assert isinstance(server, _Server)
-        if server.running:
-            raise CommandError(f"server {ident} is already running")
         server.up = True
         self._plan.servers.setdefault(ident, []).append(Life(self._changes("start", ident), 0))
         for client in self._clients.values():
@@ -309,8 +306,7 @@ class _Planner:
 
     def _join_client(self, command: Command) -> None:
         ident, server = command.ids
-        if ident in self._members.servers:
-            raise CommandError(f"id {ident} is taken by a server")
+        self._members.check_client_may_join(ident)
         self._matters(server)
         self._members.running_server(server)
         client = self._clients.setdefault(ident, _Client(ident))
