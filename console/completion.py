@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from console.help import TOPICS
 from control import grammar
-from control.cluster_state import Overview
+from control.ids_and_connections import Overview
 
 QUOTED = "(quotes are part of the key, which is one word)"
 """What is said of a key that `is_quoted`."""

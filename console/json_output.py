@@ -21,10 +21,10 @@ from typing import Any, NamedTuple
 import msgpack
 
 from console.text_output import WitnessedOutput, write_all
-from control.cluster_state import Overview
 from control.commands import Cluster
 from control.err_dep_reasons import Witness
 from control.grammar import Uncertain
+from control.ids_and_connections import Overview
 from control.script_reader import Step
 from messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 from model import unpack_delta

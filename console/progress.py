@@ -1,8 +1,8 @@
 """The lines on the terminal that say how far a run is, and are removed again.
 
 May live here: the progress of a long script, and whom a command of the prompt is waiting for: when these lines are
-shown, and how they are drawn. May not: counting commands (master.py); who is waited for (control/cluster_state.py);
-what Ctrl-C does (console/prompt.py).
+shown, and how they are drawn. May not: counting commands (master.py); who is waited for
+(control/ids_and_connections.py); what Ctrl-C does (console/prompt.py).
 """
 
 from __future__ import annotations

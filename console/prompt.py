@@ -30,9 +30,9 @@ from console.progress import Waiting
 from console.show_and_step import ENTER, Player, ask, read_terminal, single_keys
 from console.text_output import PromptOutput, TextOutput, hidden_when_writing
 from control import err_dep_sentences, grammar
-from control.cluster_state import Overview
 from control.commands import Cluster
 from control.err_dep_reasons import Witness
+from control.ids_and_connections import Overview
 from control.script_reader import Step
 from rpc import tracing, transport
 

@@ -1,7 +1,7 @@
 """What the prompt's `status` shows of a cluster: tables, and a small picture of the links, as text.
 
 May live here: how the state of a cluster is drawn. May not: what the state is, and how it is obtained
-(control/cluster_state.py); sockets, files.
+(control/ids_and_connections.py); sockets, files.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from control.cluster_state import ClientOverview, Overview
+from control.ids_and_connections import ClientOverview, Overview
 
 MATRIX_SERVERS = 10
 """For how many running servers, at most, the links are shown as a picture. If there are more, or the picture would be

@@ -25,9 +25,9 @@ from rpc import tracing
 from text_encodings import visible
 
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
-    from control.cluster_state import Overview
     from control.commands import Cluster
     from control.err_dep_reasons import Witness
+    from control.ids_and_connections import Overview
 
 
 # -- answers, errors and warnings --------------------------------------------------------------------------

@@ -25,10 +25,10 @@ from typing import Any
 import msgpack
 
 import parallel_commands
-from control.cluster_state import Client, Members, Overview, Server, Shapes
 from control.data_directory import DamagedClock, DataDirectory
 from control.failure_detection import GroupCalls, Supervisor
 from control.grammar import CommandError, Uncertain
+from control.ids_and_connections import Client, Members, Overview, Server, Shapes
 from control.option_defaults import Settings
 from control.process_start import Starter
 from control.run_directory import RunDirectory
@@ -112,7 +112,7 @@ class Cluster:
             return ThisMachine(self._settings, self._run, data.read_hosts() if data else {})
         if sys.platform != "linux":
             raise EngineError("several machines (--hosts, --engine) need Linux")
-        from remote_hosts.host_choice import EngineHosts  # not at the top: most runs have no engine
+        from remote_hosts.placement import EngineHosts  # not at the top: most runs have no engine
 
         hosts = EngineHosts(engine, self._settings, self._run, data, self._warn)
         self.found += hosts.missing

@@ -17,8 +17,8 @@ from typing import NamedTuple, Protocol
 
 import router
 from control import err_dep_sentences
-from control.cluster_state import Overview
 from control.err_dep_sentences import shown
+from control.ids_and_connections import Overview
 from messages import Command, Outcome, Stored, Value
 from rpc import transport
 

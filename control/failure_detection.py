@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from control.cluster_state import Client, Members, Server
+from control.ids_and_connections import Client, Members, Server
 from control.option_defaults import Settings
 from parallel_commands import MemberAnswer
 from rpc import tracing, transport

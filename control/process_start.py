@@ -11,9 +11,9 @@ from collections.abc import Callable
 
 import msgpack
 
-from control.cluster_state import Client, Members, Server
 from control.failure_detection import Supervisor
 from control.grammar import CommandError
+from control.ids_and_connections import Client, Members, Server
 from control.option_defaults import Settings
 from control.this_machine import Host, Hosts
 from rpc import transport

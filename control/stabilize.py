@@ -23,8 +23,8 @@ from router import Graph, centre, components, spanning_tree
 from timeouts_and_limits import STABILIZE_SILENT_SECONDS
 
 if TYPE_CHECKING:
-    from control.cluster_state import Members
     from control.failure_detection import Supervisor
+    from control.ids_and_connections import Members
 
 
 class Servers(Protocol):

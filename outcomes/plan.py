@@ -4,8 +4,9 @@ May live here: which line is an error and why, who runs, who is linked to whom a
 which servers a get may ask. None of this depends on gossip, so it is found out once for each script. May not: what
 servers know of (knowledge.py), and what comes of it (search.py).
 
-Lines are read, parsed and judged by the rooms that the master uses: control/script_reader.py, control/cluster_state.py,
-server_choice.py and router.py. Only the texts that control/commands.py has for itself are repeated here.
+Lines are read, parsed and judged by the rooms that the master uses: control/script_reader.py,
+control/ids_and_connections.py, server_choice.py and router.py. Only the texts that control/commands.py has for itself
+are repeated here.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ import tempfile
 from collections.abc import Callable, Sequence
 from typing import Literal, NamedTuple
 
-from control import cluster_state
+from control import ids_and_connections
 from control.grammar import Command, CommandError
 from control.script_reader import Script
 from router import components
@@ -122,8 +123,8 @@ class Plan(NamedTuple):
     bytes_put: int
 
 
-class _Server(cluster_state.Server):
-    """A server id, as control/cluster_state.py knows it, without processes."""
+class _Server(ids_and_connections.Server):
+    """A server id, as control/ids_and_connections.py knows it, without processes."""
 
     up = False
 
@@ -132,7 +133,7 @@ class _Server(cluster_state.Server):
         return self.up
 
 
-class _Client(cluster_state.Client):
+class _Client(ids_and_connections.Client):
     """A client id with its session."""
 
     def __init__(self, ident: int) -> None:
@@ -152,7 +153,7 @@ def make_plan(script: bytes, deaths: Sequence[Death] = ()) -> Plan:
 class _Planner:
     def __init__(self, deaths: Sequence[Death]) -> None:
         self._deaths = deaths
-        self._members = cluster_state.Members()
+        self._members = ids_and_connections.Members()
         self._clients: dict[int, _Client] = {}
         self._plan = Plan([], [], [], {}, {}, {}, {}, [], 0)
         self._time = 0

@@ -2,7 +2,7 @@
 
 May live here: what an agent does from its start to its end, and its *terms*: what the master tells it before they know
 each other. May not: how it gets to its host (remote_hosts/agent_start.py), and the master's side
-(remote_hosts/host_choice.py).
+(remote_hosts/placement.py).
 
 The agent does what the spawner does on one machine, and besides what the master does itself there: it kills by process
 id, and it looks into the folders of servers. It leads a session of its own, and whoever has started it holds the other

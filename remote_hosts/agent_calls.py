@@ -1,7 +1,7 @@
 """One host of a cluster, as the master has it: the agent there, and all connections to that host.
 
 May live here: what is asked of an agent, and noticing that it can't be asked any more. May not: which hosts there are
-(remote_hosts/host_choice.py).
+(remote_hosts/placement.py).
 
 The master's thread may be waiting for a server when the server's host is lost. So a thread for each host waits for the
 end of the connection to the agent, and then ends all other connections to that host. This is the only thing that the
@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from remote_hosts.agent_start import END_SECONDS
-from remote_hosts.host_options import Found, Way
+from remote_hosts.host_list import Found, Way
 from rpc import tls, transport
 from rpc.spawner import start
 from storage import StorageError, folder_of

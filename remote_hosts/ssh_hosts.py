@@ -22,7 +22,7 @@ from typing import IO, Any
 
 from control.this_machine import EngineError
 from remote_hosts import agent_start
-from remote_hosts.host_options import Found
+from remote_hosts.host_list import Found
 from rpc.socket_stream import why
 
 ANSWER_SECONDS = 20
@@ -51,7 +51,7 @@ PROGRAM = f"{Path(agent_start.__file__).read_text('utf-8')}\nby_ssh()\n".encode(
 
 
 class SshHosts:
-    """Hosts with these names (`remote_hosts.host_options.Way`)."""
+    """Hosts with these names (`remote_hosts.host_list.Way`)."""
 
     def __init__(self, names: Iterable[str], host_timeout: float) -> None:
         """*host_timeout*: how long it may take to reach a host, in seconds. Raises EngineError."""

@@ -45,7 +45,7 @@ PARTS = Path(__file__).resolve().parent / "page"
 
 MODULES = (
     *("elements", "story-data", "diagram-layout", "diagram-arrows", "diagram", "script-view"),
-    *("details-and-quiz", "summary", "player", "toolbar", "page"),
+    *("details-and-quiz", "summary-and-charts", "player-and-minimap", "toolbar-and-bookmarks", "page"),
 )
 """The modules of the page, each after those that it imports."""
 

@@ -5,7 +5,7 @@ operations were answered as they were (report/event_sentences.py), and how anyth
 
 Theory of operation
 -------------------
-The times in all traces are those of one clock (remote_hosts/host_choice.py has seen to it where a run had several
+The times in all traces are those of one clock (remote_hosts/placement.py has seen to it where a run had several
 hosts), which agrees with the vector clocks: the cause of an event is older than the event. So the events of all
 processes, in the order of their times, are a history that can be told from its beginning to its end. On the way, the
 teller keeps what each server's store holds (what the server started with, what clients put, what it has learnt from

@@ -38,7 +38,7 @@ from typing import NamedTuple
 from scripts.shared import need, run_main
 from workshop.benchmark_runs import Row, compare
 from workshop.benchmarks import BENCHMARKS, profile
-from workshop.large_benchmarks import plot
+from workshop.scale_and_host_benchmarks import plot
 
 
 def main() -> int:

@@ -1,8 +1,8 @@
 """What benchmarks measure with: runs of Daadkvs, and bare programs to compare them with.
 
 May live here: starting and measuring runs, also of other programs that read the nine commands; programs that know
-nothing of Daadkvs. May not: which figures are compared (benchmarks.py, large_benchmarks.py), and whether they count
-(scripts/bench.py).
+nothing of Daadkvs. May not: which figures are compared (benchmarks.py, scale_and_host_benchmarks.py), and whether they
+count (scripts/bench.py).
 """
 
 from __future__ import annotations

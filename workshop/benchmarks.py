@@ -1,7 +1,7 @@
 """The benchmarks, each with its goal: of clusters, of what programs and graders use, and of the report's page.
 
 May live here: what is run, and what each figure is compared with. May not: how runs are made and measured
-(benchmark_runs.py), and what takes many servers, much data or several hosts (large_benchmarks.py).
+(benchmark_runs.py), and what takes many servers, much data or several hosts (scale_and_host_benchmarks.py).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from workshop.benchmark_runs import (
     whole,
 )
 from workshop.driver import ROOT, NoBrowser, launched, opened, started_playwright
-from workshop.large_benchmarks import (
+from workshop.scale_and_host_benchmarks import (
     disk,
     gossip_50,
     hosts,

@@ -2,10 +2,10 @@
 
 import { Details, isQuestion, Quiz } from "./details-and-quiz.js";
 import { byId, count, element } from "./elements.js";
-import { listenToKeys, View } from "./player.js";
+import { listenToKeys, View } from "./player-and-minimap.js";
 import { Script } from "./script-view.js";
 import { Run, unpack } from "./story-data.js";
-import { Charts, legend, otherAnswers, showVerdict, summary } from "./summary.js";
+import { Charts, legend, otherAnswers, showVerdict, summary } from "./summary-and-charts.js";
 import {
   choices,
   closeMenus,
@@ -18,7 +18,7 @@ import {
   save,
   setAddress,
   writePlace,
-} from "./toolbar.js";
+} from "./toolbar-and-bookmarks.js";
 
 // -- the tip ------------------------------------------------------------------------------------------------
 

@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from control.cluster_state import Client, Members
 from control.failure_detection import Supervisor
+from control.ids_and_connections import Client, Members
 from rpc import transport
 
 

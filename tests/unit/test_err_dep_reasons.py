@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.cluster_state import ClientOverview, Overview
 from control.err_dep_reasons import Witness
+from control.ids_and_connections import ClientOverview, Overview
 from messages import Command, Done, Stored, Unsatisfied, Value
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")

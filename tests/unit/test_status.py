@@ -12,7 +12,7 @@ from console.completion import hint, suggestions
 from console.help import TOPICS
 from console.status import draw
 from control import grammar
-from control.cluster_state import ClientOverview, Overview
+from control.ids_and_connections import ClientOverview, Overview
 from vector_clock import Context, Dot, Replica
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from control.data_directory import DataDirectory
-from remote_hosts.host_options import Places, host_names, natural
+from remote_hosts.host_list import host_names, natural
+from remote_hosts.placement import Places
 from storage import StorageError
 
 

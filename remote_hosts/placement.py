@@ -6,18 +6,22 @@ remote_hosts/dask_cluster.py), what an agent does for the master (remote_hosts/a
 Servers and clients take turns over the hosts, in the order of the hosts' names, as they are started for the first time;
 `--place` names a host for some of them. A server stays where its store is, also in later runs with the same data
 directory. A host that was lost gets a new agent when a process has to be there.
+
+A line of the file of `--place` is `ID: HOST` or `FIRST-LAST: HOST`. Blanks don't count, nor do empty lines and those
+that begin with `#`. If several lines name an id, the last one counts.
 """
 
 from __future__ import annotations
 
 import pickle
+import re
 import time
 from collections.abc import Callable, Collection, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from control.data_directory import DataDirectory
 from control.grammar import CommandError
@@ -26,7 +30,7 @@ from control.run_directory import Agent, RunDirectory, checkout_hash
 from control.this_machine import EngineError, Host, lacking
 from remote_hosts.agent import Terms
 from remote_hosts.agent_calls import RemoteHost
-from remote_hosts.host_options import Found, Places, Way, natural
+from remote_hosts.host_list import Found, Way, natural
 from rpc import tls, tracing, transport
 from rpc.spawner import Spawner
 from storage import folder_of, holds_store
@@ -346,6 +350,48 @@ def _provide(option: str) -> tuple[Authority, Code]:
     except ImportError as error:
         raise lacking(error, option) from error
     return certificates_and_code.Authority(), certificates_and_code.packed_code()
+
+
+# -- the file of --place ---------------------------------------------------------------------------------
+
+_LINE = re.compile(r"(\d{1,18})\s*(?:-\s*(\d{1,18})\s*)?:\s*(\S(?:.*\S)?)", re.ASCII)
+
+
+class _Range(NamedTuple):
+    first: int
+    last: int
+    host: str
+
+
+class Places:
+    """Where processes are to be, as far as a file says."""
+
+    def __init__(self, ranges: Iterable[_Range] = ()) -> None:
+        self._ranges = list(ranges)
+
+    @classmethod
+    def parse(cls, lines: Iterable[str]) -> Places:
+        """What the lines of a file say. Raises ValueError, with the number of the line, if one of them says nothing."""
+        ranges = []
+        for number, line in enumerate(lines, 1):
+            text = line.strip()
+            if not text or text.startswith("#"):
+                continue
+            match = _LINE.fullmatch(text)
+            if match is None:
+                raise ValueError(f"line {number}: not of the form `ID: HOST` or `FIRST-LAST: HOST`: {text}")
+            first, last = int(match[1]), int(match[2] or match[1])
+            if last < first:
+                raise ValueError(f"line {number}: no ids are from {first} to {last}")
+            ranges.append(_Range(first, last, match[3]))
+        return cls(ranges)
+
+    def of(self, ident: int) -> str | None:
+        """The host on which a process is to be; None if that is not said."""
+        for first, last, host in reversed(self._ranges):
+            if first <= ident <= last:
+                return host
+        return None
 
 
 def _read_places(path: Path | None) -> Places:

@@ -1,21 +1,14 @@
-"""The hosts of a run as users name them, what can be done with them, and which process is to be on which host.
+"""The hosts of a run as users name them, and what can be done with them.
 
-May live here: the list of `--hosts`, the file of `--place`, and what the two ways to start agents have in common. May
-not: those ways (remote_hosts/ssh_hosts.py, remote_hosts/dask_cluster.py), and where a process is in the end
-(remote_hosts/host_choice.py).
-
-A line of the file is `ID: HOST` or `FIRST-LAST: HOST`. Blanks don't count, nor do empty lines and those that begin with
-`#`. If several lines name an id, the last one counts.
+May live here: the list of `--hosts`, and what the two ways to start agents have in common. May not: those ways
+(remote_hosts/ssh_hosts.py, remote_hosts/dask_cluster.py), and where a process runs (remote_hosts/placement.py).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from itertools import product
 from typing import Any, NamedTuple, Protocol
-
-# -- hosts -------------------------------------------------------------------------------------------------
 
 
 class Found(NamedTuple):
@@ -86,45 +79,3 @@ def _numbers(ranges: str) -> list[str]:
             raise ValueError(f"not a range of hosts: [{ranges}]")
         numbers += [f"{number:0{len(match[1])}}" for number in range(first, last + 1)]
     return numbers
-
-
-# -- which process is to be on which host ------------------------------------------------------------------
-
-_LINE = re.compile(r"(\d{1,18})\s*(?:-\s*(\d{1,18})\s*)?:\s*(\S(?:.*\S)?)", re.ASCII)
-
-
-class _Range(NamedTuple):
-    first: int
-    last: int
-    host: str
-
-
-class Places:
-    """Where processes are to be, as far as a file says."""
-
-    def __init__(self, ranges: Iterable[_Range] = ()) -> None:
-        self._ranges = list(ranges)
-
-    @classmethod
-    def parse(cls, lines: Iterable[str]) -> Places:
-        """What the lines of a file say. Raises ValueError, with the number of the line, if one of them says nothing."""
-        ranges = []
-        for number, line in enumerate(lines, 1):
-            text = line.strip()
-            if not text or text.startswith("#"):
-                continue
-            match = _LINE.fullmatch(text)
-            if match is None:
-                raise ValueError(f"line {number}: not of the form `ID: HOST` or `FIRST-LAST: HOST`: {text}")
-            first, last = int(match[1]), int(match[2] or match[1])
-            if last < first:
-                raise ValueError(f"line {number}: no ids are from {first} to {last}")
-            ranges.append(_Range(first, last, match[3]))
-        return cls(ranges)
-
-    def of(self, ident: int) -> str | None:
-        """The host on which a process is to be; None if that is not said."""
-        for first, last, host in reversed(self._ranges):
-            if first <= ident <= last:
-                return host
-        return None
