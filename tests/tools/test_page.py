@@ -597,7 +597,7 @@ def test_search_finds_keys_processes_lines_and_answers(page: Any) -> None:
 @pytest.mark.long
 def test_a_link_leads_to_the_place_and_the_choice(lesson: Path, chromium: Any) -> None:
     with opened(chromium, lesson) as page:
-        page.locator("#lines button", has_text="get 10 shoesize").click()
+        page.locator("#lines button", has_text="get 10 shoesize").dispatch_event("click")  # scrolling would redraw it
         use(page, "[data-view=bars]")
         use(page, "[data-axis=time]")
         use(page, "#in")

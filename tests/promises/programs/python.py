@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 import threading
 from pathlib import Path
 
@@ -100,6 +101,9 @@ except DaadkvsError as error:
 server = run.status().servers[0].pid
 assert server is not None
 os.kill(server, signal.SIGSTOP)
+for _ in range(1000):  # a signal takes effect a little later
+    if b"T" in subprocess.check_output(["ps", "-o", "stat=", "-p", str(server)]):
+        break
 try:
     run.put(5, "colour", "blue")
 except Uncertain:
