@@ -1,7 +1,7 @@
 """Whether a graded program has crashed, and which few lines of its stderr say why.
 
 May live here: what counts as a crash, and how interpreters, runtimes and compilers write about failures. May not: what
-a crash costs (grading/scoring.py).
+a crash costs (grading/grader.py).
 
 A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
 stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a

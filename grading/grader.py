@@ -1,21 +1,224 @@
-"""Grading submissions: what was handed in is run with every case, and the marks of its runs are put together.
+"""Grading: each submission is run with every case, each run gets a mark, and the marks add up to a score.
 
-May live here: who is run with what, scores, and what is said about them in words. May not: how a submission is started
-(grading/submissions.py), how a program is run (grading/parallel_runs.py), marks (grading/scoring.py), and
-formats (grading/mark_formats.py).
+May live here: who is run with what, credit and scores, and what is said about them in words. May not: which line
+answers which command (grading/answer_matching.py), how a submission is started (grading/submissions.py) and run
+(grading/parallel_runs.py), and formats (grading/mark_formats.py).
 """
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from grading.case_settings import Case
+from grading.answer_matching import lines_lost, match, read_lines, with_keys
+from grading.case_settings import Answer, Case, to_text
+from grading.crashes import crash_of, last_words
 from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
-from grading.scoring import NOTHING, Difference, Mark, mark
 from grading.submissions import Submission
+
+# -- the mark of one run ---------------------------------------------------------------------------------
+
+_MOST_SHOWN = 3
+_MOST_SENTENCES = 6
+
+NOTHING = "(nothing)"
+"""How an answer without lines is shown."""
+
+
+class Difference(NamedTuple):
+    """A question that was not answered as it should have been."""
+
+    line: int
+    text: str
+    expected: tuple[str, ...]
+    """What would have been right; several are alternatives, and one may have several lines."""
+    came: str
+    why: tuple[str, ...] = ()
+    """Why it had to be so, in sentences."""
+
+
+class Mark(NamedTuple):
+    """What one run of a program is worth."""
+
+    right: bool
+    """Whether it printed what it should, all of it, and nothing else."""
+    gained: int
+    """How many lines of answers are right, less those that nobody had asked for."""
+    total: int
+    """How many there are; 1 if nothing is asked, which silence answers."""
+    differences: tuple[Difference, ...] = ()
+    notes: tuple[str, ...] = ()
+    """What else is to be said about this run, a sentence each."""
+
+    @property
+    def share(self) -> float:
+        """From 0 to 1."""
+        return self.gained / self.total
+
+
+def mark(case: Case, ran: Ran) -> Mark:
+    """Judge what came of a run."""
+    crash = crash_of(case, ran)
+    lines = read_lines(ran.stdout, case.settings.pattern)
+    in_order = ran.ending == "ended" and not crash and (bool(ran.stdout.strip()) or not case.awaited)
+    said, chatter = with_keys(lines, case.keys, case.values if case.settings.pattern else frozenset())
+    free = case.settings.order == "free"
+    matched = match(case.questions, said, case.allowed, free, in_order)
+    whole = case.allowed.nearest([_about(case, *answer) for answer in enumerate(matched.answers)])
+    total = sum(max(1, len(right)) for right in whole) or 1
+    gained = int(in_order and not case.questions) - len(matched.extra)
+    differences = []
+    for number, (came, right) in enumerate(zip(matched.answers, whole, strict=True)):
+        worth = _worth(came, right, free)
+        gained += worth
+        if worth < max(1, len(right)):
+            question = case.questions[number]
+            expected = tuple(_shown([*one.values()]) for one in case.allowed.instead(whole, number)[:_MOST_SHOWN])
+            why = tuple(islice(_why(case, number, came, right, in_order), _MOST_SENTENCES))
+            differences.append(Difference(question.line, to_text(question.text), expected, _shown(came), why))
+    is_right = not differences and not matched.extra and not chatter and in_order
+    errors = [] if is_right else _notes_of_errors(ran)
+    if not crash and ran.ending == "ended" and ran.status and any(one.came == NOTHING for one in differences):
+        errors.insert(0, f"It ended with exit status {ran.status}.")
+    notes = [*_notes(ran, crash), *_notes_of_lines(matched.extra, chatter), *errors]
+    return Mark(is_right, max(0, gained), total, tuple(differences), tuple(notes))
+
+
+def _about(case: Case, number: int, came: Sequence[bytes] | None) -> Answer:
+    """The lines that have come for a question, by their keys. Of several about one key, one that may be right."""
+    found: Answer = {}
+    right = case.allowed.lines[number]
+    for key, line in with_keys(came or (), case.keys)[0]:
+        if key not in found or line in right.get(key, ()):
+            found[key] = line
+    return found
+
+
+def _worth(came: Sequence[bytes] | None, right: Answer, free: bool) -> int:
+    """What an answer counts where this one is right."""
+    if not came:
+        return int(came is not None and not right)
+    places = {line: place for place, line in enumerate(right.values())}
+    found = [places[line] for line in dict.fromkeys(came) if line in places]
+    unsorted = not free and found != sorted(found)
+    return max(1, len(right)) - lines_lost(len(right), len(came), len(found), unsorted)
+
+
+def _why(case: Case, number: int, came: Sequence[bytes] | None, right: Answer, in_order: bool) -> Iterator[str]:
+    """Why a question had to be answered otherwise, as far as that explains the difference.
+
+    *in_order*: whether the program has ended in order.
+    """
+    if came is None and not right:
+        yield "Silence is right here, but nothing that was printed later shows that the program got so far."
+    elif came and sorted(came) == sorted(right.values()):
+        yield "These lines are right, but a store has to be printed in the order of its keys."
+    elif came or in_order:
+        lines = _about(case, number, came)
+        alike = (_unseen(to_text(right[key]), to_text(line)) for key, line in lines.items() if key in right)
+        unseen = next(filter(None, alike), "")
+        if unseen:
+            yield unseen
+            return
+        for key, possible in case.allowed.lines[number].items():
+            line = lines.get(key)
+            if line != right.get(key):
+                if line in possible:
+                    yield f"This could be right about {to_text(key)}, but not together with other answers about it."
+                elif line == key + b":ERR_DEP":
+                    yield "ERR_DEP is right only if the client has put or read a newer value than its servers have."
+                elif line and case.questions[number].key and len(possible) > 1:  # so there are no other reasons
+                    yield _impossible(line[len(key) + 1 :])
+                yield from case.reasons.get(case.questions[number].line, {}).get(key, ())
+
+
+def _impossible(value: bytes) -> str:
+    """Why a get can't have this answer, although several others would be right."""
+    if value == b"ERR_KEY":
+        return "ERR_KEY is right only if the client has neither put nor read this key, and its server lacks it."
+    return "No server that the client may ask had this value then, or the client had put or read a newer one."
+
+
+def _unseen(right: str, came: str) -> str:
+    """Which character is the first that is different in two lines that look alike; empty if they don't."""
+    pairs = enumerate(zip_longest(right, came))
+    place = next((place for place, (one, other) in pairs if one != other), len(right))
+    one, other = right[place : place + 1], came[place : place + 1]
+    is_one_letter = right[place + 1 :] == came[place + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
+    if right == came or not (is_one_letter or _seen(right) == _seen(came)):
+        return ""
+    return f"The first difference is {_named(other)} instead of {_named(one)}."
+
+
+def _seen(text: str) -> str:
+    """What people see of a text."""
+    return "".join(c for c in unicodedata.normalize("NFKC", text) if c.isprintable() and not c.isspace())
+
+
+def _named(character: str) -> str:
+    if not character:
+        return "the end of the line"
+    return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
+
+
+def _shown(answer: Sequence[bytes] | None) -> str:
+    return "\n".join(map(to_text, answer)) if answer else NOTHING
+
+
+def _notes(ran: Ran, crash: str) -> list[str]:
+    """About how the program has ended."""
+    notes = [crash] if crash else []
+    if ran.ending == "time":
+        notes.append(f"It had not ended after {ran.seconds:.0f} s, and was killed.")
+    elif ran.ending == "output":
+        notes.append("It printed more than it may, and was killed.")
+    elif ran.ending == "processes":
+        notes.append("It forked more processes than it may, and was killed.")
+    elif ran.ending == "memory":
+        notes.append("It used more memory than it may, and was killed.")
+    elif ran.ending == "failed":
+        reasons = {2: "there is no such file", 13: "it is not executable", 8: "it is no program, or lacks its #! line"}
+        notes.append(f"It could not be started: {reasons.get(ran.status, f'error {ran.status}')}.")
+    elif ran.ending == "lost":
+        notes.append("It ended the process that watched over it.")
+    if ran.left:
+        notes.append(f"It left {ran.left} process{'es' if ran.left > 1 else ''} running, which were killed.")
+    if b"\0" in ran.stdout or not _is_text(ran.stdout):
+        notes.append("It printed bytes that are no text.")
+    return notes
+
+
+def _is_text(data: bytes) -> bool:
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return False
+    return True
+
+
+def _notes_of_lines(extra: list[bytes], chatter: list[bytes]) -> list[str]:
+    notes = []
+    for lines, one, many in (
+        (extra, "that nobody had asked for", "that nobody had asked for"),
+        (chatter, "that answers nothing", "that answer nothing"),
+    ):
+        if lines:
+            first = to_text(lines[0])
+            first = repr(first if len(first) <= 60 else f"{first[:60]}…")
+            printed = f"{len(lines)} lines {many}, such as {first}" if len(lines) > 1 else f"a line {one}: {first}"
+            notes.append(f"It printed {printed}.")
+    return notes
+
+
+def _notes_of_errors(ran: Ran) -> list[str]:
+    """What it said on stderr, where Python and others say why they have failed."""
+    lines = last_words(ran.stderr)
+    return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []
+
 
 # -- results ------------------------------------------------------------------------------------------------
 

@@ -24,8 +24,7 @@ from pathlib import Path
 
 from control.err_dep_sentences import shown, unbound
 from grading.case_settings import Case, from_text
-from grading.grader import CaseResult, SubmissionResult, printable
-from grading.scoring import NOTHING, Difference
+from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult, printable
 from report.story import MASTER, Story, StoryWrite
 from report.story_from_traces import PRINTED_BYTES, tell
 from report.svg_diagram import draw

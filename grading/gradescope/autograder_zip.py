@@ -32,7 +32,6 @@ _MODULES = (
     "gradescope/run.py",
     "linux_namespaces.py",
     "crashes.py",
-    "scoring.py",
     "sandbox.py",
     "submissions.py",
     "parallel_runs.py",

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from grading.grader import mark
 from grading.sandbox import Ran
-from grading.scoring import mark
 from grading.student_feedback import explain
 from grading.tests_folder import read_suite
 
