@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from grading.grader import points_of, printable
-from grading.gradescope.autograder_zip import fitting, pack
+from grading.gradescope.zip_and_run import fitting, pack
 from grading.sandbox import Limits
 from grading.student_feedback import explain
 from grading.tests_folder import NoSuite, Suite, read_suite
