@@ -31,7 +31,7 @@ from control.option_defaults import Engine
 from control.this_machine import EngineError
 from remote_hosts import agent_start
 from remote_hosts.host_list import Found, natural
-from rpc.socket_stream import why
+from rpc.rpyc_connection import why
 
 ANSWER_SECONDS = 10.0
 """How long schedulers and workers may take to answer, where their machine can be reached."""

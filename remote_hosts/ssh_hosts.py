@@ -23,7 +23,7 @@ from typing import IO, Any
 from control.this_machine import EngineError
 from remote_hosts import agent_start
 from remote_hosts.host_list import Found
-from rpc.socket_stream import why
+from rpc.rpyc_connection import why
 
 ANSWER_SECONDS = 20
 """How long a host may take to let ssh in, where its machine can be reached."""
