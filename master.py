@@ -451,8 +451,8 @@ def _run_commands(arguments: Arguments, master: Master, script: Script | None, p
         # Not before the cluster has forked, so that no other process holds these files, that a run that can't begin
         # leaves an older history as it is, and that the spawner loads its part at the same time.
         if arguments.json:
-            from console.json_output import JsonOutput  # not at the top, nor the witness: both need RPyC
-            from control.err_dep_reasons import Witness
+            from console.json_output import JsonOutput  # not at the top: it needs RPyC
+            from control.why_err_dep import Witness
 
             master.output, master.for_programs = JsonOutput(Witness(lambda: master.cluster)), True
         history = arguments.history or (master.cluster.record / "history" if arguments.record else None)

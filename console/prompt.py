@@ -29,11 +29,11 @@ from console.completion import QUOTED, Suggestion, file_named, files, is_quoted,
 from console.progress import Waiting
 from console.show_and_step import ENTER, Player, ask, read_terminal, single_keys
 from console.text_output import PromptOutput, TextOutput, hidden_when_writing
-from control import err_dep_sentences, grammar
+from control import grammar, why_err_dep
 from control.commands import Cluster
-from control.err_dep_reasons import Witness
 from control.ids_and_connections import Overview
 from control.script_reader import Step
+from control.why_err_dep import Witness
 from rpc import tracing, transport
 
 PROMPT = "daadkvs> "
@@ -340,7 +340,7 @@ class Prompt:
             self._tell(f"(no get has said ERR_DEP{f' in line {line}' if line else ' so far'}{known})")
             return
         width = self.columns()
-        command = err_dep_sentences.shown(found.command.line)
+        command = why_err_dep.shown(found.command.line)
         lines = status.wrapped("", f"{found.where}: {command} says ERR_DEP.", width)
         for reason in found.reasons or ["What the servers had could not be found out."]:
             lines += status.wrapped("- ", reason, width)

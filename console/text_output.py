@@ -3,7 +3,7 @@
 May live here: how an answer, an error and a warning are written as text; writing to the standard streams, completely
 and in order, also where a terminal shows a line of progress at the same time. May not: when something is told, and what
 counts as an error (master.py); objects for programs (console/json_output.py); why a get is ERR_DEP
-(control/err_dep_reasons.py).
+(control/why_err_dep.py).
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from text_encodings import visible
 
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
     from control.commands import Cluster
-    from control.err_dep_reasons import Witness
     from control.ids_and_connections import Overview
+    from control.why_err_dep import Witness
 
 
 # -- answers, errors and warnings --------------------------------------------------------------------------

@@ -434,9 +434,15 @@ class Cluster:
             reachable={ident: frozenset(others).union(links.get(ident, ())) for ident, others in reachable.items()},
         )
 
-    def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
-        """What running servers have under a key: value and timestamp, None for nothing. Silent ones are left out."""
-        (packed,) = self._supervisor.ask_without_killing(("print_version", key))
+    def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None] | None:
+        """What running servers have under a key: value and timestamp, None for nothing. Silent ones are left out.
+
+        Returns None if a server answers nonsense, which the next command will notice.
+        """
+        try:
+            (packed,) = self._supervisor.ask_without_killing(("print_version", key))
+        except transport.Failure:
+            return None
         found: dict[int, tuple[bytes, int] | None] = {}
         for ident, piece in packed.items():
             entries = msgpack.unpackb(piece) if piece else []

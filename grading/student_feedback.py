@@ -22,7 +22,7 @@ from dataclasses import replace
 from html import escape
 from pathlib import Path
 
-from control.err_dep_sentences import shown, unbound
+from control.why_err_dep import shown, unbound
 from grading.case_settings import Case, from_text
 from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult, printable
 from report.story import MASTER, Story, StoryWrite

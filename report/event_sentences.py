@@ -1,7 +1,7 @@
 """What a story says in sentences: what has just happened, for each event, and why an operation was answered as it was.
 
 May live here: sentences that are read off a story that is complete. May not: the events of a trace
-(report/story_from_traces.py), and the sentences that a master says as well (control/err_dep_sentences.py).
+(report/story_from_traces.py), and the sentences that a master says as well (control/why_err_dep.py).
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterator
 from itertools import islice
 
-from control import err_dep_sentences
-from control.err_dep_sentences import capital, line_of, listed, place
+from control import why_err_dep
+from control.why_err_dep import capital, line_of, listed, place
 from messages import Write
 from report.story import ServerAnswer, Story, StoryEvent, StoryOperation, StoryWrite
 
@@ -230,9 +230,9 @@ class Reasons:
         seen = writes[operation.seen] if operation.seen is not None else None
         if seen is not None and operation.seen_by is not None:
             by = self.story.operations[operation.seen_by]
-            yield err_dep_sentences.seen(client, operation.key, err_dep_sentences.Seen(seen.value, by.put, by.where))
+            yield why_err_dep.bound_by(client, operation.key, why_err_dep.Seen(seen.value, by.put, by.where))
         else:
-            yield err_dep_sentences.unbound(client, operation.key)
+            yield why_err_dep.unbound(client, operation.key)
         if not operation.asked:
             yield f"No server answered ({operation.outcome})."
         for asked in operation.asked:
@@ -252,7 +252,7 @@ class Reasons:
         ends = []
         for server in filter(self.story.processes.__contains__, re.findall(r"server \d+", text)):
             end, where = self._end_of(self.story.processes.index(server), number)
-            ends.append(f"; it {end}{err_dep_sentences.place(where)}")
+            ends.append(f"; it {end}{why_err_dep.place(where)}")
         return f"{capital(text)}{''.join(ends)}."
 
     def _explain_put(self, operation: StoryOperation) -> Iterator[str]:
@@ -276,7 +276,7 @@ class Reasons:
     def _explain_answer(self, operation: StoryOperation, asked: ServerAnswer, seen: StoryWrite | None) -> str:
         server, bound = self.story.processes[asked.server], seen is not None
         if asked.standing is None:
-            return err_dep_sentences.had(server, err_dep_sentences.Had(None), bound)
+            return why_err_dep.had(server, why_err_dep.Had(None), bound)
         write = self.story.writes[asked.standing]
         by = self.story.operations[write.operation] if write.operation is not None else None
         author, where = (self.story.processes[by.client], by.where) if by else ("", "")
@@ -285,7 +285,7 @@ class Reasons:
             age = (
                 "same" if asked.standing == operation.seen else "older" if write.timestamp < seen.timestamp else "later"
             )
-        return err_dep_sentences.had(server, err_dep_sentences.Had(write.value, author, where, age), bound)
+        return why_err_dep.had(server, why_err_dep.Had(write.value, author, where, age), bound)
 
     def _explain_where(self, operation: StoryOperation, seen: int) -> Iterator[str]:
         """Explain which servers held what the session asked for, and why the server that it asked did not."""
@@ -310,19 +310,19 @@ class Reasons:
         having = [server for server, write in sorted(held.items()) if self._is_since(write, least)]
         able = [server for server in having if server in running]
         if able:
-            yield err_dep_sentences.somebody_could(self._names(able))
+            yield why_err_dep.somebody_could(self._names(able))
             yield self._explain_way(operation, able)
             return
-        yield err_dep_sentences.NOBODY_COULD
+        yield why_err_dep.NOBODY_COULD
         for server in having:
             end = ("had died", "") if server in found_dead else self._end_of(server, event)
-            yield err_dep_sentences.had_but(self.story.processes[server], *end)
+            yield why_err_dep.had_but(self.story.processes[server], *end)
         for server, started in sorted(lost.items()):
             damaged = "damaged" if "damaged" in self.story.events[started].text else "lost"
             back = f"came back without it{self._line_of(started)}: its disk was {damaged}"
-            yield err_dep_sentences.had_but(self.story.processes[server], back)
+            yield why_err_dep.had_but(self.story.processes[server], back)
         if lost and not having:
-            yield err_dep_sentences.nobody_has(operation.key)
+            yield why_err_dep.nobody_has(operation.key)
 
     def _found_dead_by(self, operation: StoryOperation) -> set[int]:
         """The servers whose deaths this get has noticed. The master says so after the answer, but they were dead."""
@@ -344,8 +344,8 @@ class Reasons:
         components = next((parts for at, parts in reversed(self.story.partitions) if at <= event), [])
         near = [server for server in able if any(server in part and asked & {*part} for part in components)]
         if not near:
-            return err_dep_sentences.PARTITIONED
-        return err_dep_sentences.not_moved(self._names(near))
+            return why_err_dep.PARTITIONED
+        return why_err_dep.not_moved(self._names(near))
 
     def _end_of(self, server: int, event: int) -> tuple[str, str]:
         """How the last life of a server that is down at an event has ended, and in which line."""
@@ -364,7 +364,7 @@ class Reasons:
     def _line_of(self, event: int) -> str:
         """The line of the last command before an event, in brackets."""
         command = self._command_of(event)
-        return f" ({err_dep_sentences.line_of(command.where)})" if command is not None and command.where else ""
+        return f" ({why_err_dep.line_of(command.where)})" if command is not None and command.where else ""
 
     def _names(self, processes: list[int]) -> list[str]:
         return [self.story.processes[process] for process in processes]

@@ -36,7 +36,7 @@ from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import Any
 
-from control.err_dep_sentences import capital, line_of
+from control.why_err_dep import capital, line_of
 from report.story import ScriptLine, Story
 from rpc.tracing import Event, with_vector_clocks
 

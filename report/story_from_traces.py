@@ -26,7 +26,7 @@ from typing import Any
 import msgpack
 
 import router
-from control.err_dep_sentences import shown
+from control.why_err_dep import shown
 from messages import Operation, Stored, Value, Write, outcome_from_flat
 from model import unpack_delta
 from report.event_sentences import Reasons, say

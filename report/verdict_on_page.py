@@ -12,7 +12,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from control.err_dep_sentences import shown
+from control.why_err_dep import shown
 from history_checker.verdict import check
 from outcomes.analysis import outcomes
 from outcomes.text_and_page import answers_text, heading

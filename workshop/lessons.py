@@ -21,7 +21,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from control.err_dep_sentences import capital, listed
+from control.why_err_dep import capital, listed
 from outcomes.analysis import Outcomes, outcomes
 from outcomes.text_and_page import heading, line_text, schedule_of
 from play.lesson_scripts import exercises

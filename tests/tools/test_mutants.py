@@ -441,17 +441,17 @@ MUTANTS = [
     ),
     Mutant(
         "a server that was revived is taken for one that has all that it had shown",
-        "control/err_dep_reasons.py",
+        "control/why_err_dep.py",
         "seen.life == self._lives.get(seen.server, 0)",
         "True",
-        pytest_run("tests/unit/test_err_dep_reasons.py"),
+        pytest_run("tests/unit/test_why_err_dep.py"),
     ),
     Mutant(
         "a server that is silent is thought to have nothing",
-        "control/err_dep_reasons.py",
+        "control/why_err_dep.py",
         "if silent and not able:",
         "if False:",
-        pytest_run("tests/unit/test_err_dep_reasons.py"),
+        pytest_run("tests/unit/test_why_err_dep.py"),
     ),
     Mutant(
         "a server that has changed its process is the same as before",

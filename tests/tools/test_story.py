@@ -16,7 +16,7 @@ import pytest
 from support.scripts import FAULTS, SESSIONS, generated
 from support.terminal import Terminal
 
-from control.err_dep_sentences import shown
+from control.why_err_dep import shown
 from report.html_and_shiviz import SHIVIZ_PARSER, differences, shiviz
 from report.story import Story, StoryOperation
 from report.story_from_traces import tell

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.err_dep_reasons import Witness
 from control.ids_and_connections import ClientOverview, Overview
+from control.why_err_dep import Witness
 from messages import Command, Done, Stored, Unsatisfied, Value
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")

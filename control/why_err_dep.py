@@ -1,26 +1,147 @@
-"""What a master has seen of its sessions, and why a get is ERR_DEP.
+"""Why a get is ERR_DEP, in sentences.
 
-May live here: remembering what each session has put and read, and where; finding the reasons of an ERR_DEP when it is
-answered. May not: the sentences (control/err_dep_sentences.py); what is written where.
+May live here: the sentences, which reports use as well; what each session has put and read, and where; finding the
+reasons of an ERR_DEP. May not: when a get is ERR_DEP (session_guarantees.py); calls; what is written where.
 
-A report has the traces of all processes (report/event_sentences.py). Here is only what the master itself has seen, and
-what the servers say when they are asked, right after the answer. Gossip may have moved something in between, and then
-that is said. So that nothing else may have, `is_sure` says which gets can't be ERR_DEP: others should be under way
-alone.
+A report takes its facts from the traces of all processes (report/event_sentences.py). A running master knows only what
+it has seen itself, and what the servers say when it asks them right after the answer. If gossip has moved a write in
+between, the sentences say so. No other command must move one, so a get that may be ERR_DEP (`is_sure`) runs alone.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
-from typing import NamedTuple, Protocol
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import router
-from control import err_dep_sentences
-from control.err_dep_sentences import shown
-from control.ids_and_connections import Overview
 from messages import Command, Outcome, Stored, Value
-from rpc import transport
+from text_encodings import visible
+
+if TYPE_CHECKING:
+    from control.ids_and_connections import Overview
+
+# -- the sentences ---------------------------------------------------------------------------------------
+
+NOBODY_COULD = "At that moment, no running server could have answered."
+
+PARTITIONED = "No path of links led from there to the servers that were asked: they were in different partitions."
+
+
+SHOWN_BYTES = 200
+"""How many bytes of a key or a value are shown."""
+
+
+class Seen(NamedTuple):
+    """What a session had seen of a key: the value, whether it had put it itself, and where in the script."""
+
+    value: str
+    put: bool
+    where: str
+
+
+class Had(NamedTuple):
+    """What a server had that was asked: the value, None for none; who had put it, and where; "" where nobody knows."""
+
+    value: str | None
+    author: str = ""
+    where: str = ""
+    age: str = ""
+    """Compared with what the session had seen: "older", "same" or "later"; empty where it had seen nothing."""
+
+
+def bound_by(client: str, key: str, what: Seen) -> str:
+    """Which guarantee binds the session."""
+    how, guarantee = ("put", "Read Your Writes") if what.put else ("read", "Monotonic Reads")
+    return (
+        f"{capital(client)} had itself {how} {key} = {what.value}{place(what.where)}. "
+        f"It must not read anything older from now on ({guarantee})."
+    )
+
+
+def unbound(client: str, key: str) -> str:
+    """No guarantee binds the session."""
+    return f"{capital(client)} had neither read nor written {key} before, so any value, or none, is right."
+
+
+def had(server: str, what: Had, bound: bool) -> str:
+    """What a server that was asked had, and what follows; *bound*: whether the session had seen something."""
+    server = capital(server)
+    if what.value is None:
+        answer = f"{server} had no value for it"
+        return f"{answer}, which counts as older than any." if bound else f"{answer}: ERR_KEY."
+    by = f", put by {what.author}{place(what.where)}" if what.author else ""
+    endings = {
+        "older": ". This value is older, so the server must not answer.",
+        "same": ". This is the value that the session had seen.",
+        "later": ". This value is later, so the server may answer.",
+    }
+    return f"{server} had {what.value}{by}{endings.get(what.age, '.')}"
+
+
+def somebody_could(servers: Iterable[str]) -> str:
+    """The sentence that says which servers could have answered."""
+    return f"At that moment, {listed(servers)} could have answered."
+
+
+def not_moved(servers: Iterable[str]) -> str:
+    """The sentence for a write that links could have moved, but that nothing had moved yet."""
+    return (
+        f"Links led from {listed(servers)} to the servers that were asked, "
+        "but neither stabilize nor gossip had moved the write over them yet."
+    )
+
+
+def had_but(server: str, end: str, where: str = "") -> str:
+    """A server had what was asked for, and can't answer: *end* says what became of it, in the line *where*."""
+    line = f" ({line_of(where)})" if where else ""
+    return f"{capital(server)} had it, but {end}{line}."
+
+
+def nobody_has(key: str) -> str:
+    """The sentence for a value that no server has any more."""
+    return f"No server has it any more, so this session gets ERR_DEP until {key} is written again."
+
+
+def had_since(server: str, value: str) -> str:
+    """A server was behind when it was asked, and isn't any more."""
+    return f"{capital(server)} was behind when it was asked; gossip has brought it {value} since then."
+
+
+def are_silent(servers: list[str]) -> str:
+    """The sentence for servers that run and don't answer, so that they may or may not have had it."""
+    are, they, have = ("is", "it", "has") if len(servers) == 1 else ("are", "they", "have")
+    return f"{capital(listed(servers))} {are} silent, so what {they} {have} is unknown."
+
+
+def shown(data: bytes, most: int = SHOWN_BYTES) -> str:
+    """Return a key, a value or a line as text: what is no UTF-8 or acts on a terminal is escaped; it may be cut."""
+    text = visible(data[:most].decode("utf-8", "backslashreplace"))
+    return text if len(data) <= most else f"{text}… ({len(data)} bytes)"
+
+
+def place(where: str) -> str:
+    """Return the place of a command in its script, as a part of a sentence."""
+    return f" in {line_of(where)}" if where else ""
+
+
+def line_of(where: str) -> str:
+    """Return "line 12" for the place of a command, which is "line 12" or "file: line 12"."""
+    return where.rpartition(": ")[2]
+
+
+def listed(names: Iterable[str]) -> str:
+    """List names in a sentence."""
+    names = list(names)
+    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
+
+
+def capital(name: str) -> str:
+    """Return a text as the beginning of a sentence."""
+    return name[:1].upper() + name[1:]
+
+
+# -- the facts, while a run goes on ----------------------------------------------------------------------
 
 PUTS = 100_000
 """Of how many puts it is remembered who made them: the last ones."""
@@ -35,7 +156,7 @@ class Cluster(Protocol):
     def connections(self, client: int) -> tuple[int, ...]:
         """A client's servers, in order; none where there is no such client."""
 
-    def standing(self, key: bytes) -> Mapping[int, tuple[bytes, int] | None]:
+    def standing(self, key: bytes) -> Mapping[int, tuple[bytes, int] | None] | None:
         """What running servers have under a key: value and timestamp, None for nothing; of those that answer."""
 
 
@@ -120,11 +241,8 @@ class Witness:
     def why(self, command: Command) -> list[str]:
         """Why a get was ERR_DEP a moment ago, in sentences; none where a server answers nonsense. Asks all servers."""
         cluster = self._cluster()
-        try:
-            standing = cluster.standing(command.key)
-        except transport.Failure:  # the next command will notice it
-            return []
-        return list(self._reasons(command, standing, cluster.overview()))
+        standing = cluster.standing(command.key)
+        return [] if standing is None else list(self._reasons(command, standing, cluster.overview()))
 
     def _reasons(
         self, command: Command, standing: Mapping[int, tuple[bytes, int] | None], overview: Overview
@@ -133,7 +251,7 @@ class Witness:
         seen = self._sessions.get(client, {}).get(command.key)
         if seen is None:
             return
-        yield err_dep_sentences.seen(f"client {client}", key, err_dep_sentences.Seen(seen.value, seen.put, seen.where))
+        yield bound_by(f"client {client}", key, Seen(seen.value, seen.put, seen.where))
         asked = [server for server in self._cluster().connections(client) if server in overview.links]
         for server in asked:
             if server in standing:
@@ -146,31 +264,29 @@ class Witness:
         if able:
             yield from self._where(able, asked, overview)
         elif not any(found is not None and found[1] >= seen.timestamp for found in standing.values()):
-            yield err_dep_sentences.NOBODY_COULD
+            yield NOBODY_COULD
             yield from self._lost(command.key, seen, standing, overview)
         silent = sorted(overview.links.keys() - standing.keys())
         if silent and not able:
-            yield err_dep_sentences.silent(_names(silent))
+            yield are_silent(_names(silent))
 
     def _had(self, server: int, found: tuple[bytes, int] | None, seen: _Seen) -> str:
         if found is None:
-            return err_dep_sentences.had(f"server {server}", err_dep_sentences.Had(None), bound=True)
+            return had(f"server {server}", Had(None), bound=True)
         value, timestamp = found
         if timestamp >= seen.timestamp:
-            return err_dep_sentences.had_since(f"server {server}", shown(value))
+            return had_since(f"server {server}", shown(value))
         author, where = self._authors.get(timestamp, (None, ""))
         by = "" if author is None else f"client {author}"
-        return err_dep_sentences.had(
-            f"server {server}", err_dep_sentences.Had(shown(value), by, where, "older"), bound=True
-        )
+        return had(f"server {server}", Had(shown(value), by, where, "older"), bound=True)
 
     @staticmethod
     def _where(able: list[int], asked: list[int], overview: Overview) -> Iterator[str]:
         """Sentences that say why a value that other servers have had not reached the servers that were asked."""
-        yield err_dep_sentences.somebody_could(_names(able))
+        yield somebody_could(_names(able))
         parts = router.components(overview.links)
         near = [server for server in able if any(server in part and not part.isdisjoint(asked) for part in parts)]
-        yield err_dep_sentences.not_moved(_names(near)) if near else err_dep_sentences.PARTITIONED
+        yield not_moved(_names(near)) if near else PARTITIONED
 
     def _lost(
         self, key: bytes, seen: _Seen, standing: Mapping[int, tuple[bytes, int] | None], overview: Overview
@@ -182,15 +298,13 @@ class Witness:
                 continue
             if overview.servers.get(server) is None:
                 having = True
-                yield err_dep_sentences.had_but(f"server {server}", *self._ends.get(server, ("had died", "")))
+                yield had_but(f"server {server}", *self._ends.get(server, ("had died", "")))
             elif server in standing:
-                yield err_dep_sentences.had_but(
-                    f"server {server}", "came back without it: its disk was lost or damaged"
-                )
+                yield had_but(f"server {server}", "came back without it: its disk was lost or damaged")
             else:
                 having = True  # it is silent: nobody knows
         if not having:
-            yield err_dep_sentences.nobody_has(shown(key))
+            yield nobody_has(shown(key))
 
 
 def _names(servers: list[int]) -> list[str]:
