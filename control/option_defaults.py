@@ -115,7 +115,7 @@ def _engine_of(arguments: Arguments) -> Engine | None:
 
 def _hosts_of(text: str) -> tuple[str, ...]:
     """The hosts that are listed here, or in the file with this name. Raises CannotBegin."""
-    from remote_hosts.host_list import host_names  # not at the top: few runs have hosts
+    from remote_hosts.ssh_hosts import host_names  # not at the top: few runs have hosts
 
     what = "--hosts"
     try:

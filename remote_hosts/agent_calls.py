@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import select
 import signal
 import socket
@@ -19,10 +20,9 @@ import threading
 import time
 import weakref
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, Protocol
 
 from remote_hosts.agent_start import END_SECONDS
-from remote_hosts.host_list import Found, Way
 from rpc import tls, transport
 from rpc.spawner import start
 from storage import StorageError, folder_of
@@ -34,6 +34,39 @@ UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENE
 
 ACTIVITY_SECONDS = 0.5
 """How long an agent may take to say what a process does."""
+
+
+class Found(NamedTuple):
+    """A host: what it is called, and the address of the Dask worker there, if it has one."""
+
+    name: str
+    worker: str = ""
+
+    @property
+    def ip(self) -> str:
+        """The IP address of that worker; empty without one."""
+        return self.worker.rpartition("://")[2].rpartition(":")[0].strip("[]")
+
+
+class Way(Protocol):
+    """How agents get to hosts. Every method may block; several threads may call them at the same time."""
+
+    def hosts(self) -> list[Found]:
+        """The hosts that there are now. Raises EngineError."""
+
+    def start_agent(self, host: Found, parcel: bytes) -> dict[str, Any]:
+        """Start an agent (`agent_start.deliver`); returns what it says of itself. Raises EngineError."""
+
+    def end_agent(self, host: Found) -> None:
+        """Have the agent that was started last on a host killed, also if it is still being started. Raises nothing."""
+
+    def end(self) -> None:
+        """End what is here of all this: the agents have ended, as far as they can be reached. Raises nothing."""
+
+
+def natural(name: str) -> list[str | int]:
+    """A key by which hosts are sorted, so that worker-2 comes before worker-10."""
+    return [int(part) if part.isdigit() else part for part in re.split("([0-9]+)", name)]
 
 
 class RemoteHost:

@@ -30,7 +30,7 @@ from distributed.security import Security
 from control.option_defaults import Engine
 from control.this_machine import EngineError
 from remote_hosts import agent_start
-from remote_hosts.host_list import Found, natural
+from remote_hosts.agent_calls import Found, natural
 from rpc.rpyc_connection import why
 
 ANSWER_SECONDS = 10.0
@@ -49,7 +49,7 @@ PROGRAM = f"{Path(agent_start.__file__).read_text('utf-8')}\nby_dask(parcel, top
 
 
 class DaskCluster:
-    """A Dask cluster, which is there already (`remote_hosts.host_list.Way`)."""
+    """A Dask cluster, which is there already (`remote_hosts.agent_calls.Way`)."""
 
     def __init__(self, engine: Engine) -> None:
         for name in ("distributed", "asyncio", "tornado"):

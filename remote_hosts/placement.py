@@ -29,8 +29,7 @@ from control.option_defaults import Engine, Settings
 from control.run_directory import Agent, RunDirectory, checkout_hash
 from control.this_machine import EngineError, Host, lacking
 from remote_hosts.agent import Terms
-from remote_hosts.agent_calls import RemoteHost
-from remote_hosts.host_list import Found, Way, natural
+from remote_hosts.agent_calls import Found, RemoteHost, Way, natural
 from rpc import tls, tracing, transport
 from rpc.spawner import Spawner
 from storage import folder_of, holds_store

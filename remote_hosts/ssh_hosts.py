@@ -1,7 +1,7 @@
-"""Hosts that the user reaches by ssh: how agents get there.
+"""Hosts that the user reaches by ssh: how they are listed, and how agents get there.
 
-May live here: the ssh command, and what it says. May not: what runs there (remote_hosts/agent_start.py,
-remote_hosts/agent.py), who is placed where.
+May live here: the list of `--hosts`; the ssh command, and what it says. May not: what runs there
+(remote_hosts/agent_start.py, remote_hosts/agent.py), who is placed where.
 
 It is the user's own ssh that is called, with all that is set for it: names, keys, jump hosts, known hosts. It never
 asks for anything. Its standard input brings the code, and stays open for as long as the agent is wanted: when ssh
@@ -11,18 +11,20 @@ ends, the agent ends as well. Calls to the agent don't go through ssh, but over 
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import socket
 import subprocess
 import tempfile
 import threading
 from collections.abc import Iterable
+from itertools import product
 from pathlib import Path
 from typing import IO, Any
 
 from control.this_machine import EngineError
 from remote_hosts import agent_start
-from remote_hosts.host_list import Found
+from remote_hosts.agent_calls import Found
 from rpc.rpyc_connection import why
 
 ANSWER_SECONDS = 20
@@ -51,7 +53,7 @@ PROGRAM = f"{Path(agent_start.__file__).read_text('utf-8')}\nby_ssh()\n".encode(
 
 
 class SshHosts:
-    """Hosts with these names (`remote_hosts.host_list.Way`)."""
+    """Hosts with these names (`remote_hosts.agent_calls.Way`)."""
 
     def __init__(self, names: Iterable[str], host_timeout: float) -> None:
         """*host_timeout*: how long it may take to reach a host, in seconds. Raises EngineError."""
@@ -152,3 +154,42 @@ def _reason(errors: str) -> str:
     if len(lines) > 1 and lines[-1].startswith("kex_exchange_identification"):
         return lines[-2]  # the last one only says that a jump host can't be used
     return lines[-1] if lines else "ssh has ended"
+
+
+# -- the list of --hosts ---------------------------------------------------------------------------------
+
+MOST_IN_RANGE = 10_000
+"""How many hosts a range may stand for."""
+
+
+def host_names(text: str) -> list[str]:
+    """The hosts in a list such as `alpha,me@beta` or, as Slurm writes it, `node[01-03,07],gpu1`; each once.
+
+    Commas, blanks and line ends separate them. Raises ValueError.
+    """
+    names: dict[str, None] = {}
+    for word in re.split(r"[,\s]+(?![^\[\]]*\])", text):
+        literals = re.split(r"\[([^\[\]]*)\]", word)  # what is in brackets has the odd places
+        if re.search(r"[\[\]]", "".join(literals[::2])):
+            raise ValueError(f"not a host, or a range of hosts: {word!r}")
+        parts = [_numbers(part) if place % 2 else [part] for place, part in enumerate(literals)]
+        names |= dict.fromkeys(map("".join, product(*parts)))
+    names.pop("", None)
+    for name in names:
+        if name.startswith("-"):
+            raise ValueError(f"not a host: {name!r}")
+    if not names:
+        raise ValueError("no host is named")
+    return list(names)
+
+
+def _numbers(ranges: str) -> list[str]:
+    """The numbers in `01-03,07`, with their leading zeros. Raises ValueError."""
+    numbers = []
+    for part in ranges.split(","):
+        match = re.fullmatch(r"([0-9]{1,18})(?:-([0-9]{1,18}))?", part)
+        first, last = (int(match[1]), int(match[2] or match[1])) if match else (0, -1)
+        if match is None or not 0 <= last - first < MOST_IN_RANGE:
+            raise ValueError(f"not a range of hosts: [{ranges}]")
+        numbers += [f"{number:0{len(match[1])}}" for number in range(first, last + 1)]
+    return numbers

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from control.data_directory import DataDirectory
-from remote_hosts.host_list import host_names, natural
+from remote_hosts.agent_calls import natural
 from remote_hosts.placement import Places
+from remote_hosts.ssh_hosts import host_names
 from storage import StorageError
 
 
