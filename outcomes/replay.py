@@ -2,7 +2,7 @@
 
 May live here: when these rooms do what, and which schedule of an output is the shortest and plainest. May not: which
 outputs there are (analysis.py), how a schedule is told (text_and_page.py), and how servers are run in memory, which
-simulator/servers_in_memory.py does.
+simulator/simulated_cluster.py does.
 
 This is what makes an outcome more than an opinion: each schedule that is shown has been played here, and has printed
 that output.
@@ -22,7 +22,7 @@ from outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
 from outcomes.search import Budget, Exhausted, Search, State
 from printed_lines import store_lines
 from server_choice import Session
-from simulator.servers_in_memory import GOSSIP_INTERVAL, Cluster, MemoryLog
+from simulator.simulated_cluster import GOSSIP_INTERVAL, Cluster, MemoryLog
 from vector_clock import Replica, Version
 
 STEPS = 50_000

@@ -26,7 +26,7 @@ from control.stabilize import gather_and_scatter
 from delay_and_loss import NO_SHAPE, Fate, Lane, Shape
 from gossip import Answer, Exchange, GossipLoop, Peer, unpack_request
 from messages import Operation
-from simulator.servers_in_memory import GOSSIP_INTERVAL, Cluster, MemoryLog
+from simulator.simulated_cluster import GOSSIP_INTERVAL, Cluster, MemoryLog
 from vector_clock import Context, Replica
 
 TOPOLOGIES = ("chain", "ring", "star", "tree", "grid", "random", "mesh")

@@ -15,8 +15,7 @@ import router
 from messages import Operation, Write
 from model import Decision
 from parallel_commands import MemberAnswer, Part, ServerGroup
-from simulator.servers_in_memory import GOSSIP_INTERVAL
-from simulator.simulated_cluster import World
+from simulator.simulated_cluster import GOSSIP_INTERVAL, World
 from simulator.simulated_processes import Client, Crash, Server, Violation
 from storage import StorageError, cut_group
 

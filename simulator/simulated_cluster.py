@@ -1,8 +1,11 @@
-"""The world around the real parts: servers that run or not, links between them, gossip on its way, clients.
+"""A cluster in memory: the `Peer` of each server, as it runs in a real process, and what passes between them.
 
-May live here: the state of the simulated cluster, and what happens to it one event at a time, with the checks that
-belong to that event. May not: steps of a schedule (simulation.py), groups and stabilize, which are several events
-(group_calls.py), and a second copy of what the parts do.
+May live here: the state of the cluster, and what happens to it one event at a time. May not: steps of a schedule
+(simulation.py), groups and stabilize, which are several events (group_calls.py), and a copy of what the real parts do.
+
+`Cluster` knows who runs, who is linked to whom, and how an exchange goes on. Whoever builds on it decides how long
+messages take and what becomes of them: gossip_measurements.py, outcomes/replay.py, and `World`, which adds the disks,
+clients, faults and checks of a simulation.
 """
 
 from __future__ import annotations
@@ -10,14 +13,154 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import msgpack
+
 import router
 from delay_and_loss import NO_SHAPE, Fate, Lane, Shape
-from gossip import Answer, Exchange, NotLinked, Peer, unpack_request
+from gossip import Answer, Exchange, GossipLoop, Log, NotLinked, Peer, unpack_request
+from model import Model
+from router import Links
 from simulator.invariants import Promises
-from simulator.servers_in_memory import GOSSIP_INTERVAL, Cluster
 from simulator.simulated_processes import Asked, Background, Client, Crash, Disk, Message, Server, Truth, Violation
 from storage import Storage, StorageError
 from vector_clock import HybridClock, Replica, Version
+
+# -- servers in memory -----------------------------------------------------------------------------------
+
+GOSSIP_INTERVAL = 1.0
+"""That of all servers in memory, in seconds of their time."""
+
+
+class MemoryLog:
+    """A server's log, of which the records are kept in memory."""
+
+    def __init__(self) -> None:
+        self.deltas: list[bytes] = []
+
+    def append(self, delta: bytes, source: Model, group: int | None = None) -> None:
+        self.deltas.append(delta)
+
+    def renew(self, source: Model) -> None:
+        pass
+
+
+class Cluster:
+    """Running servers and their links. It is also what `stabilize` asks for (`control.stabilize.Servers`)."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.peers: dict[int, Peer] = {}
+        self.links = Links()
+        """The book of links, as the master keeps it."""
+        self._told: dict[int, int] = {}  # server -> the number up to which it was told the book
+        self.loops: dict[int, GossipLoop] = {}
+        self.messages = 0
+        """How many messages there were, and how many `bytes` they had."""
+        self.bytes = 0
+
+    def start(self, peer: Peer, log: Log) -> None:
+        """A server starts, linked to all that run."""
+        peer.start(log)
+        server = peer.router.server
+        self.peers[server], self.loops[server], self._told[server] = peer, GossipLoop(peer), 0
+        self.links.start(server, "")
+        self.tell(server)
+
+    def stop(self, server: int) -> None:
+        """The process of a server ends, and its links with it."""
+        neighbours = self.links[server]
+        self.links.kill(server)
+        del self.peers[server], self.loops[server]
+        self.tell(*neighbours)
+
+    def link(self, one: int, other: int) -> None:
+        """Make a link between two servers, if there is none."""
+        if not self.links.are_linked(one, other):
+            self.links.restore(one, other)
+            self.tell(one, other)
+
+    def unlink(self, one: int, other: int) -> None:
+        """Break the link between two servers."""
+        self.links.cut(one, other)
+        self.tell(one, other)
+
+    def tell(self, *servers: int) -> None:
+        """Tell these servers what has changed in the book since they were told last."""
+        for server in servers:
+            self.peers[server].learn_links(self.links.since(self._told[server]), self.now)
+            self._told[server] = self.links.number
+
+    # -- exchanges at once, as stabilize makes them --------------------------------------------------------
+
+    def graph(self) -> Links:
+        """The links between the running servers."""
+        return self.links
+
+    def contexts(self) -> dict[int, bytes]:
+        """What each server knows of; equal contexts are equal bytes. Afterwards all know all links."""
+        self.tell(*self.peers)
+        return {server: msgpack.packb(peer.model.context.flat()) for server, peer in self.peers.items()}
+
+    def pull(self, step: dict[int, list[int]]) -> bool:
+        """Have each of these servers fetch what these neighbours hold."""
+        for server, neighbours in step.items():
+            for neighbour in neighbours:
+                self.fetch(server, neighbour)
+        return True
+
+    def fetch(self, server: int, neighbour: int) -> None:
+        """Have a server fetch all that a neighbour holds."""
+        exchange = self.peers[server].exchange(neighbour)
+        while not exchange.done:
+            exchange.receive(self.answer(exchange), self.now)
+
+    def answer(self, exchange: Exchange) -> Answer | None:
+        """What the neighbour answers to the next request of an exchange."""
+        request = unpack_request(self.packed(exchange.request()))
+        answer = self.peers[exchange.neighbour].answer_pull(request, self.now)
+        return None if answer is None else Answer.from_bytes(self.packed(answer))
+
+    def packed(self, message: list[Any] | None) -> bytes:
+        """A message as it is sent, which is counted."""
+        packed: bytes = msgpack.packb(message)
+        self.messages += 1
+        self.bytes += len(packed)
+        return packed
+
+    # -- gossip, whose messages take a while ---------------------------------------------------------------
+
+    def waits(self, server: int) -> bool:
+        """Whether a server waits for an answer, and begins no other exchange: over a link without a shape."""
+        return any(exchange.link.lanes is None for exchange in self.loops[server].under_way.values())
+
+    def gossip(self, server: int) -> None:
+        """Have a server begin the exchanges that are due."""
+        while not self.peers[server].groups.held and not self.waits(server):
+            exchange = self.loops[server].next(self.now)
+            if exchange is None:
+                return
+            self.ask(server, exchange)
+
+    def ask(self, server: int, exchange: Exchange) -> None:
+        """Send the next request of an exchange; `answered` or `failed` must follow."""
+        raise NotImplementedError
+
+    def answered(self, server: int, exchange: Exchange, answer: Answer | None) -> None:
+        """An answer has come. Raises what `Exchange.receive` raises."""
+        exchange.receive(answer, self.now)
+        if not exchange.done:
+            self.ask(server, exchange)
+            return
+        self.loops[server].done(exchange)
+        self.gossip(server)
+
+    def failed(self, server: int, exchange: Exchange) -> None:
+        """No answer will come."""
+        self.loops[server].failed(exchange, self.now)
+        self.gossip(server)
+
+
+# -- with disks, clients and faults ----------------------------------------------------------------------
 
 SERVERS = 4
 FIRST_CLIENT = 100

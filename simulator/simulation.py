@@ -45,8 +45,7 @@ schedule means something, also when steps are left out. That is what makes sched
 
 After every step, and at the end, `Promises` (invariants.py) checks what docs/reliability.md promises, against `Truth`
 (simulated_processes.py), a record of what has happened. `World` (simulated_cluster.py) is the state in between, made of
-the parts in simulated_processes.py, on top of the `Cluster` (servers_in_memory.py) that runs the servers;
-group_calls.py is how groups and stabilize go in it.
+the parts in simulated_processes.py; group_calls.py is how groups and stabilize go in it.
 """
 
 from __future__ import annotations
@@ -67,8 +66,7 @@ from messages import Command, Operation, Stored, pack_columns
 from parallel_commands import Group, Undone, answer_to_one, may_take_part, pack_answers
 from server_choice import Refused, ServerLost, Session
 from simulator.group_calls import GroupCalls, Interruptions, Stabilizing
-from simulator.servers_in_memory import GOSSIP_INTERVAL
-from simulator.simulated_cluster import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
+from simulator.simulated_cluster import CLIENTS, FIRST_CLIENT, GOSSIP_INTERVAL, SERVERS, SHAPES, World
 from simulator.simulated_processes import Client, Crash, Server, Violation
 from storage import StorageError
 from vector_clock import Version
