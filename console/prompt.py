@@ -1,8 +1,7 @@
 """The prompt: what a user types at a terminal, and what is shown there.
 
 May live here: the prompt's own commands, what is written to the terminal, Ctrl-C. May not: how a line is edited
-(console/line_editor.py), what may come next in it (console/completion.py), what a command means or does, and texts for
-help (console/help.py).
+(console/line_editor.py), help and completion (console/help_and_completion.py), and what a command means or does.
 
 Only the answers of commands are written to stdout. Everything that is written here goes to the terminal itself, and
 errors go to stderr. On a terminal without any capabilities (TERM=dumb), lines are read without editing and colours.
@@ -24,8 +23,19 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Protocol
 
-from console import environment, help, status
-from console.completion import QUOTED, Suggestion, file_named, files, is_quoted, suggestions
+from console import environment, status
+from console.help_and_completion import (
+    EXPLAINED_IN,
+    QUOTED,
+    TOPICS,
+    Suggestion,
+    about,
+    file_named,
+    files,
+    is_quoted,
+    listed,
+    suggestions,
+)
 from console.progress import Waiting
 from console.show_and_step import ENTER, Player, ask, read_terminal, single_keys
 from console.text_output import PromptOutput, TextOutput, hidden_when_writing
@@ -314,14 +324,14 @@ class Prompt:
 
     def _help(self, word: str = "") -> None:
         width = self.columns()
-        known = {name.lower(): name for name in (*grammar.ALL_WORDS, *help.TOPICS, *help.EXPLAINED_IN)}
+        known = {name.lower(): name for name in (*grammar.ALL_WORDS, *TOPICS, *EXPLAINED_IN)}
         if not word:
-            self._tell("\n".join(help.listed(width)))
+            self._tell("\n".join(listed(width)))
         elif word.lower() in known:
-            self._tell("\n".join(help.about(known[word.lower()], width)))
+            self._tell("\n".join(about(known[word.lower()], width)))
         else:
             data = word.encode("utf-8", "surrogateescape")
-            self._master.error(f"help: {grammar.unknown(data, (*grammar.ALL_WORDS, *help.TOPICS))}")
+            self._master.error(f"help: {grammar.unknown(data, (*grammar.ALL_WORDS, *TOPICS))}")
 
     def _status(self) -> None:
         self._master.carrying_out("status")

@@ -12,7 +12,7 @@ import pytest
 from support.pages import data_of
 from support.terminal import PROMPT, Terminal
 
-from console.help import PAGES, TOPICS
+from console.help_and_completion import PAGES, TOPICS
 from control import grammar
 from report.story_from_traces import tell
 from rpc.tracing import read_run

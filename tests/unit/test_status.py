@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from console.completion import hint, suggestions
-from console.help import TOPICS
+from console.help_and_completion import TOPICS, hint, suggestions
 from console.status import draw
 from control import grammar
 from control.ids_and_connections import ClientOverview, Overview
