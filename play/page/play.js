@@ -1,16 +1,12 @@
 // The page of `daadkvs play`: what its parts have to do with each other.
 
-import { Stage } from "./animation.js";
 import { Sea } from "./cluster-picture.js";
-import { Past } from "./cluster-state.js";
-import { colours } from "./colours.js";
-import { offerEditing, offerOpening } from "./dialogs.js";
 import { byId, element } from "./elements.js";
-import { hint } from "./hints.js";
-import { showKeys, showStores } from "./keys-and-stores.js";
-import { connecting, Menu } from "./menus.js";
+import { connecting, Menu, offerEditing, offerOpening } from "./menus-and-dialogs.js";
 import { ask, enter, listen, Refusal } from "./requests.js";
-import { Lines } from "./script-lines.js";
+import { hint, Lines } from "./script-and-hints.js";
+import { Past, Stage } from "./state-and-animation.js";
+import { colours, showKeys, showStores } from "./stores-and-colours.js";
 
 const COMMANDS = [
   "put",

@@ -132,7 +132,7 @@ def test_the_house_can_be_walked_through() -> None:
     """Few modules, each with a name of its own. Programs, which are named as what they do, are not counted."""
     rooms = [
         path.name
-        for path in (*PRODUCT, *(ROOT / "report" / "page").glob("*.js"))
+        for path in (*PRODUCT, *(path for page in PAGES for path in (ROOT / page).glob("*.js")))
         if path.name != "__init__.py" and path.parts[0] not in ("scripts", "checking") and ".min." not in path.name
     ]
     assert len(rooms) <= MOST_MODULES
