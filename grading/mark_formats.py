@@ -1,7 +1,6 @@
 """What results look like: text for people, JSON, CSV, TAP, Markdown for GitHub, and Gradescope's results.json.
 
-May live here: the names, rows and lines that a format has for what is said. May not: what is said (grading/grader.py),
-where it is written.
+May live here: the names, rows and lines of each format, and writing them. May not: what is said (grading/grader.py).
 
 docs/grading.md lists the fields of the JSON. The others are described by testanything.org (version 14), and by
 gradescope-autograders.readthedocs.io ("Autograder Specifications").
@@ -13,12 +12,42 @@ import csv
 import html
 import io
 import json
+import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from grading.case_settings import Case
 from grading.grader import CaseResult, SubmissionResult, points_of, printable
+
+FORMATS = {
+    "json": "all results, for programs",
+    "csv": "a row for each submission",
+    "junit": "JUnit XML",
+    "tap": "Test Anything Protocol",
+    "summary": "Markdown, for GitHub: --summary $GITHUB_STEP_SUMMARY; added to the file's end",
+}
+"""The formats that `write` knows, with their help. Each is an option of `grade`."""
+
+
+def write(
+    form: str, path: str, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
+) -> None:
+    """Write the results in one of `FORMATS`; the path - is standard output. Raises OSError."""
+    makers: dict[str, Callable[[], str]] = {
+        "json": lambda: json.dumps(plain(results, problems), indent=1) + "\n",
+        "csv": lambda: table(results, cases),
+        "junit": lambda: junit(results),
+        "tap": lambda: "\n".join(tap(results)) + "\n",
+        "summary": lambda: github(results, os.path.getsize(path) if os.path.isfile(path) else 0),
+    }
+    made = makers[form]()
+    if path == "-":
+        print(made, end="", flush=True)
+        return
+    with open(path, "a" if form == "summary" else "w", encoding="utf-8") as file:
+        file.write(made)
+
 
 # -- text ---------------------------------------------------------------------------------------------------
 

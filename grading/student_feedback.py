@@ -17,7 +17,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from html import escape
 from pathlib import Path
@@ -171,6 +171,26 @@ figure { margin: 1rem 0; overflow-x: auto }
   svg { max-width: 100%; height: auto }
 }
 """
+
+
+def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> None:
+    """Write a page for each submission, named after it. *progress* is told how far that is. Raises OSError."""
+    stories: dict[str, Story | None] = {}
+
+    def story(case: Case) -> Story | None:
+        if case.name not in stories:
+            stories[case.name] = story_of(case)
+        return stories[case.name]
+
+    folder.mkdir(parents=True, exist_ok=True)
+    written: set[str] = set()
+    for number, result in enumerate(results, 1):
+        progress(f"writing page {number} of {len(results)}")
+        name = result.name.replace("/", "-")
+        name = f"{name} ({number})" if name in written else name  # two students may have one name
+        written.add(name)
+        (folder / f"{name}.html").write_text(page(result, story), "utf-8")
+    progress("")
 
 
 def page(result: SubmissionResult, story_of: Callable[[Case], Story | None]) -> str:

@@ -25,7 +25,7 @@ from typing import TypeVar
 
 from grading.case_settings import Changeable
 from grading.crashes import last_words
-from grading.parallel_runs import Job, Workers
+from grading.parallel_runs import ROOT, Job, Workers
 from grading.sandbox import Input, Limits, Ran
 
 T = TypeVar("T")
@@ -97,7 +97,9 @@ def by_command(text: str, python: str | None = None) -> Submission:
     elif "/" in found[0] and (why := _why_not(program)):
         raise NoSubmission(f"it can't be started: {why}")
     named = [word for word in words if os.path.exists(word)] or words
-    return Submission(Path(named[0]).name, command=tuple(found))
+    own = [os.path.realpath(os.path.join(ROOT, name)) for name in ("master", "master.py")]
+    is_own = os.path.realpath(found[0]) in own  # our own master starts warm, in less than half of the time
+    return Submission(Path(named[0]).name, command=tuple(found), warm=is_own)
 
 
 def prepare(

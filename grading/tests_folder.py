@@ -290,7 +290,18 @@ def _commands(
     return numbers, questions, keys, errors
 
 
-def start_file(folder: Path) -> str:
+def write_start_file(folder: Path) -> Path:
+    """Write a tests.toml to begin with, unless there is one; returns its path. Raises NoSuite."""
+    path, start = folder / FILE, _start_file(folder)
+    try:
+        with path.open("x", encoding="utf-8") as file:
+            file.write(start)
+    except OSError as error:
+        raise NoSuite(f"{path}: {error.strerror}") from error
+    return path
+
+
+def _start_file(folder: Path) -> str:
     """A tests.toml to begin with, for the scripts that are there. Raises NoSuite."""
     names = [_name(path.stem) for path in _files(folder).outputs]
     tests = "\n".join(f"[tests.{_quoted(name)}]\npoints = 1\n" for name in names)

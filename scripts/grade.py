@@ -20,20 +20,17 @@ from console import environment
 environment.enter(__name__)
 
 import argparse
-import json
-import pwd
 import signal
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 from grading.case_settings import Case
 from grading.grader import Grader, SubmissionResult, collect, points_of, printable
-from grading.mark_formats import github, junit, plain, table, tap, text
-from grading.parallel_runs import Workers
+from grading.mark_formats import FORMATS, text, write
+from grading.parallel_runs import Workers, why_not_as
 from grading.sandbox import Limits
-from grading.student_feedback import explain, page, story_of
+from grading.student_feedback import explain, write_pages
 from grading.submissions import (
     NoRoster,
     NoSubmission,
@@ -45,10 +42,9 @@ from grading.submissions import (
     prepare,
     read_class,
 )
-from grading.tests_folder import FILE, NoSuite, Suite, read_suite, start_file
-from report.story import Story
+from grading.tests_folder import FILE, NoSuite, Suite, read_suite, write_start_file
 from rpc.process_table import HAS_PROC
-from scripts.shared import at_least, need, parser_of, run_main, show_progress
+from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
 
 MIB = 1 << 20
 
@@ -62,7 +58,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
         return _init(options.tests)
     if not HAS_PROC:
         return _refuse("grading needs Linux, whose /proc shows all that a program has started")
-    if options.user and (why := _why_not(options.user)):
+    if options.user and (why := why_not_as(options.user)):
         return _refuse(why)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that nothing is left
     try:
@@ -82,7 +78,11 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
         problems += refused
         results = [*_graded(options, suite.cases, submissions, workers)]
     try:
-        _write(options, results, suite.cases, problems)
+        for form in FORMATS:
+            if path := getattr(options, form):
+                write(form, path, results, suite.cases, problems)
+        if options.feedback:
+            write_pages(options.feedback, results, show_progress)
     except OSError as error:
         return _refuse(f"{error.filename or 'standard output'}: {error.strerror}")
     if problems:
@@ -102,34 +102,18 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
         "2 if something could not be graded. docs/grading.md says more.",
     )
     add = parser.add_argument
-    add(
-        "tests",
-        type=Path,
-        metavar="TESTS",
-        help="a folder of scripts, with expected outputs and tests.toml, or without",
-    )
+    add("tests", type=Path, metavar="TESTS", help="a folder of scripts; outputs and tests.toml are optional")
     add("--master", metavar="COMMAND", help="how the program is started; with --submissions, within each of them")
     add("--submissions", type=Path, nargs="+", default=[], metavar="PATH", help="folders or files that were handed in")
-    add(
-        "--class",
-        type=Path,
-        dest="students",
-        metavar="FILE",
-        help="a CSV file of the class, with columns submission and name",
-    )
+    add("--class", type=Path, dest="students", metavar="FILE", help="a CSV file with columns submission and name")
     add("--python", metavar="PYTHON", help="what runs master.py (a Python without additional packages)")
     add("--init", action="store_true", help="only write TESTS/tests.toml, with all settings, to begin with")
     add("--only", nargs="+", default=[], metavar="NAME", help="only these tests")
     add("--runs", type=at_least(1), metavar="N", help="run each test so often, whatever its settings say")
-    add(
-        "--timeout",
-        type=_number(0.001),
-        metavar="SECONDS",
-        help="the time limit of each run, whatever its settings say",
-    )
+    add("--timeout", type=between(0.001), metavar="SECONDS", help="each run's time limit, whatever its settings say")
     add(
         "--per-line",
-        type=_number(0.001),
+        type=between(0.001),
         nargs="?",
         const=0.05,
         metavar="SECONDS",
@@ -137,13 +121,7 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
     )
     limits, usual = parser.add_argument_group("what a program may use"), Limits()
     add = limits.add_argument
-    add(
-        "--memory",
-        type=at_least(1),
-        default=usual.memory >> 20,
-        metavar="MIB",
-        help="memory of each process (%(default)s)",
-    )
+    add("--memory", type=at_least(1), default=usual.memory >> 20, metavar="MIB", help="in each process (%(default)s)")
     add("--processes", type=at_least(1), default=usual.processes, metavar="N", help="processes at a time (%(default)s)")
     add("--output", type=at_least(1), default=usual.output >> 20, metavar="MIB", help="what it prints (%(default)s)")
     add("--user", metavar="NAME", help="whose rights it has; only root can give it others")
@@ -158,44 +136,13 @@ def _add_formats(parser: argparse.ArgumentParser) -> None:
         "formats, besides text on standard output", "FILE may be -, for standard output"
     )
     add = formats.add_argument
-    add("--json", metavar="FILE", help="all results, for programs")
-    add("--csv", metavar="FILE", help="a row for each submission")
-    add("--junit", metavar="FILE", help="JUnit XML")
-    add("--tap", metavar="FILE", help="Test Anything Protocol")
-    add(
-        "--summary",
-        metavar="FILE",
-        help="Markdown, for GitHub: --summary $GITHUB_STEP_SUMMARY; added to the file's end",
-    )
+    for form, about in FORMATS.items():
+        add(f"--{form}", metavar="FILE", help=about)
     add("--feedback", type=Path, metavar="DIR", help="a page for each submission, to be given back with the marks")
     add("--quiet", action="store_true", help="no text")
     parser.add_argument(
-        "--fail-under", type=_number(0, 100), metavar="PERCENT", help="exit status 1 if a score is below"
+        "--fail-under", type=between(0, 100), metavar="PERCENT", help="exit status 1 if a score is below"
     )
-
-
-def _number(least: float, most: float = 1e6) -> Callable[[str], float]:
-    """For argparse: a number within bounds."""
-
-    def number(text: str) -> float:
-        try:
-            found = float(text)
-        except ValueError:
-            found = float("nan")
-        if not least <= found <= most:
-            raise argparse.ArgumentTypeError(f"not a number from {least:g} to {most:g}: {text!r}")
-        return found
-
-    return number
-
-
-def _why_not(user: str) -> str:
-    """Why programs can't have this user's rights; empty if they can."""
-    try:
-        account = pwd.getpwnam(user)
-    except KeyError:
-        return f"there is no user {user}"
-    return "" if os.geteuid() in (0, account.pw_uid) else "only root can give programs the rights of another user"
 
 
 def _refuse(why: str) -> int:
@@ -209,16 +156,10 @@ def _complain(problems: Iterable[str]) -> None:
 
 
 def _init(folder: Path) -> int:
-    path = folder / FILE
     try:
-        start = start_file(folder)
-        with path.open("x", encoding="utf-8") as file:
-            file.write(start)
+        print(f"{write_start_file(folder)} has the settings of all tests; change what you like")
     except NoSuite as error:
         return _refuse(str(error))
-    except OSError as error:
-        return _refuse(f"{path}: {error.strerror}")
-    print(f"{path} has the settings of all tests; change what you like")
     return 0
 
 
@@ -231,7 +172,7 @@ def _submissions(options: argparse.Namespace, suite: Suite, workers: Workers) ->
     """What to grade, ready to be started."""
     if not options.submissions:
         try:
-            return [_warm(by_command(options.master, options.python))]
+            return [by_command(options.master, options.python)]
         except NoSubmission as error:
             return [Submission(options.master, Path(options.master), problem=str(error))]
     named = names_of(options.submissions)
@@ -246,18 +187,11 @@ def _limits(options: argparse.Namespace) -> Limits:
     return Limits(memory=options.memory * MIB, processes=options.processes, output=options.output * MIB)
 
 
-def _warm(submission: Submission) -> Submission:
-    """Have our own master start warm: that takes less than half of the time."""
-    root = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
-    own = [os.path.realpath(os.path.join(root, name)) for name in ("master", "master.py")]
-    return replace(submission, warm=True) if os.path.realpath(submission.command[0]) in own else submission
-
-
 def _graded(
     options: argparse.Namespace, cases: Sequence[Case], submissions: Sequence[Submission], workers: Workers
 ) -> Iterator[SubmissionResult]:
     """Grade everything, and print text about each submission as soon as it is done."""
-    shows = not options.quiet and "-" not in _outputs(options)
+    shows = not options.quiet and all(getattr(options, form) != "-" for form in FORMATS)
     most = len(cases) * sum(not submission.problem for submission in submissions)
     grader = Grader(cases, workers, _limits(options), explain)
 
@@ -274,57 +208,6 @@ def _graded(
     show_progress("")
     if shows and workers.sharing:
         print(workers.sharing)
-
-
-def _outputs(options: argparse.Namespace) -> list[str | None]:
-    return [options.json, options.csv, options.junit, options.tap, options.summary]
-
-
-def _write(
-    options: argparse.Namespace, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
-) -> None:
-    """Write the formats that were asked for. Raises OSError."""
-    if options.json:
-        _put(options.json, json.dumps(plain(results, problems), indent=1) + "\n")
-    if options.csv:
-        _put(options.csv, table(results, cases))
-    if options.junit:
-        _put(options.junit, junit(results))
-    if options.tap:
-        _put(options.tap, "\n".join(tap(results)) + "\n")
-    if options.summary:
-        there = Path(options.summary)
-        _put(options.summary, github(results, there.stat().st_size if there.is_file() else 0), mode="a")
-    if options.feedback:
-        _give_feedback(options.feedback, results)
-
-
-def _give_feedback(folder: Path, results: Sequence[SubmissionResult]) -> None:
-    """Write the pages. Raises OSError."""
-    stories: dict[str, Story | None] = {}
-
-    def story(case: Case) -> Story | None:
-        if case.name not in stories:
-            stories[case.name] = story_of(case)
-        return stories[case.name]
-
-    folder.mkdir(parents=True, exist_ok=True)
-    written: set[str] = set()
-    for number, result in enumerate(results, 1):
-        show_progress(f"writing page {number} of {len(results)}")
-        name = result.name.replace("/", "-")
-        name = f"{name} ({number})" if name in written else name  # two students may have one name
-        written.add(name)
-        _put(str(folder / f"{name}.html"), page(result, story))
-    show_progress("")
-
-
-def _put(name: str, text: str, mode: str = "w") -> None:
-    if name == "-":
-        print(text, end="", flush=True)
-        return
-    with open(name, mode, encoding="utf-8") as file:
-        file.write(text)
 
 
 if __name__ == "__main__":

@@ -117,6 +117,21 @@ def at_least(smallest: int) -> Callable[[str], int]:
     return number
 
 
+def between(least: float, most: float = 1e6) -> Callable[[str], float]:
+    """Return a type for argparse: a number within bounds."""
+
+    def number(text: str) -> float:
+        try:
+            found = float(text)
+        except ValueError:
+            found = float("nan")
+        if not least <= found <= most:
+            raise argparse.ArgumentTypeError(f"not a number from {least:g} to {most:g}: {text!r}")
+        return found
+
+    return number
+
+
 def minutes(text: str) -> float:
     """A type for argparse: a time in minutes, which is returned in seconds."""
     try:
