@@ -25,52 +25,12 @@ environment.enter(__name__, ("msgpack",))
 import argparse
 from collections.abc import Sequence
 
-from console.command_line import reading
-from delay_and_loss import loss_of, time_of
-from scripts.random_scripts import TOPOLOGIES, Plan, Sizes, Workload
-from scripts.shared import at_least, output_gone, parser_of, run_main
-
-
-def _share(text: str) -> float:
-    try:
-        share = float(text)
-    except ValueError:
-        share = -1.0
-    if not 0 <= share <= 1:
-        raise argparse.ArgumentTypeError(f"not a share from 0 to 1: {text!r}")
-    return share
+from scripts.random_scripts import Plan, Workload, add_options
+from scripts.shared import output_gone, parser_of, run_main
 
 
 class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
     """Shows the defaults."""
-
-
-def add_options(parser: argparse.ArgumentParser) -> None:
-    """Add those that say what the script should be like: the fields of a `Plan`."""
-    add = parser.add_argument_group("what the random script is like").add_argument
-    add("--operations", type=at_least(0), default=10_000, metavar="N", help="how many puts and gets")
-    add("--servers", type=at_least(1), default=5, metavar="N", help="how many servers")
-    add("--clients", type=at_least(1), default=5, metavar="N", help="how many clients, spread evenly over the servers")
-    add("--topology", choices=TOPOLOGIES, default="full", help="how servers are linked; tree is a random tree")
-    add("--reads", type=_share, default=0.5, metavar="SHARE", help="the share of gets among puts and gets, from 0 to 1")
-    add("--keys", type=at_least(1), default=100, metavar="N", help="how many keys there are")
-    add("--distribution", choices=("uniform", "zipf"), default="uniform", help="how often each key is chosen")
-    sizes = "the size of a value: N, or MIN-MAX, or a list of these with weights, like 16:90,1000-4000:9,40000:1"
-    add("--value-size", type=reading(Sizes), default="16", metavar="BYTES", help=sizes)
-    add(
-        "--stabilize-every",
-        type=at_least(0),
-        default=1000,
-        metavar="N",
-        help="operations between two calls of stabilize; 0: none",
-    )
-    every = "operations between two %s, on average; 0: none"
-    add("--partition-every", type=at_least(0), default=0, metavar="N", help=every % "partitions or healings")
-    add("--kill-every", type=at_least(0), default=0, metavar="N", help=every % "kills or revivals of a server")
-    add("--move-every", type=at_least(0), default=0, metavar="N", help=every % "moves of a client to another server")
-    add("--delay", type=reading(time_of), default="0ms", metavar="TIME", help="the longest delay of a link")
-    add("--loss", type=reading(loss_of), default="0%", metavar="PERCENT", help="the largest loss of such a link")
-    add("--seed", type=at_least(0), default=0, metavar="N", help="each seed gives another script")
 
 
 def main(words: Sequence[str] | None = None, program: str | None = None) -> int:

@@ -27,8 +27,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from control.script_reader import example_names, script_path
-from scripts import check, generate, report
-from scripts.random_scripts import Plan, Workload
+from scripts import check, report
+from scripts.random_scripts import Plan, Workload, add_options
 from scripts.shared import ROOT, parser_of, run_main
 from text_encodings import NotText, clean
 
@@ -74,7 +74,7 @@ def _options(words: Sequence[str] | None, program: str | None) -> argparse.Names
     add = parser.add_argument
     add("name", metavar="SCRIPT", nargs="?", help="the script (default: a random one); - is standard input")
     add("-o", "--output", metavar="DIR", type=Path, default=Path("lesson"), help="where all files go (default: lesson)")
-    generate.add_options(parser)
+    add_options(parser)
     parser.set_defaults(**dict.fromkeys(Plan._fields))
     options = parser.parse_args(words)
     said = {name: value for name, value in vars(options).items() if name in Plan._fields and value is not None}
@@ -84,7 +84,7 @@ def _options(words: Sequence[str] | None, program: str | None) -> argparse.Names
         options.script = _read(options.name, parser)
     else:
         usual = argparse.ArgumentParser()
-        generate.add_options(usual)
+        add_options(usual)
         plan = {**vars(usual.parse_args([] if said else SHORT.split())), **said}
         options.script = "".join(f"{line}\n" for line in Workload(Plan(**plan)).lines()).encode()
     return options
