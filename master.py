@@ -56,7 +56,6 @@ from control.script_reader import Lines, Script, Step, step_of
 from messages import Command, Outcome
 from parallel_commands import GROUP_BYTES, GROUP_STEPS, Group, Undone
 from rpc import tracing
-from text_encodings import unseen
 
 if TYPE_CHECKING:
     from console.progress import Progress
@@ -65,8 +64,6 @@ if TYPE_CHECKING:
     from control.history import History
 
 __version__ = "0.1.0"
-
-HIDDEN = "the key contains {}, which nobody sees; it belongs to the key"
 
 NO_MEMORY = "could not be started: no memory is left"
 
@@ -105,8 +102,7 @@ class Master:
         """Whether there was any error."""
         self._where = ""
         self._command = ""
-        self._advice: set[str] = set()
-        """What has been said about mistakes in lines."""
+        self.advice = grammar.Advice()
 
     # -- scripts -------------------------------------------------------------------------------------------
 
@@ -180,7 +176,7 @@ class Master:
         """
         self._go_on_with(step, timestamp is None, is_typed)
         if step.error:
-            self.error(self.advised(step.error, step.text))
+            self.error(self.advice.added_to(step.error, step.text))
         elif step.command is None:
             self.output.skip(step)
         elif step.command.name in (grammar.STATUS, grammar.SNAPSHOT):
@@ -189,14 +185,6 @@ class Master:
             self._carry_out(step, step.command, timestamp)
         self._flush()
 
-    def advised(self, error: str, line: bytes) -> str:
-        """The error of a line, and, once a run for each kind of mistake, what mends it."""
-        advice = grammar.mend(line)
-        if not advice or advice in self._advice:
-            return error
-        self._advice.add(advice)
-        return f"{error}{'' if error.endswith('?') else ';'} {advice}"
-
     def _go_on_with(self, step: Step, begins: bool = True, is_typed: bool = False) -> None:
         """Errors are about this step from now on. *begins*: as in `TextOutput.under_way`."""
         self._where = "" if is_typed else f"{step.where}: "
@@ -204,9 +192,8 @@ class Master:
         self.output.under_way(step, begins)
 
     def _carry_out(self, step: Step, command: Command, timestamp: int | None) -> None:
-        if command.key and (hidden := unseen(command.key)) and HIDDEN not in self._advice:
-            self._advice.add(HIDDEN)
-            self.warning(HIDDEN.format(hidden))
+        if warning := self.advice.about_key(command.key):
+            self.warning(warning)
         if tracing.on:
             tracing.event("command", where=step.where, text=command.line)
         if self.history is not None and not self.history.under_way:

@@ -82,6 +82,7 @@ class Run(Protocol):
 
     cluster: Cluster
     output: TextOutput
+    advice: grammar.Advice
 
     def run_line(self, line: bytes, where: str) -> bool:
         """Carry out one line, and print its answer or error; returns whether there was no error."""
@@ -91,9 +92,6 @@ class Run(Protocol):
 
     def carrying_out(self, name: str) -> None:
         """From now on, errors are those of this command, which stands in no script."""
-
-    def advised(self, error: str, line: bytes) -> str:
-        """The error of a line, and what mends it, if that has not been said yet."""
 
     def error(self, text: str) -> None:
         """Show an error."""
@@ -280,7 +278,7 @@ class Prompt:
                 self._tell(QUOTED)
         else:
             word = name.encode("utf-8", "surrogateescape")
-            self._master.error(self._master.advised(grammar.unknown(word, grammar.ALL_WORDS), data))
+            self._master.error(self._master.advice.added_to(grammar.unknown(word, grammar.ALL_WORDS), data))
         return True
 
     def _run_word(self, name: str, rest: str) -> bool:

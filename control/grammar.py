@@ -251,3 +251,26 @@ def mend(line: bytes) -> str:
         return "write ids in the digits 0 to 9"
     hidden = unseen(b" ".join(line.split()[:3]))
     return f"it contains the character {hidden}, which nobody sees" if hidden else ""
+
+
+class Advice:
+    """What a run says about likely mistakes in lines: once for each kind of mistake."""
+
+    def __init__(self) -> None:
+        self._given: set[str] = set()
+        self._has_warned = False
+
+    def added_to(self, error: str, line: bytes) -> str:
+        """The error of a line, followed by what mends it."""
+        advice = mend(line)
+        if not advice or advice in self._given:
+            return error
+        self._given.add(advice)
+        return f"{error}{'' if error.endswith('?') else ';'} {advice}"
+
+    def about_key(self, key: bytes) -> str:
+        """A warning if a key has an invisible character; empty otherwise."""
+        if self._has_warned or not (hidden := unseen(key)):
+            return ""
+        self._has_warned = True
+        return f"the key contains {hidden}, which nobody sees; it belongs to the key"
