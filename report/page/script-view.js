@@ -45,7 +45,7 @@ export class Script {
     });
     this.height = y;
     this.list.style.height = `${y}px`;
-    this.drawn = "";
+    this.list.replaceChildren();
     this.draw();
   }
 
@@ -81,10 +81,11 @@ export class Script {
     const [top, bottom] = printing ? [0, this.height] : [place.scrollTop, place.scrollTop + place.clientHeight];
     const from = Math.max(0, d3.bisectRight(tops, top) - 1 - AROUND);
     const to = Math.min(run.lines.length, d3.bisectRight(tops, bottom) + AROUND);
-    const drawn = [from, to, this.current?.number].join();
-    if (drawn === this.drawn) return;
-    this.drawn = drawn;
-    this.list.replaceChildren(...run.lines.slice(from, to).map((line) => this.item(line)));
+    // A line that stays in sight keeps its button, and with it the focus, or a click that has begun.
+    d3.select(this.list)
+      .selectChildren()
+      .data(run.lines.slice(from, to), (line) => line.number)
+      .join((added) => added.append((line) => this.item(line)));
   }
 
   item(line) {
@@ -114,6 +115,12 @@ export class Script {
   /** Show a line as the one that is looked at. */
   show(line) {
     const focused = this.list.contains(document.activeElement);
+    if (line !== this.current) {
+      d3.select(this.list)
+        .selectChildren()
+        .filter((one) => one === line || one === this.current)
+        .remove();
+    }
     this.current = line;
     if (line !== null) {
       const { scrollTop, clientHeight } = this.place;

@@ -594,10 +594,25 @@ def test_search_finds_keys_processes_lines_and_answers(page: Any) -> None:
     assert page.locator("#find-forth").is_disabled()
 
 
+def test_a_line_of_the_script_keeps_the_focus_and_its_order_while_the_script_scrolls(large, chromium):
+    """A button that is replaced loses the focus, and a click that has begun on it."""
+    with opened(chromium, large) as page:
+        buttons = page.locator("#lines button")
+        held = buttons.nth(buttons.count() // 2).element_handle()
+        held.focus()
+        for pixels in (100, -100):
+            before = page.text_content("#lines")
+            page.eval_on_selector("#lines", "(lines, pixels) => lines.scrollBy(0, pixels)", pixels)
+            page.wait_for_function("before => document.querySelector('#lines').textContent !== before", arg=before)
+            assert held.evaluate("button => button === document.activeElement")
+            numbers = [int(text) for text in page.locator("#lines .number").all_text_contents()]
+            assert numbers == sorted(set(numbers))
+
+
 @pytest.mark.long
 def test_a_link_leads_to_the_place_and_the_choice(lesson: Path, chromium: Any) -> None:
     with opened(chromium, lesson) as page:
-        page.locator("#lines button", has_text="get 10 shoesize").dispatch_event("click")  # scrolling would redraw it
+        page.locator("#lines button", has_text="get 10 shoesize").click()
         use(page, "[data-view=bars]")
         use(page, "[data-axis=time]")
         use(page, "#in")
