@@ -42,7 +42,8 @@ from console.text_output import (
     write_all,
 )
 from control import grammar
-from control.option_defaults import (
+from control.script_reader import Lines, Script, Step, step_of
+from control.settings import (
     Arguments,
     CannotBegin,
     Settings,
@@ -52,7 +53,6 @@ from control.option_defaults import (
     enable_trace,
     settings_of,
 )
-from control.script_reader import Lines, Script, Step, step_of
 from messages import Command, Outcome
 from parallel_commands import GROUP_BYTES, GROUP_STEPS, Group, Undone
 from rpc import tracing

@@ -1,6 +1,6 @@
 """The command line of the master: its options, their help, and which values they accept.
 
-May live here: the parser. May not: the defaults (control/option_defaults.py). A run without options does without this
+May live here: the parser. May not: the defaults (control/settings.py). A run without options does without this
 room, because importing argparse takes longer than using it. Nothing of an option is carried out here.
 """
 
@@ -16,8 +16,8 @@ from typing import Any, NoReturn, TypeVar
 
 from console.text_output import OutputGone, output_gone, say, write_all
 from control import grammar
-from control.option_defaults import ENGINE, Arguments
 from control.script_reader import script_path
+from control.settings import ENGINE, Arguments
 from delay_and_loss import Shape, loss_of, time_of
 from timeouts_and_limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS, STABILIZE_SILENT_SECONDS
 

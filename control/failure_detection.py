@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 import msgpack
 
 from control.ids_and_connections import Client, Members, Server
-from control.option_defaults import Settings
+from control.settings import Settings
 from parallel_commands import MemberAnswer
 from rpc import tracing, transport
 from storage import StorageError

@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from control.grammar import CommandError
-from control.option_defaults import Settings
 from control.run_directory import RunDirectory, check_length
+from control.settings import Settings
 from rpc import process_table, transport
 from rpc.spawner import Roles, Spawner
 from storage import cut_group, folder_of, holds_store

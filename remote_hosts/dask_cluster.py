@@ -27,7 +27,7 @@ from typing import Any
 from distributed import Client, Future
 from distributed.security import Security
 
-from control.option_defaults import Engine
+from control.settings import Engine
 from control.this_machine import EngineError
 from remote_hosts import agent_start
 from remote_hosts.agent_calls import Found, natural

@@ -25,8 +25,8 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from control.data_directory import DataDirectory
 from control.grammar import CommandError
-from control.option_defaults import Engine, Settings
 from control.run_directory import Agent, RunDirectory, checkout_hash
+from control.settings import Engine, Settings
 from control.this_machine import EngineError, Host, lacking
 from remote_hosts.agent import Terms
 from remote_hosts.agent_calls import Found, RemoteHost, Way, natural
