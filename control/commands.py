@@ -109,7 +109,9 @@ class Cluster:
         """Raises EngineError, OSError, StorageError."""
         engine = self._settings.engine
         if engine is None:
-            return ThisMachine(self._settings, self._run, data.read_hosts() if data else {})
+            return ThisMachine(
+                self._settings.data_directory, self._settings.timeout, self._run, data.read_hosts() if data else {}
+            )
         if sys.platform != "linux":
             raise EngineError("several machines (--hosts, --engine) need Linux")
         from remote_hosts.placement import EngineHosts  # not at the top: most runs have no engine

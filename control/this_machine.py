@@ -10,11 +10,11 @@ therefore goes through these methods.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Protocol
 
 from control.grammar import CommandError
 from control.run_directory import RunDirectory, check_length
-from control.settings import Settings
 from rpc import process_table, transport
 from rpc.spawner import Roles, Spawner
 from storage import cut_group, folder_of, holds_store
@@ -109,17 +109,19 @@ class ThisMachine:
     name = ""
     is_lost = False
 
-    def __init__(self, settings: Settings, run: RunDirectory, elsewhere: Mapping[int, str]) -> None:
+    def __init__(
+        self, data_directory: Path | None, timeout: float, run: RunDirectory, elsewhere: Mapping[int, str]
+    ) -> None:
         """Start the run's first process, the spawner. Raises OSError. Forks, so no thread may have been started.
 
         *elsewhere*: server id -> the host on which an earlier run has left its store, if that was another machine.
         """
         self._run = run
         self._elsewhere = elsewhere
-        self._stores = settings.data_directory or run.make_stores()
+        self._stores = data_directory or run.make_stores()
         check_length(self._stores)
         transport.check_place(run.path)
-        self._spawner = Spawner(load_roles, run.path, run.remove_folders, settings.timeout)
+        self._spawner = Spawner(load_roles, run.path, run.remove_folders, timeout)
         try:
             run.note_spawner(self._spawner.pid)
         except OSError:
