@@ -294,7 +294,11 @@ def wait_until(condition: object, what: str, seconds: float = LIMIT_SECONDS, pol
 # -- a browser ---------------------------------------------------------------------------------------------
 
 
-NAMES = {"chromium": ("chromium", "chromium-browser", "google-chrome"), "firefox": ("firefox-esr", "firefox")}
+NAMES = {
+    "chromium": ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"),
+    "firefox": ("firefox-esr", "firefox"),
+}
+"""The programs that will do, the best first: Chromium without its windows needs half of the processor time."""
 
 FLAGS = (
     "--no-sandbox",  # without this it does not run as root

@@ -37,3 +37,13 @@ def use(page: Any, control: str) -> None:
     page.evaluate("document.getElementById('menu').open = true")
     page.click(control)
     page.evaluate("document.getElementById('menu').open = false")
+
+
+def axe(page: Any) -> list[str]:
+    """The faults that axe finds against WCAG 2.2 AA."""
+    from axe_playwright_python.sync_playwright import Axe
+
+    options = {"runOnly": {"type": "tag", "values": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]}}
+    options["resultTypes"] = ["violations"]  # what has passed is not described
+    found = Axe().run(page, options=options).response["violations"]
+    return [f"{one['id']}: {[node['html'][:120] for node in one['nodes'][:3]]}" for one in found]

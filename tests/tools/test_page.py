@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.pages import report, use
+from support.pages import axe, report, use
 from support.scripts import FAULTS, generated
 
 from workshop.driver import ROOT, Conversation, opened, run
@@ -233,15 +233,6 @@ def test_one_colour_means_one_thing_in_the_charts(page: Any) -> None:
     assert len({*page.evaluate(keys)}) == 5
     areas = "[...document.querySelectorAll('#staleness .area')].map((area) => area.getBBox().height)"
     assert page.evaluate(areas) == [pytest.approx(92, abs=1)] * 2  # each for some time; they stand on each other
-
-
-def axe(page: Any) -> list[str]:
-    """The faults that axe finds against WCAG 2.2 AA."""
-    from axe_playwright_python.sync_playwright import Axe
-
-    options = {"runOnly": {"type": "tag", "values": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]}}
-    found = Axe().run(page, options=options).response["violations"]
-    return [f"{one['id']}: {[node['html'][:120] for node in one['nodes'][:3]]}" for one in found]
 
 
 @pytest.mark.long

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.pages import axe
 from support.playing import Played, played, visited
 
 from workshop.driver import processes, run, wait_until
@@ -260,13 +261,7 @@ def test_with_gossip_values_move_by_themselves(chromium: Any, tmp_path: Path) ->
 @pytest.mark.long
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing(scheme: str, play: Played, chromium: Any) -> None:
-    axe = pytest.importorskip("axe_playwright_python.sync_playwright").Axe()
-    options = {"runOnly": {"type": "tag", "values": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]}}
-
-    def faults(page: Any) -> list[str]:
-        found = axe.run(page, options=options).response["violations"]
-        return [f"{one['id']}: {[node['html'][:160] for node in one['nodes'][:3]]}" for one in found]
-
+    pytest.importorskip("axe_playwright_python")
     script = (
         "put 10 colour gold|stabilize|breakConnection 10 0|get 10 shape|put 10 colour red|killServer 4|joinClient 10 1"
     )
@@ -276,10 +271,10 @@ def test_axe_finds_nothing(scheme: str, play: Played, chromium: Any) -> None:
             chromium, play, viewport={"width": width, "height": height}, color_scheme=scheme, bypass_csp=True
         ) as page:
             shown(page, 17)
-            assert faults(page) == []
+            assert axe(page) == []
             assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
             page.mouse.click(*middle(page, 10))
-            assert faults(page) == []
+            assert axe(page) == []
             page.keyboard.press("Escape")
             page.click("#open")
-            assert faults(page) == []
+            assert axe(page) == []
