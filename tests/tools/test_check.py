@@ -33,6 +33,7 @@ GOSSIP = HEADER | {"gossip_interval": 1}
 
 def verdict_of(text: str, folder: Path) -> Verdict:
     path = folder / "history"
+    path.unlink(missing_ok=True)  # ext4 writes a file out at once if it was truncated
     path.write_text(text)
     return check(path)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,9 +16,11 @@ import model
 
 @pytest.fixture
 def folders(tmp_path: Path) -> Iterator[Folders]:
-    made = Folders(tmp_path)
-    yield made
-    made.close()
+    """They are on a file system in memory, where there is one: these tests make and remove thousands of stores."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else tmp_path) as folder:
+        made = Folders(Path(folder))
+        yield made
+        made.close()
 
 
 @pytest.fixture
