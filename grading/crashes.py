@@ -1,7 +1,7 @@
-"""Whether a graded program has crashed, and which few lines of its stderr say why.
+"""How a graded program has ended: whether it has crashed or was killed, and which few lines of its stderr say why.
 
-May live here: what counts as a crash, and how interpreters, runtimes and compilers write about failures. May not: what
-a crash costs (grading/grader.py).
+May live here: what counts as a crash, the sentences about an ending, and how interpreters, runtimes and compilers write
+about failures. May not: when a program is killed (grading/sandbox.py), and what that costs (grading/grader.py).
 
 A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
 stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a
@@ -54,6 +54,33 @@ def crash_of(case: Case, ran: Ran) -> str:
     if not ran.stdout and not case.settings.errors:
         return f"It ended with exit status {ran.status}, and had printed nothing."
     return ""
+
+
+def notes_of_ending(ran: Ran, crash: str) -> list[str]:
+    """How a program has ended, a sentence each. *crash*: what `crash_of` says."""
+    notes = [crash] if crash else []
+    if ran.ending == "time":
+        notes.append(f"It had not ended after {ran.seconds:.0f} s, and was killed.")
+    elif ran.ending == "output":
+        notes.append("It printed more than it may, and was killed.")
+    elif ran.ending == "processes":
+        notes.append("It forked more processes than it may, and was killed.")
+    elif ran.ending == "memory":
+        notes.append("It used more memory than it may, and was killed.")
+    elif ran.ending == "failed":
+        reasons = {2: "there is no such file", 13: "it is not executable", 8: "it is no program, or lacks its #! line"}
+        notes.append(f"It could not be started: {reasons.get(ran.status, f'error {ran.status}')}.")
+    elif ran.ending == "lost":
+        notes.append("It ended the process that watched over it.")
+    if ran.left:
+        notes.append(f"It left {ran.left} process{'es' if ran.left > 1 else ''} running, which were killed.")
+    return notes
+
+
+def notes_of_stderr(ran: Ran) -> list[str]:
+    """What it said on stderr, where Python and others say why they have failed."""
+    lines = last_words(ran.stderr)
+    return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []
 
 
 def last_words(stderr: bytes) -> list[str]:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from grading.answer_matching import lines_lost, match, read_lines, with_keys
 from grading.case_settings import Answer, Case, to_text
-from grading.crashes import crash_of, last_words
+from grading.crashes import crash_of, notes_of_ending, notes_of_stderr
 from grading.parallel_runs import Job, Workers
 from grading.sandbox import Input, Limits, Ran
 from grading.submissions import Submission
@@ -81,10 +81,10 @@ def mark(case: Case, ran: Ran) -> Mark:
             why = tuple(islice(_why(case, number, came, right, in_order), _MOST_SENTENCES))
             differences.append(Difference(question.line, to_text(question.text), expected, _shown(came), why))
     is_right = not differences and not matched.extra and not chatter and in_order
-    errors = [] if is_right else _notes_of_errors(ran)
+    errors = [] if is_right else notes_of_stderr(ran)
     if not crash and ran.ending == "ended" and ran.status and any(one.came == NOTHING for one in differences):
         errors.insert(0, f"It ended with exit status {ran.status}.")
-    notes = [*_notes(ran, crash), *_notes_of_lines(matched.extra, chatter), *errors]
+    notes = [*notes_of_ending(ran, crash), *_notes_of_output(ran.stdout, matched.extra, chatter), *errors]
     return Mark(is_right, max(0, gained), total, tuple(differences), tuple(notes))
 
 
@@ -169,39 +169,16 @@ def _shown(answer: Sequence[bytes] | None) -> str:
     return "\n".join(map(to_text, answer)) if answer else NOTHING
 
 
-def _notes(ran: Ran, crash: str) -> list[str]:
-    """About how the program has ended."""
-    notes = [crash] if crash else []
-    if ran.ending == "time":
-        notes.append(f"It had not ended after {ran.seconds:.0f} s, and was killed.")
-    elif ran.ending == "output":
-        notes.append("It printed more than it may, and was killed.")
-    elif ran.ending == "processes":
-        notes.append("It forked more processes than it may, and was killed.")
-    elif ran.ending == "memory":
-        notes.append("It used more memory than it may, and was killed.")
-    elif ran.ending == "failed":
-        reasons = {2: "there is no such file", 13: "it is not executable", 8: "it is no program, or lacks its #! line"}
-        notes.append(f"It could not be started: {reasons.get(ran.status, f'error {ran.status}')}.")
-    elif ran.ending == "lost":
-        notes.append("It ended the process that watched over it.")
-    if ran.left:
-        notes.append(f"It left {ran.left} process{'es' if ran.left > 1 else ''} running, which were killed.")
-    if b"\0" in ran.stdout or not _is_text(ran.stdout):
-        notes.append("It printed bytes that are no text.")
-    return notes
-
-
 def _is_text(data: bytes) -> bool:
     try:
         data.decode()
     except UnicodeDecodeError:
         return False
-    return True
+    return b"\0" not in data
 
 
-def _notes_of_lines(extra: list[bytes], chatter: list[bytes]) -> list[str]:
-    notes = []
+def _notes_of_output(stdout: bytes, extra: list[bytes], chatter: list[bytes]) -> list[str]:
+    notes = [] if _is_text(stdout) else ["It printed bytes that are no text."]
     for lines, one, many in (
         (extra, "that nobody had asked for", "that nobody had asked for"),
         (chatter, "that answers nothing", "that answer nothing"),
@@ -212,12 +189,6 @@ def _notes_of_lines(extra: list[bytes], chatter: list[bytes]) -> list[str]:
             printed = f"{len(lines)} lines {many}, such as {first}" if len(lines) > 1 else f"a line {one}: {first}"
             notes.append(f"It printed {printed}.")
     return notes
-
-
-def _notes_of_errors(ran: Ran) -> list[str]:
-    """What it said on stderr, where Python and others say why they have failed."""
-    lines = last_words(ran.stderr)
-    return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []
 
 
 # -- results ------------------------------------------------------------------------------------------------
