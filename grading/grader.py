@@ -1,8 +1,8 @@
 """Grading: each submission is run with every case, each run gets a mark, and the marks add up to a score.
 
-May live here: who is run with what, credit and scores, and what is said about them in words. May not: which line
-answers which command (grading/answer_matching.py), how a submission is started (grading/submissions.py) and run
-(grading/parallel_runs.py), and formats (grading/mark_formats.py).
+May live here: who is run with what, credit and scores, and what is wrong with an answer. May not: which line answers
+which command (grading/answer_matching.py), how a submission is started (grading/submissions.py) and run
+(grading/parallel_runs.py), what counts as a crash (grading/crashes.py), and what is printed (grading/mark_formats.py).
 """
 
 from __future__ import annotations
@@ -193,9 +193,6 @@ def _notes_of_output(stdout: bytes, extra: list[bytes], chatter: list[bytes]) ->
 
 # -- results ------------------------------------------------------------------------------------------------
 
-_MOST_DIFFERENCES = 5
-"""How many are told at length."""
-
 
 @dataclass(frozen=True)
 class CaseResult:
@@ -235,50 +232,6 @@ class CaseResult:
     def shown(self) -> Mark:
         """The run that is told about: the worst."""
         return min(self.marks, key=lambda mark: (mark.right, mark.share))
-
-    def summary(self) -> str:
-        """In a few words: how many answers, or runs, were right."""
-        if len(self.marks) > 1:
-            return f"right in {self.right} of {len(self.marks)} runs"
-        mark = self.marks[0]
-        if self.passed:
-            return "right"
-        if not self.case.questions:
-            return "nothing was asked, but not all is as it should be"
-        answers = f"{mark.gained} of {mark.total} lines right"
-        return answers if mark.differences or not mark.notes else f"{answers}, but not all as it should be"
-
-    def story(self) -> Iterator[str]:
-        """What is to be said about what was wrong, line by line."""
-        mark = self.shown
-        for note in mark.notes:
-            yield printable(note)
-        wrong = [one for one in mark.differences if one.came != NOTHING]
-        silent = [one for one in mark.differences if one.came == NOTHING]
-        for difference in sorted(wrong[:_MOST_DIFFERENCES] + silent[:1]):
-            yield from _told(difference)
-        for more, what in ((len(wrong) - _MOST_DIFFERENCES, "answered wrongly"), (len(silent) - 1, "not answered")):
-            if more > 0:
-                yield f"{more} more line{'s were' if more > 1 else ' was'} {what}"
-
-
-def _told(difference: Difference) -> Iterator[str]:
-    yield printable(f"line {difference.line}: {difference.text}")
-    for place, text in enumerate(difference.expected):
-        yield from _labelled("or" if place else "expected", text)
-    yield from _labelled("came", difference.came)
-    yield from _labelled("why", "\n".join(difference.why))
-
-
-def _labelled(label: str, text: str) -> Iterator[str]:
-    for place, line in enumerate(text.split("\n") if text else ()):
-        yield f"    {'' if place else label:10}{printable(line)}"
-
-
-def printable(text: str, most: int = 500) -> str:
-    """A line as every terminal and every parser takes it: what can't be printed is escaped, what is long is cut."""
-    text = text[:most] + "…" if len(text) > most else text
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode("ascii") for c in text)
 
 
 @dataclass(frozen=True)

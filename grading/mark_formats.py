@@ -1,9 +1,9 @@
-"""What results look like: text for people, JSON, CSV, TAP, Markdown for GitHub, and Gradescope's results.json.
+"""What results look like: the text in the terminal, JSON, CSV, JUnit XML, TAP, and Markdown for GitHub.
 
-May live here: the names, rows and lines of each format, and writing them. May not: what is said (grading/grader.py).
+May live here: the names, rows and lines of each format, how a wrong answer is laid out, and writing them. May not: what
+is wrong, and what it costs (grading/grader.py); Gradescope's results.json (grading/gradescope/zip_and_run.py).
 
-docs/grading.md lists the fields of the JSON. The others are described by testanything.org (version 14), and by
-gradescope-autograders.readthedocs.io ("Autograder Specifications").
+docs/grading.md lists the fields of the JSON. TAP is described by testanything.org (version 14).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from grading.case_settings import Case
-from grading.grader import CaseResult, SubmissionResult, points_of, printable
+from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult, points_of
 
 FORMATS = {
     "json": "all results, for programs",
@@ -52,6 +52,10 @@ def write(
 # -- text ---------------------------------------------------------------------------------------------------
 
 
+_MOST_DIFFERENCES = 5
+"""How many are told at length."""
+
+
 def text(result: SubmissionResult) -> Iterator[str]:
     """The lines about one submission."""
     yield f"{printable(result.name)}: {result.score:g} of {result.most:g} points"
@@ -60,9 +64,9 @@ def text(result: SubmissionResult) -> Iterator[str]:
         return
     width = max(len(printable(one.case.name)) for one in result.cases)
     for one in result.cases:
-        yield f"  {_word(one):4}  {printable(one.case.name):{width}}  {_points(one)}  {one.summary()}"
+        yield f"  {_word(one):4}  {printable(one.case.name):{width}}  {_points(one)}  {summary(one)}"
         if not one.passed:
-            yield from (f"          {line}".rstrip() for line in one.story())
+            yield from (f"          {line}".rstrip() for line in mistakes(one))
         else:
             yield from (f"          {printable(note)}" for note in one.shown.notes)
 
@@ -73,6 +77,52 @@ def _word(result: CaseResult) -> str:
 
 def _points(result: CaseResult) -> str:
     return f"{round(result.score, 2):g}/{result.case.settings.points:g}"
+
+
+def summary(result: CaseResult) -> str:
+    """In a few words: how many answers, or runs, were right."""
+    if len(result.marks) > 1:
+        return f"right in {result.right} of {len(result.marks)} runs"
+    mark = result.marks[0]
+    if result.passed:
+        return "right"
+    if not result.case.questions:
+        return "nothing was asked, but not all is as it should be"
+    answers = f"{mark.gained} of {mark.total} lines right"
+    return answers if mark.differences or not mark.notes else f"{answers}, but not all as it should be"
+
+
+def mistakes(result: CaseResult) -> Iterator[str]:
+    """What is to be said about what was wrong, line by line."""
+    mark = result.shown
+    for note in mark.notes:
+        yield printable(note)
+    wrong = [one for one in mark.differences if one.came != NOTHING]
+    silent = [one for one in mark.differences if one.came == NOTHING]
+    for difference in sorted(wrong[:_MOST_DIFFERENCES] + silent[:1]):
+        yield from _told(difference)
+    for more, what in ((len(wrong) - _MOST_DIFFERENCES, "answered wrongly"), (len(silent) - 1, "not answered")):
+        if more > 0:
+            yield f"{more} more line{'s were' if more > 1 else ' was'} {what}"
+
+
+def _told(difference: Difference) -> Iterator[str]:
+    yield printable(f"line {difference.line}: {difference.text}")
+    for place, text in enumerate(difference.expected):
+        yield from _labelled("or" if place else "expected", text)
+    yield from _labelled("came", difference.came)
+    yield from _labelled("why", "\n".join(difference.why))
+
+
+def _labelled(label: str, text: str) -> Iterator[str]:
+    for place, line in enumerate(text.split("\n") if text else ()):
+        yield f"    {'' if place else label:10}{printable(line)}"
+
+
+def printable(text: str, most: int = 500) -> str:
+    """A line as every terminal and every parser takes it: what can't be printed is escaped, what is long is cut."""
+    text = text[:most] + "…" if len(text) > most else text
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode("ascii") for c in text)
 
 
 # -- JSON ---------------------------------------------------------------------------------------------------
@@ -169,9 +219,9 @@ def junit(results: Sequence[SubmissionResult]) -> str:
     # Not at the top: this format alone needs the package.
     from junitparser import Failure, JUnitXml, Properties, Property, TestCase, TestSuite
 
-    def failed(case: TestCase, summary: str, story: str) -> TestCase:
-        failure = Failure(printable(summary))
-        failure.text = story
+    def failed(case: TestCase, message: str, details: str) -> TestCase:
+        failure = Failure(printable(message))
+        failure.text = details
         case.result = [failure]
         return case
 
@@ -180,7 +230,7 @@ def junit(results: Sequence[SubmissionResult]) -> str:
         properties = Properties()  # type: ignore[no-untyped-call]
         properties.add_property(Property("score", f"{result.score:g}/{result.case.settings.points:g}"))
         case.append(properties)  # type: ignore[no-untyped-call]
-        return case if result.passed else failed(case, result.summary(), "\n".join(result.story()))
+        return case if result.passed else failed(case, summary(result), "\n".join(mistakes(result)))
 
     document = JUnitXml("grading")
     for result in results:
@@ -218,10 +268,10 @@ def _diagnosis(result: CaseResult) -> Iterator[str]:
     yield "  ---"
     yield f"  score: {result.score:g}"
     yield f"  max_score: {result.case.settings.points:g}"
-    yield f"  message: {json.dumps(result.summary(), ensure_ascii=False)}"
+    yield f"  message: {json.dumps(summary(result), ensure_ascii=False)}"
     if not result.passed:
         yield "  details:"
-        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in result.story())
+        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in mistakes(result))
     yield "  ..."
 
 
@@ -272,7 +322,7 @@ def _head(result: SubmissionResult) -> Iterator[str]:
     yield "|---|---|---|---|"
     shown = [one for one in result.cases if one.case.settings.visibility == "visible"]
     for one in shown:
-        cells = "✅" if one.passed else "❌", _no_markup(one.case.name), _points(one), _no_markup(one.summary())
+        cells = "✅" if one.passed else "❌", _no_markup(one.case.name), _points(one), _no_markup(summary(one))
         yield f"| {' | '.join(cells)} |"
     yield ""
     hidden = len(result.cases) - len(shown)
@@ -285,7 +335,7 @@ def _details(result: CaseResult) -> Iterator[str]:
     yield f"<details><summary>{html.escape(printable(result.case.name))}</summary>"
     yield ""
     yield "<pre>"
-    yield from (html.escape(line) for line in result.story())
+    yield from (html.escape(line) for line in mistakes(result))
     yield "</pre>"
     yield "</details>"
     yield ""
@@ -295,34 +345,3 @@ def _no_markup(text: str) -> str:
     """Text that Markdown doesn't take for anything else."""
     escaped = html.escape(printable(text), quote=False)
     return "".join(f"\\{c}" if c in "\\`*_|[]#" else c for c in escaped)
-
-
-# -- Gradescope ---------------------------------------------------------------------------------------------
-
-
-def gradescope(result: SubmissionResult) -> dict[str, Any]:
-    """What results.json says; the score is the sum of the tests'."""
-    return {
-        "execution_time": result.seconds,
-        "output": "\n".join([*result.notes, result.problem]).strip(),
-        "output_format": "text",
-        "visibility": "visible",
-        "stdout_visibility": "hidden",
-        "tests": [_gradescope_test(one) for one in result.cases],
-        **({} if result.cases else {"score": 0}),
-    }
-
-
-def _gradescope_test(result: CaseResult) -> dict[str, Any]:
-    settings = result.case.settings
-    return {
-        "name": printable(result.case.name),
-        "number": str(result.number),
-        "score": result.score,
-        "max_score": settings.points,
-        "status": "passed" if result.passed else "failed",
-        "output": "\n".join([result.summary(), *(() if result.passed else result.story())]),
-        "output_format": "text",
-        "tags": list(settings.tags),
-        "visibility": settings.visibility,
-    }

@@ -1,7 +1,7 @@
 """What students are told: why a script has to be answered as it has to be, and a page for each student.
 
 May live here: a run of our own master with a trace, what its story says about each answer, and how the page looks. May
-not: what is right; what is said about a test (grading/grader.py), and how a run is drawn (report/svg_diagram.py).
+not: what is right; what is wrong in a test (grading/grader.py), and how a run is drawn (report/svg_diagram.py).
 
 The reasons for a get are those of the report page (report/event_sentences.py). Those for a printStore say of each key
 who put what stands there and how it came to that server, and which newer write had not reached it. They are true of a
@@ -24,7 +24,8 @@ from pathlib import Path
 
 from control.why_err_dep import shown, unbound
 from grading.case_settings import Case, from_text
-from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult, printable
+from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult
+from grading.mark_formats import printable, summary
 from report.story import MASTER, Story, StoryWrite
 from report.story_from_traces import PRINTED_BYTES, tell
 from report.svg_diagram import draw
@@ -215,7 +216,7 @@ def _page(result: SubmissionResult, story_of: Callable[[Case], Story | None]) ->
             name = name if one.passed else f'<a href="#test-{one.number}">{name}</a>'
             points = f"{round(one.score, 2):g} of {one.case.settings.points:g}"
             mark = '<span class="ok">✓</span>' if one.passed else '<span class="no">✗</span>'
-            yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(one.summary())}</td></tr>"
+            yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(one))}</td></tr>"
         yield "</table>"
     if len(shown) < len(result.cases):
         hidden = len(result.cases) - len(shown)

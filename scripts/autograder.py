@@ -22,8 +22,9 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from grading.grader import points_of, printable
+from grading.grader import points_of
 from grading.gradescope.zip_and_run import fitting, pack
+from grading.mark_formats import printable
 from grading.sandbox import Limits
 from grading.student_feedback import explain
 from grading.tests_folder import NoSuite, Suite, read_suite

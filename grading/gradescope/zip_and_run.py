@@ -1,7 +1,8 @@
 """The autograder for Gradescope: the zip file that a teacher uploads, and what it does there with each submission.
 
-May live here: what is in the file, that its tests fit into the time that there is, Gradescope's folders, and where
-results are written. May not: anything that needs more than Python itself.
+May live here: what is in the file, that its tests fit into the time that there is, Gradescope's folders, and what
+results.json says, by gradescope-autograders.readthedocs.io ("Autograder Specifications"). May not: anything that needs
+more than Python itself.
 
 Everything is worked out beforehand, on the teacher's machine: what each script may print, and why. So Gradescope needs
 Python and nothing else, and no time is lost there.
@@ -20,8 +21,8 @@ from pathlib import Path
 from typing import Any
 
 from grading.case_settings import Case
-from grading.grader import Grader, collect
-from grading.mark_formats import gradescope
+from grading.grader import CaseResult, Grader, SubmissionResult, collect
+from grading.mark_formats import mistakes, printable, summary
 from grading.parallel_runs import Workers
 from grading.sandbox import Limits
 from grading.submissions import Rules, Submission, choose_python, prepare
@@ -59,7 +60,7 @@ def main(source: Path, root: Path) -> int:
         (result,) = collect(submissions, Grader(cases, workers, limits).grade(submissions), cases)
     if workers.sharing:
         print(workers.sharing)  # which Gradescope shows to instructors alone
-    path.write_text(json.dumps(gradescope(result), indent=1), "utf-8")
+    path.write_text(json.dumps(_results(result), indent=1), "utf-8")
     return 0
 
 
@@ -74,6 +75,34 @@ def _student() -> str | None:
         return pwd.getpwnam(STUDENT).pw_name if os.geteuid() == 0 else None
     except KeyError:
         return None
+
+
+def _results(result: SubmissionResult) -> dict[str, Any]:
+    """What results.json says; the score is the sum of the tests'."""
+    return {
+        "execution_time": result.seconds,
+        "output": "\n".join([*result.notes, result.problem]).strip(),
+        "output_format": "text",
+        "visibility": "visible",
+        "stdout_visibility": "hidden",
+        "tests": [_test(one) for one in result.cases],
+        **({} if result.cases else {"score": 0}),
+    }
+
+
+def _test(result: CaseResult) -> dict[str, Any]:
+    settings = result.case.settings
+    return {
+        "name": printable(result.case.name),
+        "number": str(result.number),
+        "score": result.score,
+        "max_score": settings.points,
+        "status": "passed" if result.passed else "failed",
+        "output": "\n".join([summary(result), *(() if result.passed else mistakes(result))]),
+        "output_format": "text",
+        "tags": list(settings.tags),
+        "visibility": settings.visibility,
+    }
 
 
 # -- on the teacher's machine ----------------------------------------------------------------------------
