@@ -23,17 +23,14 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from grading.grader import points_of
-from grading.gradescope.zip_and_run import fitting, pack
+from grading.gradescope.zip_and_run import fitting, pack, time_for_tests
 from grading.mark_formats import printable
 from grading.sandbox import Limits
 from grading.student_feedback import explain
-from grading.tests_folder import NoSuite, Suite, read_suite
+from grading.tests_folder import NoSuite, read_suite
 from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
 
 MIB = 1 << 20
-
-_SHARE = 0.9
-"""How much of Gradescope's time is planned for."""
 
 
 def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -47,7 +44,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
     for problem in suite.problems:
         print(f"error: {printable(problem)}", file=sys.stderr)
     rules = suite.rules_of("", options.master)
-    seconds = _SHARE * options.total_time - _longest_build(suite)
+    seconds = time_for_tests(options.total_time, map(suite.rules_of, ("", *suite.exceptions)))
     if seconds <= 0:
         parser.exit(2, "error: no time is left for tests: build_timeout is as long as --total-time\n")
     cases, factor = fitting(suite.cases, seconds)
@@ -102,12 +99,6 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
     )
     add("--processes", type=at_least(1), default=128, metavar="N", help="processes at a time (128)")
     return parser
-
-
-def _longest_build(suite: Suite) -> float:
-    """How long building a submission may take, in seconds."""
-    rules = map(suite.rules_of, ("", *suite.exceptions))
-    return max((one.build_timeout for one in rules if one.build), default=0.0)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ import os
 import pwd
 import unicodedata
 import zipfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
@@ -126,6 +126,14 @@ _MODULES = (
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """The time of all files, so that the same tests give the same bytes."""
+
+_SHARE = 0.9
+"""How much of Gradescope's time is planned for."""
+
+
+def time_for_tests(total: float, rules: Iterable[Rules]) -> float:
+    """How many of Gradescope's *total* seconds are left for tests, after the longest build that these rules allow."""
+    return _SHARE * total - max((one.build_timeout for one in rules if one.build), default=0.0)
 
 
 def fitting(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float]:
