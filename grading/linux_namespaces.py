@@ -1,7 +1,7 @@
 """What keeping a program apart takes of Linux: a world of its own, and finding and ending all that it has forked.
 
-May live here: system calls, what is read off /proc, and signals to processes that were found there. May not: what is
-run, and why it is to end (grading/sandbox.py).
+May live here: system calls, which folders a program has for itself, what is read off /proc, and signals to processes
+that were found there. May not: what is run, and why it is to end (grading/sandbox.py).
 
 **Namespaces.** With a network of its own, each of thirty submissions can listen on the same fixed port. With process
 ids of its own, all that a submission has forked ends when the first process of that world does, whatever it did to get
@@ -17,11 +17,17 @@ from __future__ import annotations
 import ctypes
 import fcntl
 import os
+import re
+import shutil
 import signal
 import socket
 import struct
+import sys
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -140,6 +146,65 @@ def are_allowed() -> bool:
         pass
     finally:
         os._exit(status)
+
+
+# -- folders for temporary files ----------------------------------------------------------------------------
+
+TEMPORARY = tuple(place for place in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(place))
+"""Where programs write whatever TMPDIR says."""
+
+
+@lru_cache
+def private_folders(
+    command: Sequence[str], origin: Path | None, work: Path, variables: Sequence[str]
+) -> tuple[list[str], list[str]]:
+    """Which of these folders a program can have for itself, and the folders below them that it sees all the same.
+
+    It needs what its command names, the Python that runs us, and what was handed in, to which its files may refer. Each
+    is there with all that stands around it, up to the folder for temporary files. A program that lies in that folder
+    itself may need everything there, so it can't have one of its own.
+
+    *variables*: the names of those that it gets of our environment, which may name paths as well.
+    """
+    named = "\n".join(_named(command, origin, work, variables)).replace(str(work), ".")
+    private, kept = [], [str(work.parent)]
+    for place in TEMPORARY:
+        found = [entry for entry in os.scandir(place) if _names(named, entry.path)]
+        if all(entry.is_dir() for entry in found) and not _names(named, place, alone=True):
+            private.append(place)
+            kept += [entry.path for entry in found]
+    return private, [path for path in kept if path.startswith(tuple(f"{place}/" for place in private))]
+
+
+def _named(command: Sequence[str], origin: Path | None, work: Path, variables: Sequence[str]) -> Iterator[str]:
+    """Texts with the paths of all that a program needs."""
+    yield from (os.environ[name] for name in variables if name in os.environ)
+    words = [*command, sys.prefix, sys.base_prefix, *sys.path]  # where its packages may be, too
+    if origin and origin.is_dir():
+        words.append(str(origin))
+    program = str(work / command[0]) if "/" in command[0] else shutil.which(command[0]) or command[0]
+    words.append(program)
+    with suppress(OSError), open(program, "rb") as file:
+        start = file.readline(256)
+        words += os.fsdecode(start[2:]).split() if start.startswith(b"#!") else []
+    for word in words:
+        yield word
+        yield from _steps(str(work / word))
+
+
+def _steps(path: str) -> Iterator[str]:
+    """A path, and where it leads, one link after the other."""
+    path = os.path.normpath(path)
+    yield path
+    link = next((place for place in (*map(str, reversed(Path(path).parents)), path) if os.path.islink(place)), None)
+    if link and os.path.exists(path):  # which links in a circle don't
+        yield from _steps(os.path.join(os.path.dirname(link), os.readlink(link)) + path[len(link) :])
+
+
+def _names(text: str, path: str, alone: bool = False) -> bool:
+    """Whether a text names a path, or one below it. *alone*: only the path itself."""
+    more = r"/?(?![\w.+@~%/-])" if alone else r"(?![\w.+@~%-])"
+    return path in text and re.search(r"(?<![\w.+@~%/-])" + re.escape(path) + more, text) is not None
 
 
 # -- descendants --------------------------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 """Many programs at a time, each run by a worker: a process of ours that runs one program after another.
 
-May live here: starting workers, who gets which job, what a worker does from its start to its end, and which folders its
-programs see. May not: limits and the end of a program (grading/sandbox.py), and what an output is worth.
+May live here: starting workers, who gets which job, what a worker does from its start to its end, and the folder where
+its programs start. May not: limits and the end of a program (grading/sandbox.py), and what an output is worth.
 
 A worker has one thread, so that it may fork and go on in Python, and it is the subreaper of what it runs, so that all
 that descends from it belongs to one program. It is a Python of its own that imports little: all that a worker has is
@@ -15,7 +15,6 @@ import io
 import os
 import pickle
 import pwd
-import re
 import select
 import shutil
 import signal
@@ -23,15 +22,14 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
-from functools import cached_property, lru_cache
+from collections.abc import Iterable, Iterator
+from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
 from grading import linux_namespaces
-from grading.linux_namespaces import become_subreaper, end_descendants, end_with_parent
+from grading.linux_namespaces import TEMPORARY, become_subreaper, end_descendants, end_with_parent, private_folders
 from grading.sandbox import VARIABLES, Input, Limits, Own, Program, Ran, run
 
 ENDING = (signal.SIGINT, signal.SIGTERM)
@@ -79,15 +77,6 @@ class _Worker(NamedTuple):
         """Have it carry out a job. Raises OSError if it has ended."""
         pickle.dump(job._replace(token=None), self.stream)
         self.stream.flush()
-
-
-def why_not_as(user: str) -> str:
-    """Why programs can't have this user's rights; empty if they can."""
-    try:
-        account = pwd.getpwnam(user)
-    except KeyError:
-        return f"there is no user {user}"
-    return "" if os.geteuid() in (0, account.pw_uid) else "only root can give programs the rights of another user"
 
 
 class Workers:
@@ -267,9 +256,9 @@ class _Room:
                 variables["TMPDIR"] = os.environ.get("TMPDIR", "/tmp")
             # Our own program listens on no port, and gets away from nobody.
             isolated = isolated and own is None and not job.builds
-            private, kept = _places(job.command, job.origin, work) if isolated else ([], [])
+            private, kept = private_folders(job.command, job.origin, work, VARIABLES) if isolated else ([], [])
             program = Program(job.command, work, variables, job.limits, isolated, self._user, own, private, kept)
-            shared = [place for place in _TEMPORARY if place not in private]
+            shared = [place for place in TEMPORARY if place not in private]
             shared += [] if isolated else ["the network"]
             ran = run(program, job.given)
             if job.builds and job.folder and (ran.ending, ran.status) == ("ended", 0):
@@ -289,61 +278,6 @@ class _Room:
                 folder.mkdir()
         if self._user:
             _give(self.folder, pwd.getpwnam(self._user))
-
-
-# -- folders for temporary files ----------------------------------------------------------------------------
-
-_TEMPORARY = tuple(place for place in ("/tmp", "/var/tmp", "/dev/shm") if os.path.isdir(place))
-"""Where programs write whatever TMPDIR says."""
-
-
-@lru_cache
-def _places(command: Sequence[str], origin: Path | None, work: Path) -> tuple[list[str], list[str]]:
-    """Which of these folders a program can have for itself, and the folders below them that it sees all the same.
-
-    It needs what its command names, the Python that runs us, and what was handed in, to which its files may refer. Each
-    is there with all that stands around it, up to the folder for temporary files. A program that lies in that folder
-    itself may need everything there, so it can't have one of its own.
-    """
-    named = "\n".join(_named(command, origin, work)).replace(str(work), ".")
-    private, kept = [], [str(work.parent)]
-    for place in _TEMPORARY:
-        found = [entry for entry in os.scandir(place) if _names(named, entry.path)]
-        if all(entry.is_dir() for entry in found) and not _names(named, place, alone=True):
-            private.append(place)
-            kept += [entry.path for entry in found]
-    return private, [path for path in kept if path.startswith(tuple(f"{place}/" for place in private))]
-
-
-def _named(command: Sequence[str], origin: Path | None, work: Path) -> Iterator[str]:
-    """Texts with the paths of all that a program needs."""
-    yield from (os.environ[name] for name in VARIABLES if name in os.environ)
-    words = [*command, sys.prefix, sys.base_prefix, *sys.path]  # where its packages may be, too
-    if origin and origin.is_dir():
-        words.append(str(origin))
-    program = str(work / command[0]) if "/" in command[0] else shutil.which(command[0]) or command[0]
-    words.append(program)
-    with suppress(OSError), open(program, "rb") as file:
-        start = file.readline(256)
-        words += os.fsdecode(start[2:]).split() if start.startswith(b"#!") else []
-    for word in words:
-        yield word
-        yield from _steps(str(work / word))
-
-
-def _steps(path: str) -> Iterator[str]:
-    """A path, and where it leads, one link after the other."""
-    path = os.path.normpath(path)
-    yield path
-    link = next((place for place in (*map(str, reversed(Path(path).parents)), path) if os.path.islink(place)), None)
-    if link and os.path.exists(path):  # which links in a circle don't
-        yield from _steps(os.path.join(os.path.dirname(link), os.readlink(link)) + path[len(link) :])
-
-
-def _names(text: str, path: str, alone: bool = False) -> bool:
-    """Whether a text names a path, or one below it. *alone*: only the path itself."""
-    more = r"/?(?![\w.+@~%/-])" if alone else r"(?![\w.+@~%-])"
-    return path in text and re.search(r"(?<![\w.+@~%/-])" + re.escape(path) + more, text) is not None
 
 
 def _give(folder: Path, account: pwd.struct_passwd) -> None:

@@ -158,6 +158,15 @@ def run(program: Program, given: Input) -> Ran:
     return running.result()
 
 
+def why_not_as(user: str) -> str:
+    """Why programs can't have this user's rights; empty if they can."""
+    try:
+        account = pwd.getpwnam(user)
+    except KeyError:
+        return f"there is no user {user}"
+    return "" if os.geteuid() in (0, account.pw_uid) else "only root can give programs the rights of another user"
+
+
 # -- in the worker ------------------------------------------------------------------------------------------
 
 
