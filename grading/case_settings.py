@@ -1,8 +1,9 @@
-"""A case: a script with what may be asked of it, what it may print, and how it counts.
+"""The settings of grading, and a case: a script with what may be asked of it, what it may print, and how it counts.
 
-May live here: the values that grading works with, what a teacher may say of a test, how lines are read as a right
-output, and how cases are kept as JSON, so that a machine without Daadkvs can grade. May not: where cases and their
-settings stand (grading/tests_folder.py), and finding out what is right (grading/expected_output.py).
+May live here: what a teacher may say of tests and submissions, in tests.toml or in the header of a script, with the
+defaults and what --init writes; how lines are read as a right output; and how cases are kept as JSON, so that a machine
+without Daadkvs can grade. May not: files (grading/tests_folder.py), and finding out what is right
+(grading/expected_output.py).
 
 Bytes are kept as text in which each byte that isn't UTF-8 stands as a lone surrogate (PEP 383).
 """
@@ -10,6 +11,8 @@ Bytes are kept as text in which each byte that isn't UTF-8 stands as a lone surr
 from __future__ import annotations
 
 import re
+import tomllib
+import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
 from functools import cached_property
@@ -80,6 +83,21 @@ class Settings(Changeable):
         return bool(self.pattern) and "key" not in re.compile(self.pattern).groupindex
 
 
+@dataclass(frozen=True)
+class Rules(Changeable):
+    """What a teacher says of submissions. docs/grading.md explains each to teachers."""
+
+    master: str = ""
+    """The command that starts it in its folder; otherwise that is `./master`, or else `master.py`."""
+    build: str = ""
+    build_timeout: float = 120.0
+    """Seconds."""
+    files: tuple[str, ...] = ()
+    """What has to be in it; each may be a pattern, such as `*.pdf`."""
+    pattern: str = ""
+    """Takes the place of the tests' own."""
+
+
 _CHOICES = {"visibility": VISIBILITIES, "order": ORDERS, "conflicts": CONFLICTS, "credit": CREDITS}
 
 
@@ -107,6 +125,104 @@ def _checked(name: str, value: Any, example: Any) -> Any:
         if "value" not in groups:
             raise BadSetting(f"the pattern {value!r} lacks the group (?P<value>…)")
     return value
+
+
+# -- tests.toml, and the header of a script -----------------------------------------------------------------
+
+_HEADER = re.compile(r"#:(.*)")
+
+
+@dataclass(frozen=True)
+class SettingsFile:
+    """What tests.toml says."""
+
+    defaults: Settings = field(default_factory=Settings)
+    tests: dict[str, dict[str, Any]] = field(default_factory=dict)
+    rules: Rules = field(default_factory=Rules)
+    submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
+
+    def of_test(self, name: str, lines: list[bytes]) -> Settings:
+        """The settings of the script with these lines. Raises BadSetting.
+
+        What stands in [tests.NAME] counts more than the script's own header, and that more than [defaults].
+        """
+        return self.defaults.changed(_header(lines)).changed(self.tests.get(name, {}))
+
+
+_OF_SUBMISSIONS = {one.name for one in fields(Rules)} - {one.name for one in fields(Settings)}
+"""Which of the [defaults] are about submissions."""
+
+
+def read_tables(tables: dict[str, Any]) -> SettingsFile:
+    """What the tables of the file say. All is checked now, so that a mistake is told once. Raises BadSetting."""
+    unknown = tables.keys() - {"defaults", "tests", "submissions"}
+    if unknown:
+        known = "[defaults], [tests.NAME] and [submissions.NAME]"
+        raise BadSetting(f"there are tables {known}, but no {sorted(unknown)[0]!r}")
+    named: dict[str, dict[str, Any]] = {}
+    for kind, settings in (("tests", Settings()), ("submissions", Rules())):
+        table = tables.get(kind, {})
+        if not isinstance(table, dict) or not all(isinstance(one, dict) for one in table.values()):
+            raise BadSetting(f"settings stand in tables [{kind}.NAME]")
+        for name, given in table.items():
+            try:
+                settings.changed(given)
+            except BadSetting as error:
+                raise BadSetting(f"{kind.removesuffix('s')} {name!r}: {error}") from None
+        named[kind] = {composed(name): given for name, given in table.items()}
+    defaults = tables.get("defaults", {})
+    if not isinstance(defaults, dict):
+        raise BadSetting("[defaults] is a table")
+    rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _OF_SUBMISSIONS}
+    others = {name: value for name, value in defaults.items() if name not in rules}
+    return SettingsFile(Settings().changed(others), named["tests"], Rules().changed(rules), named["submissions"])
+
+
+def composed(written: str) -> str:
+    """A name with each letter as one character: on a Mac, files may have the accent behind the letter."""
+    return unicodedata.normalize("NFC", written)
+
+
+def _header(lines: list[bytes]) -> dict[str, Any]:
+    """The settings in the first lines of a script."""
+    found = []
+    for line in lines:
+        text = line.decode("utf-8", "replace")
+        setting = _HEADER.match(text)
+        if setting:
+            found.append(setting[1].strip())
+        elif text.strip() and not text.startswith("#"):
+            break
+    try:
+        return tomllib.loads("\n".join(found))
+    except tomllib.TOMLDecodeError as error:
+        raise BadSetting(f"its header is not TOML: {error}") from None
+
+
+def start_file(names: Iterable[str]) -> str:
+    """A tests.toml to begin with, for the tests of these names."""
+    tests = "\n".join(f"[tests.{_quoted(name)}]\npoints = 1\n" for name in names)
+    return f"""\
+# The settings of the tests in this folder; docs/grading.md explains them.
+
+[defaults]
+timeout = 10            # seconds
+runs = 1                # how often each test is run
+credit = "answers"      # each right answer counts; or "script": all or nothing
+visibility = "visible"  # or "hidden", "after_due_date", "after_published"
+order = "sorted"        # of what printStore prints; or "free"
+conflicts = "last put"  # stands after concurrent puts; or "any, but everywhere the same"
+# build = "make"        # what builds a submission, once
+# master = "./master"   # what starts it
+
+{tests}"""
+
+
+def _quoted(name: str) -> str:
+    """A name as a key of TOML."""
+    if re.fullmatch(r"[A-Za-z0-9_-]+", name):
+        return name
+    return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
 # -- what is right ------------------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 """Submissions: what somebody has handed in, how it is started, and whose it is.
 
-May live here: what a teacher says of submissions, building them, finding the program in a folder, a zip file or a file,
-its command, and why it can't be started; the list of a class. May not: how it is run (grading/parallel_runs.py), and
-what it is worth (grading/grader.py).
+May live here: building submissions, finding the program in a folder, a zip file or a file, its command, and why it
+can't be started; the list of a class. May not: its settings (grading/case_settings.py), how it is run
+(grading/parallel_runs.py), and what it is worth (grading/grader.py).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from grading.case_settings import Changeable
+from grading.case_settings import Rules
 from grading.crashes import last_words
 from grading.parallel_runs import ROOT, Job, Workers
 from grading.sandbox import Input, Limits, Ran
@@ -44,21 +44,6 @@ _KEPT_CHARACTERS = 20_000
 
 class NoSubmission(Exception):
     """There is nothing to grade; the text says why."""
-
-
-@dataclass(frozen=True)
-class Rules(Changeable):
-    """What a teacher says of submissions. docs/grading.md explains each to teachers."""
-
-    master: str = ""
-    """The command that starts it in its folder; otherwise that is `./master`, or else `master.py`."""
-    build: str = ""
-    build_timeout: float = 120.0
-    """Seconds."""
-    files: tuple[str, ...] = ()
-    """What has to be in it; each may be a pattern, such as `*.pdf`."""
-    pattern: str = ""
-    """Takes the place of the tests' own."""
 
 
 @dataclass(frozen=True)

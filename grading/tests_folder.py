@@ -1,7 +1,7 @@
 """A folder of scripts, each of which is a test, and what is said about them beside it.
 
-May live here: which files are tests, where settings stand, and what is wrong with either. May not: what is right
-(grading/expected_output.py), and what a setting may be (grading/case_settings.py).
+May live here: which files are tests, reading them, and why one is left out. May not: what is right
+(grading/expected_output.py), and which settings there are, and which of them count (grading/case_settings.py).
 
     tests/
         sessions.txt      a script; its first lines may be settings: `#: points = 2`, as in TOML
@@ -9,31 +9,24 @@ May live here: which files are tests, where settings stand, and what is wrong wi
                           (sessions.ans, sessions.txt.out, sessions_expected.txt and the like are taken for it, too)
         tests.toml        settings of all tests in [defaults], and of one in [tests.sessions];
                           of all submissions in [defaults], too, and of one in [submissions.ann]
-
-What stands in [tests.NAME] counts more than the script's own header, and that more than [defaults].
 """
 
 from __future__ import annotations
 
 import re
 import tomllib
-import unicodedata
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from control.grammar import CommandError, parse
-from grading.case_settings import BadSetting, Case, Question, Settings
+from grading.case_settings import BadSetting, Case, Question, Rules, SettingsFile, composed, read_tables, start_file
 from grading.expected_output import BadExpectation, allowed, allowed_by_output
-from grading.submissions import Rules
 from text_encodings import NotText, clean, unseen
 
 FILE = "tests.toml"
 SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
 """How names of scripts end."""
-
-_HEADER = re.compile(r"#:(.*)")
 
 _OUTPUT = re.compile(r"(.+)[._-](out|output|ans|answers?|expected)(\.[a-z]+)?", re.IGNORECASE)
 """The name of an expected output; it begins with that of its script, with or without the ending."""
@@ -60,7 +53,7 @@ class Suite(NamedTuple):
     def rules_of(self, submission: str, master: str | None = None) -> Rules:
         """The rules for a submission. *master*: the command for all that have none of their own."""
         rules = self.rules.changed({"master": master}) if master else self.rules
-        return rules.changed(self.exceptions.get(_name(submission), {}))
+        return rules.changed(self.exceptions.get(composed(submission), {}))
 
 
 class _BadTest(Exception):
@@ -79,11 +72,13 @@ class _Files(NamedTuple):
 def _files(folder: Path) -> _Files:
     """Tell scripts from expected outputs. Raises NoSuite."""
     files = [path for path in _entries(folder) if path.is_file() and path.name.lower() != FILE]
-    scripts = {name: path for path in files if path.suffix in SUFFIXES for name in (_name(path.stem), _name(path.name))}
+    scripts = {
+        name: path for path in files if path.suffix in SUFFIXES for name in (composed(path.stem), composed(path.name))
+    }
     outputs: dict[Path, list[Path]] = {path: [] for path in files if path.suffix in SUFFIXES}
     problems = []
     for path in files:
-        named = _OUTPUT.fullmatch(_name(path.name))
+        named = _OUTPUT.fullmatch(composed(path.name))
         if not named or (path in outputs and (named[1] not in scripts or _has_commands(path))):
             continue
         outputs.pop(path, None)
@@ -101,11 +96,6 @@ def _files(folder: Path) -> _Files:
         if path.is_dir() and path.name.lower() in _OUTPUT_FOLDERS:
             problems.append(f"{path}: not used; an expected output stands beside its script, as NAME.out")
     return _Files(outputs, problems)
-
-
-def _name(written: str) -> str:
-    """A name with each letter as one character: on a Mac, files may have the accent behind the letter."""
-    return unicodedata.normalize("NFC", written)
 
 
 def _entries(folder: Path) -> list[Path]:
@@ -138,12 +128,12 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     """
     files, problems = _files(folder)
     given = _settings_file(folder)
-    only = [_name(name) for name in only]
+    only = [composed(name) for name in only]
     cases: dict[str, Case] = {}
-    unknown = sorted({*given.tests, *only} - {_name(path.stem) for path in files})
+    unknown = sorted({*given.tests, *only} - {composed(path.stem) for path in files})
     problems += [f"{folder}: there is no test {name!r}" for name in unknown]
     for path, outputs in files.items():
-        name = _name(path.stem)
+        name = composed(path.stem)
         if only and name not in only:
             continue
         try:
@@ -159,20 +149,10 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions)
 
 
-@dataclass(frozen=True)
-class _Given:
-    """What tests.toml says."""
-
-    defaults: Settings = field(default_factory=Settings)
-    tests: dict[str, dict[str, Any]] = field(default_factory=dict)
-    rules: Rules = field(default_factory=Rules)
-    submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
-
-
-def _settings_file(folder: Path) -> _Given:
+def _settings_file(folder: Path) -> SettingsFile:
     found = [path for path in _entries(folder) if path.name.lower() == FILE]
     if not found:
-        return _Given()
+        return SettingsFile()
     if len(found) > 1:
         raise NoSuite(f"{folder}: there are {' and '.join(path.name for path in found)}, but only one can count")
     path = found[0]
@@ -185,7 +165,7 @@ def _settings_file(folder: Path) -> _Given:
     except OSError as error:
         raise NoSuite(f"{path}: {error.strerror}") from error
     try:
-        return _given(tomllib.loads(text))
+        return read_tables(tomllib.loads(text))
     except tomllib.TOMLDecodeError as error:
         hidden = next(filter(None, map(unseen, text.encode().split(b"\n"))), "")
         why = f"; it contains {hidden}, which nobody sees" if hidden else ""
@@ -194,40 +174,11 @@ def _settings_file(folder: Path) -> _Given:
         raise NoSuite(f"{path}: {error}") from error
 
 
-_OF_SUBMISSIONS = {one.name for one in fields(Rules)} - {one.name for one in fields(Settings)}
-"""Which of the [defaults] are about submissions."""
-
-
-def _given(tables: dict[str, Any]) -> _Given:
-    """What the tables of the file say. All is checked now, so that a mistake is told once. Raises BadSetting."""
-    unknown = tables.keys() - {"defaults", "tests", "submissions"}
-    if unknown:
-        known = "[defaults], [tests.NAME] and [submissions.NAME]"
-        raise BadSetting(f"there are tables {known}, but no {sorted(unknown)[0]!r}")
-    named: dict[str, dict[str, Any]] = {}
-    for kind, settings in (("tests", Settings()), ("submissions", Rules())):
-        table = tables.get(kind, {})
-        if not isinstance(table, dict) or not all(isinstance(one, dict) for one in table.values()):
-            raise BadSetting(f"settings stand in tables [{kind}.NAME]")
-        for name, given in table.items():
-            try:
-                settings.changed(given)
-            except BadSetting as error:
-                raise BadSetting(f"{kind.removesuffix('s')} {name!r}: {error}") from None
-        named[kind] = {_name(name): given for name, given in table.items()}
-    defaults = tables.get("defaults", {})
-    if not isinstance(defaults, dict):
-        raise BadSetting("[defaults] is a table")
-    rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _OF_SUBMISSIONS}
-    others = {name: value for name, value in defaults.items() if name not in rules}
-    return _Given(Settings().changed(others), named["tests"], Rules().changed(rules), named["submissions"])
-
-
-def _read_case(path: Path, outputs: list[Path], given: _Given, overrides: dict[str, Any]) -> Case:
+def _read_case(path: Path, outputs: list[Path], given: SettingsFile, overrides: dict[str, Any]) -> Case:
     if len(outputs) > 1:
         raise _BadTest(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
     lines = clean(path.read_bytes()).split(b"\n")[:-1]
-    settings = given.defaults.changed(_header(lines)).changed(given.tests.get(_name(path.stem), {})).changed(overrides)
+    settings = given.of_test(composed(path.stem), lines).changed(overrides)
     numbers, questions, keys, errors = _commands(lines, settings.comments)
     right, refused = allowed(lines, settings.conflicts)
     errors += [(line, "it can't be carried out") for line in refused if line not in dict(errors)]
@@ -243,23 +194,7 @@ def _read_case(path: Path, outputs: list[Path], given: _Given, overrides: dict[s
         except BadExpectation as error:
             raise _BadTest(f"{outputs[0].name} doesn't fit it: {error}") from None
     script = tuple(lines[number - 1] for number in numbers)
-    return Case(_name(path.stem), script, tuple(numbers), tuple(questions), frozenset(keys), right, settings)
-
-
-def _header(lines: list[bytes]) -> dict[str, Any]:
-    """The settings in the first lines of a script."""
-    found = []
-    for line in lines:
-        text = line.decode("utf-8", "replace")
-        setting = _HEADER.match(text)
-        if setting:
-            found.append(setting[1].strip())
-        elif text.strip() and not text.startswith("#"):
-            break
-    try:
-        return tomllib.loads("\n".join(found))
-    except tomllib.TOMLDecodeError as error:
-        raise _BadTest(f"its header is not TOML: {error}") from None
+    return Case(composed(path.stem), script, tuple(numbers), tuple(questions), frozenset(keys), right, settings)
 
 
 def _commands(
@@ -292,37 +227,10 @@ def _commands(
 
 def write_start_file(folder: Path) -> Path:
     """Write a tests.toml to begin with, unless there is one; returns its path. Raises NoSuite."""
-    path, start = folder / FILE, _start_file(folder)
+    path, start = folder / FILE, start_file(composed(script.stem) for script in _files(folder).outputs)
     try:
         with path.open("x", encoding="utf-8") as file:
             file.write(start)
     except OSError as error:
         raise NoSuite(f"{path}: {error.strerror}") from error
     return path
-
-
-def _start_file(folder: Path) -> str:
-    """A tests.toml to begin with, for the scripts that are there. Raises NoSuite."""
-    names = [_name(path.stem) for path in _files(folder).outputs]
-    tests = "\n".join(f"[tests.{_quoted(name)}]\npoints = 1\n" for name in names)
-    return f"""\
-# The settings of the tests in this folder; docs/grading.md explains them.
-
-[defaults]
-timeout = 10            # seconds
-runs = 1                # how often each test is run
-credit = "answers"      # each right answer counts; or "script": all or nothing
-visibility = "visible"  # or "hidden", "after_due_date", "after_published"
-order = "sorted"        # of what printStore prints; or "free"
-conflicts = "last put"  # stands after concurrent puts; or "any, but everywhere the same"
-# build = "make"        # what builds a submission, once
-# master = "./master"   # what starts it
-
-{tests}"""
-
-
-def _quoted(name: str) -> str:
-    """A name as a key of TOML."""
-    if re.fullmatch(r"[A-Za-z0-9_-]+", name):
-        return name
-    return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -20,12 +20,12 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from grading.case_settings import Case
+from grading.case_settings import Case, Rules
 from grading.grader import CaseResult, Grader, SubmissionResult, collect
 from grading.mark_formats import mistakes, printable, summary
 from grading.parallel_runs import Workers
 from grading.sandbox import Limits
-from grading.submissions import Rules, Submission, choose_python, prepare
+from grading.submissions import Submission, choose_python, prepare
 
 # -- on Gradescope ---------------------------------------------------------------------------------------
 
