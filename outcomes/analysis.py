@@ -1,7 +1,7 @@
 """All outputs that a script can have: the one function that programs call.
 
-May live here: putting the search together: which lines depend on timing, whole outputs, deaths, schedules. May not:
-what is shown of it (text_and_page.py).
+May live here: putting the search together: which lines depend on timing, whole outputs, schedules. May not: when a
+server may die (plan.py), and what is shown of it (text_and_page.py).
 
     from outcomes.analysis import outcomes
     found = outcomes(b"joinServer 0\\n…", limit=1000, deaths=0)
@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from model import CHUNK_BYTES
 from outcomes.knowledge import Chain, Exchange, World
-from outcomes.plan import Death, Get, Plan, Print, Put, Stabilize, Step, make_plan
+from outcomes.plan import Death, Get, Plan, Print, Put, Stabilize, Step, make_plan, possible_deaths
 from outcomes.replay import shortest
 from outcomes.search import (
     FEW_STEPS,
@@ -108,7 +108,7 @@ class Outcomes(NamedTuple):
         if self.is_complete:
             return stdout in self.stdouts
         undecided = False
-        for deaths in _deaths(self.script, self.deaths):
+        for deaths in possible_deaths(self.script, self.deaths):
             case = _Case(self.script, deaths, self.gossip)
             if case.whole(LIMIT, STEPS, wanted=stdout).outputs:
                 return True
@@ -129,7 +129,7 @@ def outcomes(
     found: dict[bytes, Outcome] = {}
     is_complete, at_least = True, 0
     first: _Case | None = None
-    for dead in _deaths(script, deaths):
+    for dead in possible_deaths(script, deaths):
         case = _Case(script, dead, gossip)
         first = first or case
         whole = case.whole(limit, steps)
@@ -157,16 +157,6 @@ def outcomes(
 def _joined(chains: Iterable[Chain]) -> Iterator[Exchange]:
     for chain in chains:
         yield from chain
-
-
-def _deaths(script: bytes, most: int, before: tuple[Death, ...] = ()) -> Iterator[tuple[Death, ...]]:
-    """No death, and each way in which up to *most* servers can die where that makes a difference."""
-    yield before
-    if most > len(before):
-        plan = make_plan(script, before)
-        for death in plan.critical:
-            if not before or death.line > before[-1].line:
-                yield from _deaths(script, most, (*before, death))
 
 
 class _Whole(NamedTuple):

@@ -1,8 +1,8 @@
 """What a script asks for, whatever gossip does: its commands as they concern servers, links and sessions.
 
-May live here: which line is an error and why, who runs, who is linked to whom and when, which server takes a put, and
-which servers a get may ask. None of this depends on gossip, so it is found out once for each script. May not: what
-servers know of (knowledge.py), and what comes of it (search.py).
+May live here: which line is an error and why, who runs, when a server may die by itself, who is linked to whom and
+when, which server takes a put, and which servers a get may ask. None of this depends on gossip, so it is found out once
+for each script. May not: what servers know of (knowledge.py), and what comes of it (search.py).
 
 Lines are read, parsed and judged by the rooms that the master uses: control/script_reader.py,
 control/ids_and_connections.py, server_choice.py and router.py. Only the texts that control/commands.py has for itself
@@ -12,7 +12,7 @@ are repeated here.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from control import ids_and_connections
@@ -148,6 +148,16 @@ class _Client(ids_and_connections.Client):
 def make_plan(script: bytes, deaths: Sequence[Death] = ()) -> Plan:
     """What a script asks for, if these servers die by themselves on the way. Raises NotText."""
     return _Planner(deaths).plan(script)
+
+
+def possible_deaths(script: bytes, most: int, before: tuple[Death, ...] = ()) -> Iterator[tuple[Death, ...]]:
+    """No death, and each way in which up to *most* servers can die where that makes a difference."""
+    yield before
+    if most > len(before):
+        plan = make_plan(script, before)
+        for death in plan.critical:
+            if not before or death.line > before[-1].line:
+                yield from possible_deaths(script, most, (*before, death))
 
 
 class _Planner:
