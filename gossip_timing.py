@@ -1,8 +1,8 @@
 """When a server gossips: how long it waits with its news, so that a burst of writes is passed on at once.
 
-May live here: the decision whether it is time. May not: with whom to gossip (router.py); what is exchanged
-(gossip.py); sockets, threads or the time of day. Times are handed in, in seconds of any clock that does not go
-backwards.
+May live here: the decision whether it is time, and how long a silent neighbour is waited for. May not: with whom to
+gossip (router.py); what is exchanged (gossip.py); sockets, threads or the time of day. Times are handed in, in seconds
+of any clock that does not go backwards.
 
 Gossip is driven by news, as in rumour mongering (Demers et al., 1987, "Epidemic algorithms for replicated database
 maintenance"). A server that has learnt something new exchanges updates with its neighbours, and a server without news
@@ -18,6 +18,9 @@ INTERVAL_SECONDS = 1.0
 
 PATIENCE_INTERVALS = 5
 """After how many intervals news is passed on, even if there is still more arriving."""
+
+GOSSIP_PATIENCE_SECONDS = 2.0
+"""How long a neighbour may be silent in gossip before it is the turn of the others. It is asked again later."""
 
 
 class GossipTimer:

@@ -42,3 +42,21 @@ END_PATIENCE_SECONDS = 1.0
 
 EXIT_PATIENCE_SECONDS = 2.0
 """How long the process that sees to that may take itself."""
+
+
+# -- times that follow from the time-out -------------------------------------------------------------------
+
+RECOVERY_TIMEOUTS = 2
+"""For how many time-outs a server that starts may make no progress in reading its store. It waits for up to one if
+another process still holds its folder."""
+
+GROUP_TIMEOUTS = 2
+"""For how many time-outs a client may be silent while several puts and gets are under way at once."""
+
+SLOWEST_BYTES_PER_SECOND = 8 << 20
+"""How fast a client receives a large value and sends it on, at least, on a busy machine."""
+
+
+def client_silent_seconds(timeout: float, servers: int, value_bytes: int) -> float:
+    """How long a client may be silent in a put or get: a time-out for each of its servers, and one for itself."""
+    return timeout * (servers + 1) + value_bytes / SLOWEST_BYTES_PER_SECOND

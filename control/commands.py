@@ -51,10 +51,8 @@ from model import largest_number_in
 from parallel_commands import Group
 from rpc import tracing, transport
 from storage import StorageError
+from timeouts_and_limits import client_silent_seconds
 from vector_clock import Context, HybridClock
-
-SLOWEST_BYTES_PER_SECOND = 8 << 20
-"""How fast a client receives a large value and sends it on, at least, on a busy machine."""
 
 
 class Cluster:
@@ -280,7 +278,7 @@ class Cluster:
             timestamp = self._timestamp()
         tracing.event("issued", timestamps=[timestamp])
         value = command.value if command.name == "put" else None
-        limit = self._supervisor.limit * (len(client.connections) + 1) + len(command.value) / SLOWEST_BYTES_PER_SECOND
+        limit = client_silent_seconds(self._supervisor.limit, len(client.connections), len(command.value))
         if self._members.shapes is not None:
             limit += self._members.shapes.extra_time(ident, client.connections)
         try:

@@ -22,7 +22,7 @@ from control.settings import Settings
 from parallel_commands import MemberAnswer
 from rpc import tracing, transport
 from storage import StorageError
-from timeouts_and_limits import EXIT_PATIENCE_SECONDS, PROBE_SECONDS
+from timeouts_and_limits import EXIT_PATIENCE_SECONDS, GROUP_TIMEOUTS, PROBE_SECONDS
 
 FEW_SERVERS = 20
 """How many servers answer a probe in time if nothing is wrong with them, however few processors they share."""
@@ -417,7 +417,7 @@ class GroupCalls:
         self._supervisor = supervisor
         self._warn = warn
         self._pending: dict[int, transport.Pending] = {}
-        self._deadline = time.monotonic() + 2 * settings.timeout
+        self._deadline = time.monotonic() + GROUP_TIMEOUTS * settings.timeout
 
     def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
         remote = self._members.clients[client].remote

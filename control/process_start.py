@@ -18,6 +18,7 @@ from control.settings import Settings
 from control.this_machine import Host, Hosts
 from rpc import transport
 from rpc.spawner import Options
+from timeouts_and_limits import RECOVERY_TIMEOUTS
 
 
 class Starter:
@@ -88,8 +89,7 @@ class Starter:
 
     def _await_recovery(self, remote: transport.Remote) -> int:
         """Wait until a server has recovered, as long as it makes progress; returns the largest timestamp found."""
-        # A server waits for up to one time-out if another process still holds its folder.
-        patience = 2 * self._settings.timeout
+        patience = RECOVERY_TIMEOUTS * self._settings.timeout
         progress, since = 0, time.monotonic()
         while True:
             state, *details = remote.call("state", min(1.0, self._settings.timeout / 2))

@@ -26,6 +26,7 @@ import msgpack
 
 from delay_and_loss import Fate, Lane
 from gossip import Answer, Exchange, GossipLoop, Link, NotLinked, Peer
+from gossip_timing import GOSSIP_PATIENCE_SECONDS
 from rpc import delayed_calls, tracing, transport
 from rpc.delayed_calls import AT_ONCE, Courier
 
@@ -34,10 +35,6 @@ KEPT_CONNECTIONS = 8
 
 STABILIZE_SLICE_SECONDS = 0.25
 """How long one `pull_from` goes on before it reports to the master that there is more to fetch."""
-
-GOSSIP_PATIENCE_SECONDS = 2.0
-"""How long a neighbour may be silent in gossip before it is the turn of the others. It is asked again later."""
-
 
 # -- connections -------------------------------------------------------------------------------------------
 

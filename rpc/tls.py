@@ -33,6 +33,7 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from rpc.rpyc_connection import Listener, NoRoom, Silent, Unreachable, why
+from timeouts_and_limits import HOST_SILENT_SECONDS
 
 HANDSHAKE_SECONDS = 10.0
 """How long a peer may take from connecting until both sides know each other."""
@@ -45,9 +46,6 @@ RECORD_BYTES = 16 << 10
 
 LONGEST_KEEPALIVE_SECONDS = 32767
 """The longest TCP_KEEPIDLE and TCP_KEEPINTVL that the system takes."""
-
-HOST_TIMEOUT_SECONDS = 5.0
-"""After how long without a sign of it a machine is lost, where `use` is not told."""
 
 _NEEDS_LINUX = "runs on several machines need Linux, by whose options of TCP the loss of a machine is noticed"
 
@@ -87,10 +85,10 @@ class _Contexts(NamedTuple):
 
 
 _contexts: _Contexts | None = None
-_host_timeout = HOST_TIMEOUT_SECONDS
+_host_timeout = HOST_SILENT_SECONDS
 
 
-def use(credentials: Credentials, host_timeout: float = HOST_TIMEOUT_SECONDS) -> None:
+def use(credentials: Credentials, host_timeout: float = HOST_SILENT_SECONDS) -> None:
     """Show and accept these certificates from now on, also in processes that are forked later. Raises OSError.
 
     *host_timeout*: after how many seconds without a sign of it a machine is lost.
