@@ -25,7 +25,7 @@ from typing import Any
 import msgpack
 
 import parallel_commands
-from control.data_directory import DamagedClock, DataDirectory
+from control.data_directory import DataDirectory
 from control.failure_detection import GroupCalls, Supervisor
 from control.grammar import CommandError, Uncertain
 from control.ids_and_connections import Client, Members, Overview, Server, Shapes
@@ -47,7 +47,6 @@ from messages import (
     Unusable,
     outcome_from_flat,
 )
-from model import largest_number_in
 from parallel_commands import Group
 from rpc import tracing, transport
 from storage import StorageError
@@ -80,8 +79,8 @@ class Cluster:
         self.found: list[str] = []
         """Warnings about what was found at the start, such as damage that was repaired in the data directory. They are
         shown once they can be recorded as well."""
-        data = self._open_data_directory()
-        bound, reserve = (self._read_clock(data), data.write_clock) if data else (0, None)
+        data = DataDirectory(settings.data_directory) if settings.data_directory else None
+        bound, reserve = (data.recover_clock(_microseconds, self.found.append), data.write_clock) if data else (0, None)
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._group_calls: GroupCalls
         self._members = Members()
@@ -101,7 +100,7 @@ class Cluster:
         except BaseException:
             self._run.remove()
             raise
-        self._starter = Starter(settings, self._members, self._supervisor, self._hosts, self._clock.next, warn)
+        self._starter = Starter(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
 
     def _open_hosts(self, data: DataDirectory | None) -> Hosts:
         """Raises EngineError, OSError, StorageError."""
@@ -117,21 +116,6 @@ class Cluster:
         hosts = EngineHosts(engine, self._settings, self._run, data, self._warn)
         self.found += hosts.missing
         return hosts
-
-    def _open_data_directory(self) -> DataDirectory | None:
-        path = self._settings.data_directory
-        return DataDirectory(path) if path else None
-
-    def _read_clock(self, data: DataDirectory) -> int:
-        """The bound that all new timestamps must exceed. Raises StorageError."""
-        try:
-            return data.read_clock()
-        except DamagedClock as damage:
-            bound, unread = data.find_bound(largest_number_in)
-            kept = "the file is set aside, and " if data.set_clock_aside(max(_microseconds(), bound + 1)) else ""
-            missed = f" (except {', '.join(unread)}, which can't be read)" if unread else ""
-            self.found.append(f"{damage}; {kept}timestamps continue above the largest one in all stores there{missed}")
-            return bound
 
     def close(self) -> None:
         """End all processes that this run has started, and remove its files. Blocks until they are gone.
@@ -168,20 +152,7 @@ class Cluster:
         (ident,) = command.ids
         self._members.check_server_may_join(ident)
         server = self._members.servers.get(ident) or Server(ident)
-        try:
-            server.host = self._hosts.of_server(ident)
-            lost = ident in self._members.servers and not server.host.has_store(ident)
-            self._clock.observe(self._starter.start_server(server))
-            self._hosts.keep_place(ident)
-        except (transport.Failure, StorageError, OSError, MemoryError, CommandError) as error:
-            self._starter.discard(server)
-            raise CommandError(f"server {ident} could not be started: {transport.why(error)}") from error
-        except transport.Interrupted:
-            self._starter.discard(server)
-            raise CommandError(f"gave up waiting; server {ident} was not started") from None
-        if lost:
-            folder = server.host.folder(ident)
-            self._warn(f"{folder}: missing or empty; what server {ident} had will be fetched from servers that have it")
+        self._starter.start_server(server)
         self._members.servers[ident] = server
         # This comes first, since the server is running from here on, whatever happens next.
         self._members.links.start(ident, server.address)
@@ -202,13 +173,7 @@ class Cluster:
         self._members.running_server(server_ident)
         client = self._members.clients.get(ident)
         if client is None or not client.running:
-            try:
-                client = self._starter.start_client(ident)
-            except (transport.Failure, StorageError, MemoryError, CommandError) as error:
-                raise CommandError(f"client {ident} could not be started: {transport.why(error)}") from error
-            except transport.Interrupted:
-                raise CommandError(f"gave up waiting; client {ident} was not started") from None
-            self._members.clients[ident] = client
+            client = self._members.clients[ident] = self._starter.start_client(ident)
         self._connect(client, server_ident)
 
     def _break_connection(self, command: Command) -> None:

@@ -26,6 +26,7 @@ from pathlib import Path
 from urllib.parse import quote, unquote
 
 from log_format import Scan, StorageError, open_file, printable, remove, sync, sync_folder, write_all
+from model import largest_number_in
 from storage import Lock, make_folder
 
 LARGEST_CLOCK = 1 << 60
@@ -49,6 +50,20 @@ class DataDirectory:
                 raise StorageError(f"{path}: in use by another master")
         except OSError as error:
             raise StorageError(f"{error.filename or path}: {error.strerror}") from error
+
+    def recover_clock(self, now: Callable[[], int], warn: Callable[[str], None]) -> int:
+        """The bound that all new timestamps must exceed, also if the clock is damaged. Raises StorageError.
+
+        *now* returns the time of day in microseconds. *warn* is called with a description of the damage.
+        """
+        try:
+            return self.read_clock()
+        except DamagedClock as damage:
+            bound, unread = self.find_bound(largest_number_in)
+            kept = "the file is set aside, and " if self.set_clock_aside(max(now(), bound + 1)) else ""
+            missed = f" (except {', '.join(unread)}, which can't be read)" if unread else ""
+            warn(f"{damage}; {kept}timestamps continue above the largest one in all stores there{missed}")
+            return bound
 
     def read_clock(self) -> int:
         """The reserved bound, or 0 if there is none yet. Raises DamagedClock, or StorageError if reading is refused."""

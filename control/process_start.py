@@ -1,7 +1,8 @@
-"""Starting servers and clients, and undoing a start that has failed.
+"""Starting servers and clients, reviving servers, and undoing a start that has failed.
 
-May live here: starting the processes of one id, until they can be called. May not: links, connections, and who learns
-of them (control/commands.py).
+May live here: starting the processes of one id, until they can be called; the errors of a start, and the warnings about
+a store that was lost or damaged. May not: links, connections, and who learns of them (control/commands.py); how a store
+is read (storage.py).
 """
 
 from __future__ import annotations
@@ -18,7 +19,9 @@ from control.settings import Settings
 from control.this_machine import Host, Hosts
 from rpc import transport
 from rpc.spawner import Options
+from storage import StorageError
 from timeouts_and_limits import RECOVERY_TIMEOUTS
+from vector_clock import HybridClock
 
 
 class Starter:
@@ -30,31 +33,46 @@ class Starter:
         members: Members,
         supervisor: Supervisor,
         hosts: Hosts,
-        stamp: Callable[[], int],
+        clock: HybridClock,
         warn: Callable[[str], None],
     ) -> None:
-        """*stamp* returns a number that is larger than all before, or raises StorageError.
-
-        *warn* is called with a description of damage that a server has survived.
-        """
+        """*warn* is called with a description of damage, or of the loss of a folder, that a server has survived."""
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
         self._hosts = hosts
-        self._stamp = stamp
+        self._clock = clock
         self._warn = warn
 
-    def start_server(self, server: Server) -> int:
+    def start_server(self, server: Server) -> None:
+        """Start or revive a server, and wait until it is ready. Raises CommandError; then the start is undone."""
+        ident = server.ident
+        try:
+            server.host = self._hosts.of_server(ident)
+            lost = ident in self._members.servers and not server.host.has_store(ident)
+            self._clock.observe(self._start_on_host(server))
+            self._hosts.keep_place(ident)
+        except (transport.Failure, StorageError, OSError, MemoryError, CommandError) as error:
+            self._discard(server)
+            raise CommandError(f"server {ident} could not be started: {transport.why(error)}") from error
+        except transport.Interrupted:
+            self._discard(server)
+            raise CommandError(f"gave up waiting; server {ident} was not started") from None
+        if lost:
+            folder = server.host.folder(ident)
+            self._warn(f"{folder}: missing or empty; what server {ident} had will be fetched from servers that have it")
+
+    def _start_on_host(self, server: Server) -> int:
         """Start a server on its host, and wait until it is ready; returns the largest timestamp in its store.
 
-        Raises Failure, StorageError, OSError, CommandError, MemoryError or Interrupted; then call `discard`.
+        Raises Failure, StorageError, OSError, CommandError, MemoryError or Interrupted; then call `_discard`.
         """
         host = server.host
         assert host is not None
         if server.uncut is not None and host.has_store(server.ident):
             host.cut_group(server.ident, server.uncut, self._settings.fsync)
         server.uncut = None
-        incarnation = self._stamp()
+        incarnation = self._clock.next()
         if server.watchdog is None:
             server.watchdog_pid, address = host.start(
                 "watchdog", server.ident, f"watchdog-{server.ident}-{incarnation}"
@@ -107,7 +125,7 @@ class Starter:
             elif time.monotonic() - since > patience:
                 raise CommandError("no progress in reading its store")
 
-    def discard(self, server: Server) -> None:
+    def _discard(self, server: Server) -> None:
         """Undo a start that has failed. A server that is known from before keeps its watchdog."""
         self._supervisor.kill([server])
         self._supervisor.forget_process(server)
@@ -115,17 +133,16 @@ class Starter:
             self._supervisor.drop_watchdog(server)
 
     def start_client(self, ident: int) -> Client:
-        """Start a client. Raises Failure, CommandError, StorageError, MemoryError or Interrupted.
-
-        Then no process of it remains.
-        """
+        """Start a client. Raises CommandError; then no process of it remains."""
         client = Client(ident)
-        client.host = host = self._hosts.of_client(ident)
         try:
-            client.pid, address = host.start("client", ident, f"client-{ident}-{self._stamp()}")
+            client.host = host = self._hosts.of_client(ident)
+            client.pid, address = host.start("client", ident, f"client-{ident}-{self._clock.next()}")
             client.remote = host.connect(address, self._settings.timeout)
-        except (transport.Failure, MemoryError):
+            self._supervisor.watch(client.remote, client)
+        except (transport.Failure, StorageError, MemoryError, CommandError) as error:
             self._supervisor.kill_client(client)
-            raise
-        self._supervisor.watch(client.remote, client)
+            raise CommandError(f"client {ident} could not be started: {transport.why(error)}") from error
+        except transport.Interrupted:
+            raise CommandError(f"gave up waiting; client {ident} was not started") from None
         return client
