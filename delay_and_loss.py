@@ -1,8 +1,8 @@
 """The shape of a link: how late its messages arrive, and which of them are lost.
 
-May live here: shapes, how they are written, and the fate of each message. May not: waiting, sockets, threads, or the
-time of day. Times are handed in, in seconds of any clock that does not go backwards. Servers and clients carry fates
-out by rpc/delayed_calls.py, and the simulator by simulator/simulated_cluster.py.
+May live here: shapes, how they are written, which link has which, and the fate of each message. May not: waiting,
+sockets, threads, or the time of day. Times are handed in, in seconds of any clock that does not go backwards. Servers
+and clients carry fates out by rpc/delayed_calls.py, and the simulator by simulator/simulated_cluster.py.
 
 Theory of operation
 -------------------
@@ -18,8 +18,9 @@ wait for long. Gossip alone does not wait for that: an exchange with a lost mess
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 RETRANSMISSION_SECONDS = 0.1
 """After how long a message that was lost is sent again."""
@@ -164,3 +165,61 @@ class Lanes:
         """Forget the messages that are under way."""
         self.calls.clear()
         self.answers.clear()
+
+
+# -- the shapes of all links -------------------------------------------------------------------------------
+
+
+class Shapes:
+    """The shapes of all links.
+
+    A shape belongs to two ids, whether they are connected and run or not. It stays until it is changed.
+    """
+
+    def __init__(self, usual: Shape, seed: int) -> None:
+        """*seed*: what all delays and losses of the run are drawn from."""
+        self.usual = usual
+        """The shape of links between servers that have no other."""
+        self._seed = seed
+        self._of_servers: dict[frozenset[int], Shape] = {}
+        self._of_clients: dict[frozenset[int], Shape] = {}
+
+    def set_servers(self, one: int, other: int, shape: Shape) -> None:
+        """Note the shape of the link between two servers."""
+        self._of_servers[frozenset((one, other))] = shape
+
+    def set_client(self, client: int, server: int, shape: Shape) -> None:
+        """Note the shape of the link between a client and a server."""
+        self._of_clients[frozenset((client, server))] = shape
+
+    def of_servers(self, one: int, other: int) -> Shape:
+        """The shape of the link between two servers."""
+        return self._of_servers.get(frozenset((one, other)), self.usual)
+
+    def of_client(self, client: int, server: int) -> Shape:
+        """The shape of the link between a client and a server."""
+        return self._of_clients.get(frozenset((client, server)), NO_SHAPE)
+
+    def shown(self) -> tuple[str, dict[tuple[int, int], str]]:
+        """The usual shape, empty if there is none, and those of links with one of their own, the lower id first."""
+        found = {(min(ends), max(ends)): str(shape) for ends, shape in (self._of_servers | self._of_clients).items()}
+        return "" if self.usual == NO_SHAPE else str(self.usual), dict(sorted(found.items()))
+
+    def has_shape(self, client: int, servers: Iterable[int]) -> bool:
+        """Whether the link of a client to one of these servers has a shape."""
+        return any(self.of_client(client, server) != NO_SHAPE for server in servers)
+
+    def client_call(self, client: int, server: int) -> tuple[Any, ...]:
+        """The call by which a client learns of the shape of its link to a server."""
+        return ("shape", server, *self.of_client(client, server), self._seed)
+
+    def server_call(self, server: int) -> tuple[Any, ...] | None:
+        """The call by which a server learns of the shapes of its links, but for the usual one; None if it has none."""
+        found = [
+            (other, *shape) for ends, shape in self._of_servers.items() if server in ends for other in ends - {server}
+        ]
+        return ("shape", tuple(found)) if found else None
+
+    def extra_time(self, client: int, servers: Iterable[int]) -> float:
+        """How many seconds longer than without shapes a client takes, at most, to ask all these servers."""
+        return sum(2 * self.of_client(client, server).longest for server in servers)

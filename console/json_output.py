@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
+from console.status import lacking
 from console.text_output import WitnessedOutput, write_all
 from control.commands import Cluster
 from control.grammar import Uncertain
@@ -215,7 +216,7 @@ def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:
         if pid is None:
             servers.append({"id": ident, "state": "killed"})
             continue
-        lacks = overview.lacking(ident, part_of[ident]) if with_lacks else None
+        lacks = lacking(overview, ident, part_of[ident]) if with_lacks else None
         servers.append(
             {
                 "id": ident,

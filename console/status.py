@@ -1,16 +1,19 @@
 """What the prompt's `status` shows of a cluster: tables, and a small picture of the links, as text.
 
-May live here: how the state of a cluster is drawn. May not: what the state is, and how it is obtained
-(control/ids_and_connections.py); sockets, files.
+May live here: how the state of a cluster is drawn, and how the writes that a server lacks are counted. May not: what
+the state is, and how it is obtained (control/ids_and_connections.py); sockets, files.
 """
 
 from __future__ import annotations
 
 import textwrap
 from collections.abc import Collection, Iterable, Iterator
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from control.ids_and_connections import ClientOverview, Overview
+from vector_clock import Context
+
+if TYPE_CHECKING:  # this needs RPyC, and --help does not
+    from control.ids_and_connections import ClientOverview, Overview
 
 MATRIX_SERVERS = 10
 """For how many running servers, at most, the links are shown as a picture. If there are more, or the picture would be
@@ -160,7 +163,7 @@ def _behind(ident: int, part: Iterable[int], overview: Overview) -> str:
     Those writes are counted that a running server knows of, including writes that are no longer standing. What a silent
     server knows of is unknown.
     """
-    found = overview.lacking(ident, part)
+    found = lacking(overview, ident, part)
     if found is None:
         return "unknown: silent"
     silent = overview.links.keys() - overview.contexts.keys()
@@ -202,6 +205,41 @@ def _shapes(overview: Overview) -> str:
         others = "all others between servers" if shapes else "all links between servers"
         shapes.append(f"{others}: {overview.usual_shape}")
     return "; ".join(shapes)
+
+
+# -- the writes that a server lacks ------------------------------------------------------------------------
+
+
+class Lacking(NamedTuple):
+    """How many writes have not reached a server: those that others of its partition know of, and others yet.
+
+    Writes are counted, also those that others have overtaken, and only those that a server knows of which has answered.
+    """
+
+    here: int
+    elsewhere: int
+
+
+def lacking(overview: Overview, ident: int, part: Iterable[int]) -> Lacking | None:
+    """What a running server lacks, which is in this *part*. None where it has not answered."""
+    own = overview.contexts.get(ident)
+    if own is None:
+        return None
+    reachable = _joined(overview.contexts[other] for other in part if other in overview.contexts)
+    everything = _joined(overview.contexts.values())
+    return Lacking(_count(reachable) - _count(own), _count(everything) - _count(reachable))
+
+
+def _joined(contexts: Iterable[Context]) -> Context:
+    joined = Context()
+    for context in contexts:
+        joined.join(context)
+    return joined
+
+
+def _count(context: Context) -> int:
+    """How many writes a context covers."""
+    return sum(context.vector.values()) + sum(map(len, context.cloud.values()))
 
 
 # -- clients -----------------------------------------------------------------------------------------------

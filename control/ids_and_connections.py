@@ -1,21 +1,21 @@
-"""The servers and clients of a run: their ids, their processes, and their connections, with the shapes of these.
+"""The servers and clients of a run: their ids, their processes, and their connections.
 
-May live here: what the master remembers of them, questions about that, and the state of the cluster at one moment, as
-values. May not: calls to other processes; noticing a death, and what follows from it (control/failure_detection.py);
-how a state is shown (console/status.py); what a shape means (delay_and_loss.py).
+May live here: what the master remembers of them, the errors for an id that can't be used, and the state of the cluster
+at one moment, as values. May not: calls to other processes; noticing a death, and what follows from it
+(control/failure_detection.py); how a state is shown (console/status.py); the shapes of links (delay_and_loss.py).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 import msgpack
 
 import router
 from control.grammar import CommandError
 from control.this_machine import Host
-from delay_and_loss import NO_SHAPE, Shape
+from delay_and_loss import Shapes
 from router import Links
 from rpc import transport
 from vector_clock import Context
@@ -181,16 +181,6 @@ class ClientOverview(NamedTuple):
     """The servers that it is connected to, in the order in which the connections were made."""
 
 
-class Lacking(NamedTuple):
-    """How many writes have not reached a server: those that others of its partition know of, and others yet.
-
-    Writes are counted, also those that others have overtaken, and only those that a server knows of which has answered.
-    """
-
-    here: int
-    elsewhere: int
-
-
 class Overview(NamedTuple):
     """The state of a cluster at one moment."""
 
@@ -213,82 +203,3 @@ class Overview(NamedTuple):
     def partitions(self) -> list[list[int]]:
         """The running servers that can reach each other, each part sorted."""
         return sorted(sorted(part) for part in router.components(self.links))
-
-    def lacking(self, ident: int, part: Iterable[int]) -> Lacking | None:
-        """What a running server lacks, which is in this *part*. None where it has not answered."""
-        own = self.contexts.get(ident)
-        if own is None:
-            return None
-        reachable = _joined(self.contexts[other] for other in part if other in self.contexts)
-        everything = _joined(self.contexts.values())
-        return Lacking(_count(reachable) - _count(own), _count(everything) - _count(reachable))
-
-
-def _joined(contexts: Iterable[Context]) -> Context:
-    joined = Context()
-    for context in contexts:
-        joined.join(context)
-    return joined
-
-
-def _count(context: Context) -> int:
-    """How many writes a context covers."""
-    return sum(context.vector.values()) + sum(map(len, context.cloud.values()))
-
-
-# -- the shapes of links -----------------------------------------------------------------------------------
-
-
-class Shapes:
-    """The shapes of all links.
-
-    A shape belongs to two ids, whether they are connected and run or not. It stays until it is changed.
-    """
-
-    def __init__(self, usual: Shape, seed: int) -> None:
-        """*seed*: what all delays and losses of the run are drawn from."""
-        self.usual = usual
-        """The shape of links between servers that have no other."""
-        self._seed = seed
-        self._of_servers: dict[frozenset[int], Shape] = {}
-        self._of_clients: dict[frozenset[int], Shape] = {}
-
-    def set_servers(self, one: int, other: int, shape: Shape) -> None:
-        """Note the shape of the link between two servers."""
-        self._of_servers[frozenset((one, other))] = shape
-
-    def set_client(self, client: int, server: int, shape: Shape) -> None:
-        """Note the shape of the link between a client and a server."""
-        self._of_clients[frozenset((client, server))] = shape
-
-    def of_servers(self, one: int, other: int) -> Shape:
-        """The shape of the link between two servers."""
-        return self._of_servers.get(frozenset((one, other)), self.usual)
-
-    def of_client(self, client: int, server: int) -> Shape:
-        """The shape of the link between a client and a server."""
-        return self._of_clients.get(frozenset((client, server)), NO_SHAPE)
-
-    def shown(self) -> tuple[str, dict[tuple[int, int], str]]:
-        """The usual shape, empty if there is none, and those of links with one of their own, as in `Overview`."""
-        found = {(min(ends), max(ends)): str(shape) for ends, shape in (self._of_servers | self._of_clients).items()}
-        return "" if self.usual == NO_SHAPE else str(self.usual), dict(sorted(found.items()))
-
-    def has_shape(self, client: int, servers: Iterable[int]) -> bool:
-        """Whether the link of a client to one of these servers has a shape."""
-        return any(self.of_client(client, server) != NO_SHAPE for server in servers)
-
-    def client_call(self, client: int, server: int) -> tuple[Any, ...]:
-        """The call by which a client learns of the shape of its link to a server."""
-        return ("shape", server, *self.of_client(client, server), self._seed)
-
-    def server_call(self, server: int) -> tuple[Any, ...] | None:
-        """The call by which a server learns of the shapes of its links, but for the usual one; None if it has none."""
-        found = [
-            (other, *shape) for ends, shape in self._of_servers.items() if server in ends for other in ends - {server}
-        ]
-        return ("shape", tuple(found)) if found else None
-
-    def extra_time(self, client: int, servers: Iterable[int]) -> float:
-        """How many seconds longer than without shapes a client takes, at most, to ask all these servers."""
-        return sum(2 * self.of_client(client, server).longest for server in servers)
