@@ -44,9 +44,6 @@ import msgpack
 from timeouts_and_limits import MAX_KEY, MAX_VALUE
 from vector_clock import Version
 
-BRIEF_VALUE = 100
-"""How many bytes of a value a snapshot has at most."""
-
 WRITE_OVERHEAD_BYTES = 64
 """About what a write takes in the log in addition to its key and value."""
 
@@ -270,10 +267,10 @@ def dated_pieces(writes: Iterable[Write]) -> Iterator[bytes]:
         yield msgpack.packb([write[:3] for write in piece])
 
 
-def brief_pieces(writes: Iterable[Write]) -> Iterator[bytes]:
-    """These writes with long values cut short: packed lists `[[key, value, timestamp, size of the value], …]`."""
+def brief_pieces(writes: Iterable[Write], longest: int) -> Iterator[bytes]:
+    """These writes with values cut to *longest* bytes: packed lists `[[key, value, timestamp, whole size], …]`."""
     for piece in in_pieces(writes):
-        yield msgpack.packb([[key, value[:BRIEF_VALUE], stamp, len(value)] for key, value, stamp, *_ in piece])
+        yield msgpack.packb([[key, value[:longest], stamp, len(value)] for key, value, stamp, *_ in piece])
 
 
 def in_pieces(writes: Iterable[Write]) -> Iterator[list[Write]]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from messages import Write, in_pieces
+from messages import Command, Missing, NoValue, Outcome, PrintedStore, Store, Unsatisfied, Value, Write, in_pieces
 
 
 def line(key: bytes, value: bytes) -> tuple[bytes, ...]:
@@ -25,3 +25,19 @@ def store_lines(writes: Iterable[Write]) -> Iterator[bytes]:
     """The lines that printStore prints for these writes, in pieces."""
     for piece in in_pieces(writes):
         yield b"".join([part for write in piece for part in line(write.key, write.value)])
+
+
+def printed(command: Command, outcome: Outcome) -> list[bytes]:
+    """What a command with this outcome prints, in pieces."""
+    match outcome:
+        case Value(value):
+            return [*line(command.key, value)]
+        case NoValue():
+            return [*line(command.key, Missing.KEY.value.encode())]
+        case Unsatisfied():
+            return [*line(command.key, Missing.DEPENDENCY.value.encode())]
+        case PrintedStore(pieces):  # as the server has written them (`store_lines`)
+            return pieces
+        case Store(_, entries):
+            return [piece for key, value, _ in entries for piece in line(key, value)]
+    return []

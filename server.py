@@ -441,10 +441,10 @@ class _Service(transport.Service):
         """What stands under one key, as a piece of the same; empty where nothing does."""
         return next(messages.dated_pieces(self._server.writes(key)), b"")
 
-    def exposed_news(self, context: bytes) -> tuple[bytes, bytes]:
+    def exposed_news(self, context: bytes, longest: int) -> tuple[bytes, bytes]:
         """The context, and the first piece of what another one lacks; `exposed_print_more` returns the others."""
         known, writes = self._server.news(context)
-        self._pieces = messages.brief_pieces(writes)
+        self._pieces = messages.brief_pieces(writes, longest)
         return known, self.exposed_print_more()
 
     def exposed_print_more(self) -> bytes:

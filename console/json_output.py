@@ -255,6 +255,9 @@ def _host(overview: Overview, ident: int) -> dict[str, str]:
 # is new. Without gossip, stores change by commands only: after puts, only the servers that have taken them are asked.
 
 
+BRIEF_VALUE = 100
+"""How many bytes of a value a snapshot has at most."""
+
 MOVING = ("stabilize", "joinServer")
 """The commands that may change any store."""
 
@@ -302,7 +305,7 @@ class Snapshots:
             if pid is not None and (is_spread or ident in (writers or ()))
         }
         known = {ident: flat for ident, (pid, flat) in self._known.items() if running.get(ident) == pid}
-        news = cluster.news({ident: known.get(ident, NOTHING) for ident in running})
+        news = cluster.news({ident: known.get(ident, NOTHING) for ident in running}, BRIEF_VALUE)
         stores: dict[int, tuple[bool, list[Any]]] = {}
         for ident, (context, entries) in sorted(news.items()):
             if entries or ident not in known:

@@ -38,7 +38,7 @@ from console.help_and_completion import (
 )
 from console.progress import Waiting
 from console.show_and_step import ENTER, Player, ask, read_terminal, single_keys
-from console.text_output import PromptOutput, TextOutput, hidden_when_writing
+from console.text_output import PromptOutput, TextOutput, coloured, hidden_when_writing
 from control import grammar, why_err_dep
 from control.commands import Cluster
 from control.ids_and_connections import Overview
@@ -72,9 +72,6 @@ ANEW = "Enter: begin anew first, k: keep them, Esc: don't run it "
 HAS_BEGUN = "(everything has ended, and begins anew)"
 
 _BLANKS = re.compile("[ \t]+")
-
-COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
-PLAIN = "\x1b[0m"
 
 
 class Run(Protocol):
@@ -143,7 +140,7 @@ class Prompt:
         """Forget what belongs to an earlier run."""
         self._output = PromptOutput(Witness(lambda: self._master.cluster))
         if self.capable and os.isatty(2) and not os.environ.get("NO_COLOR"):
-            self._output.dress = _coloured
+            self._output.dress = coloured
         self._master.output = self._output
         self._number = 0
         """How many lines have been typed."""
@@ -407,12 +404,6 @@ class Prompt:
             self._master.error(f"report: {text.removeprefix('error: ')}")
         else:
             self._tell(f"{page} shows the session so far{'; open it in a browser' if done.stderr else ''}")
-
-
-def _coloured(text: str) -> str:
-    """An error or a warning with its first word in colour."""
-    kind, colon, rest = text.partition(":")
-    return f"{COLOURS[kind]}{kind}{colon}{PLAIN}{rest}" if kind in COLOURS else text
 
 
 # -- the terminal ------------------------------------------------------------------------------------------

@@ -1,9 +1,9 @@
 """What a run tells of its commands: answers on stdout, everything else on stderr.
 
-May live here: how an answer, an error and a warning are written as text; writing to the standard streams, completely
-and in order, also where a terminal shows a line of progress at the same time. May not: when something is told, and what
-counts as an error (master.py); objects for programs (console/json_output.py); why a get is ERR_DEP
-(control/why_err_dep.py).
+May live here: how an error and a warning are written, and in which colour; writing to the standard streams, completely
+and in order, also where a terminal shows a line of progress at the same time. May not: the lines of get and printStore
+(printed_lines.py); when something is told, and what counts as an error (master.py); objects for programs
+(console/json_output.py); why a get is ERR_DEP (control/why_err_dep.py).
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from control.grammar import Uncertain
 from control.script_reader import Step, wait_for
-from messages import Command, Missing, NoValue, Outcome, PrintedStore, Store, Unsatisfied, Value
-from printed_lines import line
+from messages import Command, Outcome, Unsatisfied
+from printed_lines import printed
 from rpc import tracing
 from text_encodings import visible
 
@@ -33,20 +33,14 @@ if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script
 # -- answers, errors and warnings --------------------------------------------------------------------------
 
 
-def printed(command: Command, outcome: Outcome) -> list[bytes]:
-    """What a command with this outcome prints, in pieces."""
-    match outcome:
-        case Value(value):
-            return [*line(command.key, value)]
-        case NoValue():
-            return [*line(command.key, Missing.KEY.value.encode())]
-        case Unsatisfied():
-            return [*line(command.key, Missing.DEPENDENCY.value.encode())]
-        case PrintedStore(pieces):  # as the server has written them (`printed_lines.store_lines`)
-            return pieces
-        case Store(_, entries):
-            return [piece for key, value, _ in entries for piece in line(key, value)]
-    return []
+COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
+PLAIN = "\x1b[0m"
+
+
+def coloured(text: str) -> str:
+    """An error or a warning with its first word in colour."""
+    kind, colon, rest = text.partition(":")
+    return f"{COLOURS[kind]}{kind}{colon}{PLAIN}{rest}" if kind in COLOURS else text
 
 
 class TextOutput:
@@ -184,10 +178,10 @@ class PromptOutput(WitnessedOutput):
             self._unexplained = step.where, command
 
     def flush(self) -> None:
-        printed = self.trace_printed()
+        text = self.trace_printed()
         if os.isatty(1):  # no value acts on the terminal of somebody who looks at it
-            printed = visible(printed.decode("utf-8", "backslashreplace")).encode()
-        write_all(1, printed)
+            text = visible(text.decode("utf-8", "backslashreplace")).encode()
+        write_all(1, text)
         if self._unexplained is not None:
             (where, command), self._unexplained = self._unexplained, None
             self.explained.append(Explained(where, command, self.witness.why(command)))

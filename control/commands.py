@@ -419,12 +419,13 @@ class Cluster:
         """Whether updates move although no command has been given."""
         return self._settings.gossip_interval > 0
 
-    def news(self, known: Mapping[int, bytes]) -> dict[int, tuple[bytes, list[Any]]]:
+    def news(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:
         """What stands in running servers beyond what is *known* of each, which is a packed context.
 
-        Returns the context of each server that answers, and its writes (`messages.brief_pieces`).
+        Returns the context of each server that answers, and its writes (`messages.brief_pieces`, with *longest*).
         """
-        (answers,) = self._supervisor.ask_without_killing({ident: ("news", flat) for ident, flat in known.items()})
+        calls = {ident: ("news", flat, longest) for ident, flat in known.items()}
+        (answers,) = self._supervisor.ask_without_killing(calls)
         found: dict[int, tuple[bytes, list[Any]]] = {}
         for ident, (context, piece) in answers.items():
             found[ident] = context, msgpack.unpackb(piece) if piece else []
