@@ -244,6 +244,10 @@ def _also(words: Iterable[str], width: int) -> list[str]:
 QUOTED = "(quotes are part of the key, which is one word)"
 """What is said of a key that `is_quoted`."""
 
+KEYS = 1000
+KEY_CHARACTERS = 100
+"""How many keys are remembered for completion, and how long they may be."""
+
 FILES = 200
 """How many files are suggested at most."""
 
@@ -296,6 +300,16 @@ def files(typed: str) -> list[str]:
         return []
     shown = [name for name in found if begin or not name.startswith(".")]
     return [typed[: len(typed) - len(begin)] + name for name in sorted(shown)[:FILES]]
+
+
+def remember_key(keys: dict[str, None], key: str) -> None:
+    """Add a key that has been put to those that Tab offers, of which the newest comes last."""
+    if len(key) > KEY_CHARACTERS:
+        return
+    keys.pop(key, None)
+    keys[key] = None
+    if len(keys) > KEYS:
+        del keys[next(iter(keys))]
 
 
 def suggestions(whole: list[str], overview: Overview, keys: Iterable[str]) -> list[Suggestion]:

@@ -34,16 +34,17 @@ from console.help_and_completion import (
     files,
     is_quoted,
     listed,
+    remember_key,
     suggestions,
 )
 from console.progress import Waiting
-from console.show_and_step import ENTER, Player, ask, read_terminal, single_keys
+from console.show_and_step import Player, ask_about_servers, read_terminal, single_keys
 from console.text_output import PromptOutput, TextOutput, coloured, hidden_when_writing
-from control import grammar, why_err_dep
+from control import grammar
 from control.commands import Cluster
 from control.ids_and_connections import Overview
 from control.script_reader import Step
-from control.why_err_dep import Witness
+from control.why_err_dep import Explanations, Witness
 from rpc import tracing, transport
 
 PROMPT = "daadkvs> "
@@ -54,21 +55,12 @@ USUAL_COLUMNS, USUAL_ROWS = 80, 24
 FEWEST_COLUMNS = 20
 """On a narrower terminal, lines are left to wrap."""
 
-KEYS = 1000
-KEY_CHARACTERS = 100
-"""How many keys are remembered for completion, and how long they may be."""
-
-PLACES = 5
-"""How many places of ERR_DEP are named at most."""
-
 FILE_WORDS = ("run", "step", "report")
 ARGUMENTS = {"help": (0, 1), "why": (0, 1), "run": (0, 1), "step": (0, 1), "report": (0, 1)}
 """How many words may follow a word of the prompt, at least and at most; for others, none."""
 
 REPORT = Path(__file__).resolve().parent.parent / "scripts" / "report.py"
 
-IN_USE = "(there are servers already, and this script starts its own)\n"
-ANEW = "Enter: begin anew first, k: keep them, Esc: don't run it "
 HAS_BEGUN = "(everything has ended, and begins anew)"
 
 _BLANKS = re.compile("[ \t]+")
@@ -138,7 +130,7 @@ class Prompt:
 
     def _begin(self) -> None:
         """Forget what belongs to an earlier run."""
-        self._output = PromptOutput(Witness(lambda: self._master.cluster))
+        self._output = PromptOutput(Witness(lambda: self._master.cluster), Explanations())
         if self.capable and os.isatty(2) and not os.environ.get("NO_COLOR"):
             self._output.dress = coloured
         self._master.output = self._output
@@ -269,8 +261,8 @@ class Prompt:
                 succeeded = self._master.run_line(data, f"line {self._number}")
             if self._interrupted and succeeded:
                 self._tell("(the command was carried out nevertheless)")
-            if name == "put" and len(words) >= 3 and len(words[1]) <= KEY_CHARACTERS:
-                self._remember(words[1])
+            if name == "put" and len(words) >= 3:
+                remember_key(self._keys, words[1])
             if name in ("put", "get") and succeeded and len(words) > 1 and is_quoted(words[1]):
                 self._tell(QUOTED)
         else:
@@ -311,12 +303,6 @@ class Prompt:
         with hidden_when_writing(self._waiting):
             yield
 
-    def _remember(self, key: str) -> None:
-        self._keys.pop(key, None)
-        self._keys[key] = None
-        if len(self._keys) > KEYS:
-            del self._keys[next(iter(self._keys))]
-
     def _help(self, word: str = "") -> None:
         width = self.columns()
         known = {name.lower(): name for name in (*grammar.ALL_WORDS, *TOPICS, *EXPLAINED_IN)}
@@ -338,16 +324,14 @@ class Prompt:
         if line and not (line.isdecimal() and len(line) <= 18):
             self._master.error(f"why: not the number of a line: {line}")
             return
-        found = self._output.find(int(line) if line else None)
-        if found is None:
-            places = [explained.where for explained in self._output.explained][-PLACES:]
-            known = f"; it was said in {', '.join(places)}" if places else "; ERR_KEY says that there is no value"
-            self._tell(f"(no get has said ERR_DEP{f' in line {line}' if line else ' so far'}{known})")
+        found = self._output.explanations.of(line)
+        if not found:
+            self._tell(self._output.explanations.none_in(line))
             return
+        heading, *reasons = found
         width = self.columns()
-        command = why_err_dep.shown(found.command.line)
-        lines = status.wrapped("", f"{found.where}: {command} says ERR_DEP.", width)
-        for reason in found.reasons or ["What the servers had could not be found out."]:
+        lines = status.wrapped("", heading, width)
+        for reason in reasons:
             lines += status.wrapped("- ", reason, width)
         self._tell("\n".join(lines))
 
@@ -364,12 +348,11 @@ class Prompt:
             return
         assert player is not None
         if name and player.begins_with_a_server() and self._master.cluster.overview().servers:
-            self.show(IN_USE)
-            key = ask(self, ANEW, ENTER + b"k")
-            if key in ENTER:
+            choice = ask_about_servers(self)
+            if choice == "reset":
                 self._reset()
                 self._left = [f"{word} {name}"]
-            if key != b"k":
+            if choice != "keep":
                 return
         self._player = player if player.play(stepping) else None
         self._master.carrying_out(word)

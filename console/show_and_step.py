@@ -1,7 +1,7 @@
 """Showing a script while it runs: `--show`, and `run` and `step` at the prompt.
 
-May live here: how its lines are shown, which of them comes next, and keys that answer a question. May not: what a line
-does (master.py).
+May live here: how its lines are shown, which of them comes next, the questions that are asked, and the keys that answer
+them. May not: what a line does (master.py).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import termios
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from io import FileIO
-from typing import Protocol
+from typing import Literal, Protocol
 
 from console.status import wrapped
 from console.text_output import REMOVE
@@ -26,6 +26,9 @@ ENDS = (b"", b"\x04", b"\x00")
 
 SEQUENCE_SECONDS = 0.05
 """How soon the rest of a key follows that sends Escape and more, such as an arrow."""
+
+IN_USE = "(there are servers already, and this script starts its own)\n"
+ANEW = "Enter: begin anew first, k: keep them, Esc: don't run it "
 
 ASKED = "s: status, w: why, Enter runs it, Esc ends "
 LOOKS = {b"s": "status", b"w": "why"}
@@ -137,6 +140,15 @@ class Player:
 
 
 # -- keys --------------------------------------------------------------------------------------------------
+
+
+def ask_about_servers(stage: Stage) -> Literal["reset", "keep", "cancel"]:
+    """Ask what is to become of the servers that are there, before a script runs that starts its own."""
+    stage.show(IN_USE)
+    key = ask(stage, ANEW, ENTER + b"k")
+    if key in ENTER:
+        return "reset"
+    return "keep" if key == b"k" else "cancel"
 
 
 def ask(stage: Stage, question: str, keys: bytes) -> bytes:

@@ -12,10 +12,9 @@ import errno
 import os
 import select
 import signal
-from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from control.grammar import Uncertain
 from control.script_reader import Step, wait_for
@@ -27,7 +26,7 @@ from text_encodings import visible
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
     from control.commands import Cluster
     from control.ids_and_connections import Overview
-    from control.why_err_dep import Witness
+    from control.why_err_dep import Explanations, Witness
 
 
 # -- answers, errors and warnings --------------------------------------------------------------------------
@@ -148,18 +147,6 @@ class WitnessedOutput(TextOutput):
         super().died(ident, text, placed)
 
 
-EXPLAINED = 1000
-"""The reasons of how many answers are remembered: the last ones."""
-
-
-class Explained(NamedTuple):
-    """Why a get was ERR_DEP, in sentences, and where it stood: `line 12`, or `FILE: line 12`."""
-
-    where: str
-    command: Command
-    reasons: list[str]
-
-
 class PromptOutput(WitnessedOutput):
     """Finds the reasons of an ERR_DEP as soon as it is shown, for the prompt's word `why`.
 
@@ -167,9 +154,9 @@ class PromptOutput(WitnessedOutput):
     server is silent, this takes up to half a second (`Cluster.standing`).
     """
 
-    def __init__(self, witness: Witness) -> None:
+    def __init__(self, witness: Witness, explanations: Explanations) -> None:
         super().__init__(witness)
-        self.explained: deque[Explained] = deque(maxlen=EXPLAINED)
+        self.explanations = explanations
         self._unexplained: tuple[str, Command] | None = None
 
     def answer(self, step: Step, command: Command, outcome: Outcome) -> None:
@@ -184,14 +171,7 @@ class PromptOutput(WitnessedOutput):
         write_all(1, text)
         if self._unexplained is not None:
             (where, command), self._unexplained = self._unexplained, None
-            self.explained.append(Explained(where, command, self.witness.why(command)))
-
-    def find(self, line: int | None) -> Explained | None:
-        """The last ERR_DEP, or the last one in a line with this number. None if there is none."""
-        for found in reversed(self.explained):
-            if line is None or int(found.where.rpartition(" ")[2]) == line:
-                return found
-        return None
+            self.explanations.add(where, command, self.witness.why(command))
 
 
 # -- errors that no command gives --------------------------------------------------------------------------

@@ -1,7 +1,8 @@
 """Why a get is ERR_DEP, in sentences.
 
 May live here: the sentences, which reports use as well; what each session has put and read, and where; finding the
-reasons of an ERR_DEP. May not: when a get is ERR_DEP (session_guarantees.py); calls; what is written where.
+reasons of an ERR_DEP; what the prompt's `why` remembers and says. May not: when a get is ERR_DEP
+(session_guarantees.py); calls; what is written where.
 
 A report takes its facts from the traces of all processes (report/event_sentences.py). A running master knows only what
 it has seen itself, and what the servers say when it asks them right after the answer. If gossip has moved a write in
@@ -309,3 +310,45 @@ class Witness:
 
 def _names(servers: list[int]) -> list[str]:
     return [f"server {server}" for server in servers]
+
+
+# -- the prompt's word `why` -------------------------------------------------------------------------------
+
+PLACES = 5
+"""How many places of ERR_DEP are named at most."""
+
+EXPLAINED = 1000
+"""The reasons of how many answers are remembered: the last ones."""
+
+
+class Explained(NamedTuple):
+    """Why a get was ERR_DEP, in sentences, and where it stood: `line 12`, or `FILE: line 12`."""
+
+    where: str
+    command: Command
+    reasons: list[str]
+
+
+class Explanations:
+    """What `why` can say: the reasons of the last gets that were ERR_DEP."""
+
+    def __init__(self) -> None:
+        self._explained: deque[Explained] = deque(maxlen=EXPLAINED)
+
+    def add(self, where: str, command: Command, reasons: list[str]) -> None:
+        """Remember the reasons of the get that stands at *where*."""
+        self._explained.append(Explained(where, command, reasons))
+
+    def of(self, line: str) -> list[str]:
+        """A heading and the reasons of the last ERR_DEP, or the last in a *line*, given by number; [] without one."""
+        for where, command, reasons in reversed(self._explained):
+            if not line or int(where.rpartition(" ")[2]) == int(line):
+                heading = f"{where}: {shown(command.line)} says ERR_DEP."
+                return [heading, *(reasons or ["What the servers had could not be found out."])]
+        return []
+
+    def none_in(self, line: str) -> str:
+        """What is said where `of` finds nothing."""
+        places = [explained.where for explained in self._explained][-PLACES:]
+        known = f"; it was said in {', '.join(places)}" if places else "; ERR_KEY says that there is no value"
+        return f"(no get has said ERR_DEP{f' in line {line}' if line else ' so far'}{known})"
