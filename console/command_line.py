@@ -149,23 +149,15 @@ def _check_engine(options: argparse.ArgumentParser, arguments: Arguments) -> Non
 
 
 def _parser(version: str) -> argparse.ArgumentParser:
-    listed = "\n".join(f"  {grammar.usage(name)}\n      {form.summary}" for name, form in grammar.COMMANDS.items())
-    words = "\n".join(
-        f"  {grammar.prompt_usage(name)}\n      {summary}" for name, summary in grammar.PROMPT_WORDS.items()
-    )
     parser = argparse.ArgumentParser(
         prog=os.environ.get(COMMAND_VARIABLE),  # by default, the name of the file that was started
         description="Daadkvs, a distributed key-value store that can be taken apart on one machine.\n"
         "Reads commands, one a line, from the given files or from standard input;\n"
         "at a terminal it shows a prompt. Answers go to stdout, errors to stderr.",
-        epilog=f"example:\n  %(prog)s --show tour\n\n"
-        f"commands:\n{listed}\n\nfurther commands at the prompt, which completes words with Tab:\n{words}\n\n"
-        "The exit status is 0, 1 if there was any error, 2 for wrong options,\n"
-        "128 + n after signal n.",
         formatter_class=_formatter,
         add_help=False,
     )
-    parser.add_argument("-h", "--help", action=_Show, text=parser.format_help, help="show this help, and exit")
+    parser.add_argument("-h", "--help", action=_Show, text=lambda: _help(parser), help="show this help, and exit")
     parser.add_argument(
         "scripts",
         metavar="FILE",
@@ -181,6 +173,21 @@ def _parser(version: str) -> argparse.ArgumentParser:
         "--version", action=_Show, text=lambda: f"Daadkvs {version}\n", help="show the version, and exit"
     )
     return parser
+
+
+def _help(parser: argparse.ArgumentParser) -> str:
+    """The text of --help: the options, and then the commands."""
+    from console.help_and_completion import SUMMARIES  # not at the top: no other option needs it
+
+    listed = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
+    words = "\n".join(f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.PROMPT_WORDS)
+    parser.epilog = (
+        f"example:\n  %(prog)s --show tour\n\n"
+        f"commands:\n{listed}\n\nfurther commands at the prompt, which completes words with Tab:\n{words}\n\n"
+        "The exit status is 0, 1 if there was any error, 2 for wrong options,\n"
+        "128 + n after signal n."
+    )
+    return parser.format_help()
 
 
 def _formatter(prog: str) -> argparse.HelpFormatter:

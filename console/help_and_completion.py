@@ -1,7 +1,7 @@
 """What the prompt says about its commands: the pages of `help`, the words that Tab offers, and the grey hint.
 
-May live here: texts about words and topics; what may come next in a line, given its beginning and the state of the
-cluster. May not: the grammar and the one-line summaries (control/grammar.py); terminals, calls.
+May live here: texts about words and topics; what may come next in a line, given its beginning, the keys that were put
+and the state of the cluster. May not: the grammar (control/grammar.py); terminals, calls.
 """
 
 from __future__ import annotations
@@ -11,13 +11,39 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from console.status import wrapped
 from control import grammar
-from control.ids_and_connections import Overview
+
+if TYPE_CHECKING:  # this needs RPyC, and --help does not
+    from control.ids_and_connections import Overview
 
 # -- pages -------------------------------------------------------------------------------------------------
+
+
+SUMMARIES = {
+    "joinServer": "start or revive server ID, linked to all others",
+    "killServer": "kill server ID at once; its disk stays",
+    "joinClient": "start client CLIENTID, connected to SERVERID",
+    "breakConnection": "cut two servers, or a client and a server",
+    "createConnection": "connect two servers, or a client and a server",
+    "stabilize": "wait until servers that reach each other agree",
+    "printStore": "print server ID's store, sorted by key",
+    "put": "have the client store VALUE, the rest of the line",
+    "get": "print key:value, key:ERR_KEY or key:ERR_DEP",
+    "shapeConnection": "make a link slow and lossy; an extra command",
+    "help": "explain a word, or guarantees, or links",
+    "status": "show servers, links, clients, and who lacks what",
+    "why": "say why the last get, or that in LINE, was ERR_DEP",
+    "run": "run a script, and show each line as it runs",
+    "step": "run it line by line: Enter goes on, Esc ends",
+    "report": "show the session so far, as a page in the browser",
+    "reset": "end all servers and clients, and begin anew",
+    "exit": "end everything, like quit or Ctrl-D",
+    "quit": "end everything, like exit or Ctrl-D",
+}
+"""One line for each command and each word of the prompt, in `help`, in `--help` and beside what Tab offers."""
 
 
 class Page(NamedTuple):
@@ -186,9 +212,8 @@ EXPLAINED_IN = {"ERR_DEP": "guarantees", "ERR_KEY": "guarantees", "gossip": "lin
 
 def _usages() -> dict[str, str]:
     """All words of the prompt as they are used, each with its summary."""
-    return {grammar.usage(name): form.summary for name, form in grammar.COMMANDS.items()} | {
-        grammar.prompt_usage(name): summary for name, summary in grammar.PROMPT_WORDS.items()
-    }
+    usages = {grammar.usage(name): SUMMARIES[name] for name in grammar.COMMANDS}
+    return usages | {grammar.prompt_usage(name): SUMMARIES[name] for name in grammar.PROMPT_WORDS}
 
 
 def listed(width: int) -> Iterator[str]:
@@ -315,15 +340,13 @@ def remember_key(keys: dict[str, None], key: str) -> None:
 def suggestions(whole: list[str], overview: Overview, keys: Iterable[str]) -> list[Suggestion]:
     """What may follow these complete words. *keys*: the keys that have been put."""
     if not whole:
-        of_all = [Suggestion(name, form.summary, bool(form.words)) for name, form in grammar.COMMANDS.items()]
+        of_all = [Suggestion(name, SUMMARIES[name], bool(form.words)) for name, form in grammar.COMMANDS.items()]
         return of_all + [
-            Suggestion(name, summary, grammar.prompt_usage(name) != name)
-            for name, summary in grammar.PROMPT_WORDS.items()
+            Suggestion(name, SUMMARIES[name], grammar.prompt_usage(name) != name) for name in grammar.PROMPT_WORDS
         ]
     name, *given = whole
     if name == "help" and not given:
-        of_all = [Suggestion(command, form.summary) for command, form in grammar.COMMANDS.items()]
-        of_all += [Suggestion(word, summary) for word, summary in grammar.PROMPT_WORDS.items()]
+        of_all = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_WORDS]
         return of_all + [Suggestion(topic, summary) for topic, (summary, _, _) in TOPICS.items()]
     words = grammar.COMMANDS[name].words if name in grammar.COMMANDS else ()
     if len(given) >= len(words):

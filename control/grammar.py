@@ -1,6 +1,7 @@
 """The command language: what a line of a script means.
 
-May live here: the grammar, and what is said of mistakes. May not: anything that carries out a command.
+May live here: the grammar, and what is said of mistakes. May not: anything that carries out a command; the texts of
+help (console/help_and_completion.py).
 
 A line consists of bytes, and so do keys and values. Only the names of commands and the ids are read as text.
 """
@@ -44,58 +45,38 @@ class Uncertain(CommandError):
 
 
 class Form(NamedTuple):
-    """The form of a command: the names of its *words*, of which the first *ids* are ids, and a *summary* for help."""
+    """The form of a command: the names of its *words*, of which the first *ids* are ids."""
 
     ids: int
     words: tuple[str, ...]
-    summary: str
     optional: int = 0
     """How many of the words, the last ones, may be missing."""
 
 
 COMMANDS: dict[str, Form] = {
-    "joinServer": Form(1, ("id",), "start or revive server ID, linked to all others"),
-    "killServer": Form(1, ("id",), "kill server ID at once; its disk stays"),
-    "joinClient": Form(2, ("clientId", "serverId"), "start client CLIENTID, connected to SERVERID"),
-    "breakConnection": Form(2, ("id1", "id2"), "cut two servers, or a client and a server"),
-    "createConnection": Form(2, ("id1", "id2"), "connect two servers, or a client and a server"),
-    "stabilize": Form(0, (), "wait until servers that reach each other agree"),
-    "printStore": Form(1, ("id",), "print server ID's store, sorted by key"),
-    "put": Form(1, ("clientId", "key", "value"), "have the client store VALUE, the rest of the line"),
-    "get": Form(
-        1,
-        ("clientId", "key"),
-        "print key:value, key:ERR_KEY or key:ERR_DEP",
-    ),
-    "shapeConnection": Form(
-        2,
-        ("id1", "id2", "delay", "[jitter]", "[loss]"),
-        "make a link slow and lossy; an extra command",
-        optional=2,
-    ),
+    "joinServer": Form(1, ("id",)),
+    "killServer": Form(1, ("id",)),
+    "joinClient": Form(2, ("clientId", "serverId")),
+    "breakConnection": Form(2, ("id1", "id2")),
+    "createConnection": Form(2, ("id1", "id2")),
+    "stabilize": Form(0, ()),
+    "printStore": Form(1, ("id",)),
+    "put": Form(1, ("clientId", "key", "value")),
+    "get": Form(1, ("clientId", "key")),
+    "shapeConnection": Form(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
 
 STATUS, SNAPSHOT = "status", "snapshot"
 
-PROMPT_WORDS = {
-    "help": "explain a word, or guarantees, or links",
-    STATUS: "show servers, links, clients, and who lacks what",
-    "why": "say why the last get, or that in LINE, was ERR_DEP",
-    "run": "run a script, and show each line as it runs",
-    "step": "run it line by line: Enter goes on, Esc ends",
-    "report": "show the session so far, as a page in the browser",
-    "reset": "end all servers and clients, and begin anew",
-    "exit": "end everything, like quit or Ctrl-D",
-    "quit": "end everything, like exit or Ctrl-D",
-}
-"""Further commands of the prompt, each with a summary for help. In a script they are unknown."""
+PROMPT_WORDS = ("help", STATUS, "why", "run", "step", "report", "reset", "exit", "quit")
+"""Further commands of the prompt. In a script they are unknown."""
 
 _PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
 
 _FOR_PROGRAMS = {
     **COMMANDS,
-    STATUS: Form(0, (), PROMPT_WORDS[STATUS]),
-    SNAPSHOT: Form(1, ("number",), "tell what has changed since the snapshot with this number, or all there is"),
+    STATUS: Form(0, ()),
+    SNAPSHOT: Form(1, ("number",)),
 }
 """The commands of a script whose answers are read by a program: two more have an answer there."""
 
