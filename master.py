@@ -47,7 +47,6 @@ from control.settings import (
     Arguments,
     CannotBegin,
     Settings,
-    begin_history,
     begin_trace,
     check_files,
     enable_trace,
@@ -446,6 +445,8 @@ def _run_commands(arguments: Arguments, master: Master, script: Script | None, p
         if history or tracing.on:
             begin_trace()
         if history:
+            from control.history import begin_history  # not at the top: few runs have one
+
             facts = {"version": __version__, "pipeline": master.pipeline}
             master.history = begin_history(history, arguments, facts, master.remark)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)

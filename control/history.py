@@ -17,12 +17,13 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any
 
 from control.grammar import Uncertain
+from control.settings import Arguments, CannotBegin
 from messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
@@ -128,6 +129,27 @@ class History:
         if self._fd is not None:
             os.close(self._fd)
             self._fd = None
+
+
+def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
+    """Begin a history. *facts*: what is to stand in it about the run, besides its options. *warn*: as for `History`.
+
+    Raises CannotBegin where the file can't be written, or is one of the scripts.
+    """
+    try:
+        scripts = [name for name in arguments.scripts if name != "-"]
+        if any(os.path.exists(path) and os.path.samefile(path, name) for name in scripts):
+            raise CannotBegin(f"{path}: this is a script to run; its history would overwrite it")
+        options = {
+            "gossip_interval": arguments.gossip_interval,
+            "fsync": arguments.fsync,
+            "timeout": arguments.timeout,
+            "kept_stores": arguments.data_dir is not None,
+            "seed": arguments.seed,
+        }
+        return History(path, {**facts, **options}, warn)
+    except OSError as error:
+        raise CannotBegin(f"{path}: {error.strerror}") from error
 
 
 def _invoked(command: Command) -> str:

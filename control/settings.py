@@ -1,26 +1,21 @@
 """The options of a run: their defaults, and what follows from them before the run begins.
 
-May live here: the options, as typed values; settings, trace and history as they have it; why a run can't begin with
-them. May not: parsing a command line (console/command_line.py); writing a trace (rpc/tracing.py) or a history
-(control/history.py).
+May live here: the options, as typed values; the settings and the trace that they ask for; why a run can't begin with
+them. May not: parsing a command line (console/command_line.py); writing a trace (rpc/tracing.py); the history
+(control/history.py); the list of `--hosts` (remote_hosts/ssh_hosts.py).
 """
 
 from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import NamedTuple
 
 from gossip_timing import INTERVAL_SECONDS
 from parallel_commands import ANSWER_BYTES
 from rpc import tracing
-from text_encodings import NotText, clean
 from timeouts_and_limits import HOST_SILENT_SECONDS, SILENT_SECONDS
-
-if TYPE_CHECKING:
-    from control.history import History
 
 ENGINE = "dask:"
 """How an --engine begins."""
@@ -115,19 +110,12 @@ def _engine_of(arguments: Arguments) -> Engine | None:
 
 def _hosts_of(text: str) -> tuple[str, ...]:
     """The hosts that are listed here, or in the file with this name. Raises CannotBegin."""
-    from remote_hosts.ssh_hosts import host_names  # not at the top: few runs have hosts
+    from remote_hosts.ssh_hosts import listed_hosts  # not at the top: few runs have hosts
 
-    what = "--hosts"
     try:
-        if os.path.isfile(text):
-            what = text
-            lines = clean(Path(text).read_bytes()).decode("utf-8", "replace").splitlines()
-            text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
-        return tuple(host_names(text))
-    except OSError as error:
-        raise CannotBegin(f"{text}: {error.strerror}") from error
-    except (ValueError, NotText) as error:
-        raise CannotBegin(f"{what}: {error}") from error
+        return tuple(listed_hosts(text))
+    except ValueError as error:
+        raise CannotBegin(str(error)) from error
 
 
 def settings_of(arguments: Arguments) -> Settings:
@@ -171,7 +159,7 @@ def absolute(path: Path) -> Path:
         raise CannotBegin(f"{path}: {error.strerror}") from error
 
 
-# -- trace and history -------------------------------------------------------------------------------------
+# -- the trace ---------------------------------------------------------------------------------------------
 
 
 def enable_trace(folder: Path) -> None:
@@ -189,26 +177,3 @@ def begin_trace() -> None:
         tracing.begin("master")
     except OSError as error:
         raise CannotBegin(f"{error.filename}: {error.strerror}") from error
-
-
-def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
-    """Begin a history. *facts*: what is to stand in it about the run, besides its options. *warn*: as for `History`.
-
-    Raises CannotBegin where the file can't be written, or is one of the scripts.
-    """
-    from control.history import History  # not at the top: few runs have one
-
-    try:
-        scripts = [name for name in arguments.scripts if name != "-"]
-        if any(os.path.exists(path) and os.path.samefile(path, name) for name in scripts):
-            raise CannotBegin(f"{path}: this is a script to run; its history would overwrite it")
-        options = {
-            "gossip_interval": arguments.gossip_interval,
-            "fsync": arguments.fsync,
-            "timeout": arguments.timeout,
-            "kept_stores": arguments.data_dir is not None,
-            "seed": arguments.seed,
-        }
-        return History(path, {**facts, **options}, warn)
-    except OSError as error:
-        raise CannotBegin(f"{path}: {error.strerror}") from error

@@ -11,6 +11,7 @@ ends, the agent ends as well. Calls to the agent don't go through ssh, but over 
 from __future__ import annotations
 
 import json
+import os
 import re
 import shutil
 import socket
@@ -26,6 +27,7 @@ from control.this_machine import EngineError
 from remote_hosts import agent_start
 from remote_hosts.agent_calls import Found
 from rpc.rpyc_connection import why
+from text_encodings import NotText, clean
 
 ANSWER_SECONDS = 20
 """How long a host may take to let ssh in, where its machine can be reached."""
@@ -160,6 +162,21 @@ def _reason(errors: str) -> str:
 
 MOST_IN_RANGE = 10_000
 """How many hosts a range may stand for."""
+
+
+def listed_hosts(text: str) -> list[str]:
+    """The hosts in this list, or in the file with this name, which may have comments. Raises ValueError."""
+    what = "--hosts"
+    try:
+        if os.path.isfile(text):
+            what = text
+            lines = clean(Path(text).read_bytes()).decode("utf-8", "replace").splitlines()
+            text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
+        return host_names(text)
+    except OSError as error:
+        raise ValueError(f"{text}: {error.strerror}") from error
+    except (ValueError, NotText) as error:
+        raise ValueError(f"{what}: {error}") from error
 
 
 def host_names(text: str) -> list[str]:
