@@ -20,7 +20,6 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from console.status import lacking
 from console.text_output import WitnessedOutput, write_all
 from control.commands import Cluster
 from control.grammar import Uncertain
@@ -209,6 +208,8 @@ def _news(ident: int, is_whole: bool, entries: list[Any]) -> dict[str, Any]:
 
 
 def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:
+    from console.status import lacking  # not at the top: few scripts ask for the status
+
     partitions = overview.partitions()
     part_of = {ident: part for part in partitions for ident in part}
     servers: list[dict[str, Any]] = []
