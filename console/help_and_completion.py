@@ -344,7 +344,7 @@ def suggestions(whole: list[str], overview: Overview, keys: Iterable[str]) -> li
         return of_all + [
             Suggestion(name, SUMMARIES[name], grammar.prompt_usage(name) != name) for name in grammar.PROMPT_WORDS
         ]
-    name, *given = whole
+    name, given = _name(whole[0]), whole[1:]
     if name == "help" and not given:
         of_all = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_WORDS]
         return of_all + [Suggestion(topic, summary) for topic, (summary, _, _) in TOPICS.items()]
@@ -357,6 +357,11 @@ def suggestions(whole: list[str], overview: Overview, keys: Iterable[str]) -> li
         fitting = _ids(name, wanted, given, overview)
         return [Suggestion(str(ident), _kind(ident, overview), more) for ident in fitting]
     return [Suggestion(key, "", more) for key in keys] if wanted == "key" else []
+
+
+def _name(word: str) -> str:
+    """The command that a word names in any letter case; or else the word itself."""
+    return next((name for name in grammar.ALL_WORDS if name.lower() == word.lower()), word)
 
 
 def _ids(name: str, wanted: str, given: list[str], overview: Overview) -> list[int]:
@@ -408,7 +413,8 @@ def hint(text: str) -> list[Hint]:
     if text.lstrip(" \t").startswith(("#", "?")):
         return []
     whole, typed = split(text)
-    name, *given = [*whole, typed]
+    first, *given = [*whole, typed]
+    name = _name(first)
     if name in grammar.PROMPT_WORDS:
         _, _, wanted = grammar.prompt_usage(name).partition(" ")
         return [Hint(wanted, True)] if given == [""] and wanted else []

@@ -205,7 +205,7 @@ class Prompt:
         return _PlainLines(self.terminal, self.woken, self._settle)
 
     def _suggestions(self, words: list[str], typed: str) -> list[Suggestion]:
-        if words and words[0] in FILE_WORDS:
+        if words and words[0].lower() in FILE_WORDS:
             return [Suggestion(name) for name in files(typed)] if len(words) == 1 else []
         return suggestions(words, self._master.cluster.overview(), self._keys)
 

@@ -318,3 +318,10 @@ def test_a_hint_and_what_is_typed_make_the_usage(name: str) -> None:
 def test_a_key_that_begins_with_a_quote_gets_a_hint(line: str) -> None:
     assert "quotes are part of the key" in "".join(piece.text for piece in hint(line))
     assert "quotes" not in "".join(piece.text for piece in hint(line.replace('"', "").replace("'", "")))
+
+
+@pytest.mark.parametrize("name", grammar.ALL_WORDS)
+@pytest.mark.parametrize("spelt", [str.lower, str.upper])
+def test_hints_and_completion_take_a_command_in_any_letter_case(name, spelt):
+    assert hint(f"{spelt(name)} ") == hint(f"{name} ")
+    assert suggestions([spelt(name)], CLUSTER, []) == suggestions([name], CLUSTER, [])
