@@ -287,14 +287,15 @@ def _give(folder: Path, account: pwd.struct_passwd) -> None:
 
 
 def remove(folder: Path) -> None:
-    """Remove a folder, also where a program has forbidden that to us in it."""
-
-    def allow(remove: Any, path: str, _: object) -> None:
+    """Remove a folder, even if a program has taken away the permissions of folders in it."""
+    shutil.rmtree(folder, ignore_errors=True)
+    left = [folder]
+    while left:
+        path = left.pop()
         try:
-            os.chmod(os.path.dirname(path), 0o700)
-            os.chmod(path, 0o700)
-            remove(path)
+            if path.is_dir() and not path.is_symlink():
+                path.chmod(0o700)
+                left += path.iterdir()
         except OSError:
-            pass
-
-    shutil.rmtree(folder, onerror=allow)
+            pass  # it is somebody else's
+    shutil.rmtree(folder, ignore_errors=True)

@@ -199,3 +199,30 @@ def test_java_may_reserve_what_it_likes(tests: Path, tmp_path: Path) -> None:
     source = hand_in(tmp_path / "in" / "Main.java", program)
     (found,) = results(tests, "--master", f"java -Xms2g {source}", "--memory", "512")
     assert found["score"] == 2, found
+
+
+LOCKED_FOLDERS = """\
+import os, tempfile
+from pathlib import Path
+from grading.parallel_runs import remove
+
+if os.geteuid() == 0:  # to whom no folder is closed
+    os.setuid(65534)
+with tempfile.TemporaryDirectory(dir="/tmp") as top:
+    other, inner = Path(top, "other"), Path(top, "run", "outer", "inner")
+    other.mkdir()
+    other.chmod(0o755)
+    inner.mkdir(parents=True)
+    (inner / "link").symlink_to(other)
+    for folder in (inner, *inner.parents[:2]):
+        folder.chmod({mode})
+    remove(Path(top, "run"))
+    print(os.listdir(top), oct(other.stat().st_mode & 0o777))
+"""
+
+
+@pytest.mark.parametrize("mode", [0o000, 0o300, 0o400, 0o500], ids=oct)
+def test_folders_that_a_program_has_locked_are_removed_and_nothing_else_is_changed(mode):
+    program = LOCKED_FOLDERS.format(mode=mode)
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=ROOT)
+    assert (done.stdout, done.stderr) == ("['other'] 0o755\n", "")
