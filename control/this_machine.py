@@ -154,7 +154,7 @@ class ThisMachine:
 
     def of_server(self, ident: int) -> Host:
         if ident in self._elsewhere:
-            raise CommandError(f"its store is on host {self._elsewhere[ident]}, which takes --engine")
+            raise CommandError(f"its store is on host {self._elsewhere[ident]}, which takes --hosts or --engine")
         return self
 
     def of_client(self, ident: int) -> Host:

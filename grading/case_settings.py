@@ -116,7 +116,8 @@ def _checked(name: str, value: Any, example: Any) -> Any:
         raise BadSetting(f"{name} is {kinds[type(example)]}, not {value!r}")
     least = {"points": 0.0, "timeout": 0.001, "build_timeout": 0.001, "runs": 1, "per_line": 0.0}.get(name)
     if least is not None and not least <= value < 1e6:
-        raise BadSetting(f"{name} is at least {least:g}, not {value!r}")
+        bound = "less than a million" if value >= 1e6 else f"at least {least:g}"
+        raise BadSetting(f"{name} is {bound}, not {value!r}")
     if name == "pattern" and value:
         try:
             groups = set(re.compile(value).groupindex)

@@ -197,7 +197,7 @@ def test_a_server_whose_store_is_on_another_machine_does_not_start_here(tmp_path
     """A run without an engine, in the data directory of one with an engine."""
     (tmp_path / "hosts").write_text("1 beta\n")
     result = run("joinServer 0\njoinServer 1\n", "--data-dir", str(tmp_path))
-    told = "server 1 could not be started: its store is on host beta, which takes --engine"
+    told = "server 1 could not be started: its store is on host beta, which takes --hosts or --engine"
     assert result.errors == [f"error: line 2: joinServer: {told}"]
     assert (tmp_path / "server-0").is_dir()
     assert not (tmp_path / "server-1").exists()

@@ -319,6 +319,7 @@ def test_a_case_comes_back_from_json() -> None:
         ({"points": "two"}, "points is a number, not 'two'"),
         ({"points": -1}, "points is at least 0, not -1.0"),
         ({"points": True}, "points is a number, not True"),
+        ({"runs": 1_000_000}, "runs is less than a million, not 1000000"),
         ({"runs": 0}, "runs is at least 1, not 0"),
         ({"runs": 1.5}, "runs is a whole number, not 1.5"),
         ({"timeout": 0}, "timeout is at least 0.001, not 0.0"),
