@@ -1,7 +1,7 @@
 """The scripts that can be opened in the page: the lessons and their exercises.
 
-May live here: which there are, how a file of exercises is read, and what is written above a script. May not: carrying
-them out (play/live_cluster.py), and the pages of the lessons (workshop/lessons.py).
+May live here: which there are, where a lesson stops, how a file of exercises is read, and what is written above a
+script. May not: carrying them out (play/live_cluster.py), and the pages of the lessons (workshop/lessons.py).
 
 A file of exercises has those of one lesson. Each begins with a comment, `# Exercise: …`, and goes on with the commands
 of the solution. Behind a command, `> ` stands before each line that it prints.
@@ -9,6 +9,7 @@ of the solution. Behind a command, `> ` stands before each line that it prints.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
@@ -67,6 +68,25 @@ def lesson(name: str) -> bytes:
     if name not in example_names():
         raise KeyError(name)
     return Path(EXAMPLES, f"{name}.txt").read_bytes()
+
+
+def is_stepwise(script: str) -> bool:
+    """Whether a script stops before its commands: one that gives answers, as a lesson does, asks first."""
+    return "\n# Answer: " in script
+
+
+def stop_after(lines: Sequence[str], start: int) -> int:
+    """Where to stop in a lesson: behind the next commands, what is said of them, and the question that follows."""
+    stop = start
+    while stop < len(lines) and _is_command(lines[stop]):
+        stop += 1
+    while stop < len(lines) and not _is_command(lines[stop]):
+        stop += 1
+    return stop
+
+
+def _is_command(line: str) -> bool:
+    return line.strip() != "" and not line.lstrip().startswith("#")
 
 
 def exercises(name: str) -> list[Exercise]:

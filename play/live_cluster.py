@@ -1,7 +1,7 @@
 """The cluster behind the page: its script, what has come of each line, and how each line has changed the cluster.
 
-May live here: carrying out a script that grows and changes while it runs. May not: requests (play/web_server.py), and
-how anything looks (play/page/).
+May live here: carrying out a script that grows and changes while it runs. May not: requests (play/web_server.py),
+where a lesson stops (play/lesson_scripts.py), and how anything looks (play/page/).
 
 Theory of operation
 -------------------
@@ -26,6 +26,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from daadkvs import DaadkvsError, Run
+from play.lesson_scripts import stop_after
 
 BEGINNING = b"""\
 joinServer 0
@@ -235,20 +236,6 @@ class Live:
                 self._touch(known[-1], changes=[*known[-1]["changes"], change])
             self._changed.notify_all()
         return len(known)
-
-
-def stop_after(lines: Sequence[str], start: int) -> int:
-    """Where to stop in a lesson: behind the next commands, what is said of them, and the question that follows."""
-    stop = start
-    while stop < len(lines) and _is_command(lines[stop]):
-        stop += 1
-    while stop < len(lines) and not _is_command(lines[stop]):
-        stop += 1
-    return stop
-
-
-def _is_command(line: str) -> bool:
-    return line.strip() != "" and not line.lstrip().startswith("#")
 
 
 def _entry(line: str) -> Entry:

@@ -37,7 +37,7 @@ from text_encodings import NotText
 HERE = Path(__file__).resolve().parent / "page"
 REPORT = HERE.parent.parent / "report" / "page"
 
-SHARED = ("elements.js", "diagram.css", "screen.css")
+SHARED = ("elements.js", "diagram.css", "base-and-dark-mode.css")
 """The parts that are those of reports."""
 
 PARTS = {path.name: path for path in (*HERE.iterdir(), *(REPORT / name for name in SHARED))}
@@ -103,12 +103,9 @@ class Site(ThreadingHTTPServer):
         return f"http://{self.name}/#ticket={self._ticket}"
 
     def open(self, script: bytes) -> None:
-        """Begin with a script, which gets a first line that says how to run it. Raises NotText.
-
-        One that gives answers, as a lesson does, asks first: it stops before its commands.
-        """
+        """Begin with a script, which gets a first line that says how to run it. Raises NotText."""
         text = lesson_scripts.headed(script, self.live.gossips)
-        self.live.write(_lines(text), stepwise="\n# Answer: " in text)
+        self.live.write(_lines(text), stepwise=lesson_scripts.is_stepwise(text))
 
     def redeem(self, ticket: str) -> str:
         """The secret, for the ticket. Raises Refused."""

@@ -44,10 +44,14 @@ PARTS = Path(__file__).resolve().parent / "page"
 """The folder with the parts of the page."""
 
 MODULES = (
-    *("elements", "story-data", "diagram-layout", "diagram-arrows", "diagram", "script-view"),
-    *("details-and-quiz", "summary-and-charts", "player-and-minimap", "toolbar-and-bookmarks", "page"),
+    *("elements", "story-data", "details-and-tooltips", "diagram-layout-and-zoom", "diagram-arrows-and-bars"),
+    *("diagram", "verdict-charts-legend", "player-minimap-stores", "toolbar-and-bookmarks", "script-and-quiz"),
+    "page-and-comparison",
 )
 """The modules of the page, each after those that it imports."""
+
+STYLES = ("base-and-dark-mode.css", "layout-and-toolbar.css", "panels.css", "print.css")
+"""The styles of the page around the diagram; a later one overrides an earlier one."""
 
 IMPORT = re.compile(r"^import [^;]*;\n", re.MULTILINE)
 EXPORT = re.compile(r"^export (?=(?:async )?(?:function\*?|class|const) (\w+))", re.MULTILINE)
@@ -73,7 +77,7 @@ def _page(title: str, runs: list[str], story: Story) -> str:
         "{{title}}": html.escape(title),
         "{{command}}": html.escape(shlex.join(["./master.py", *story.options])),
         "{{diagram-style}}": _part("diagram.css"),
-        "{{page-style}}": _part("screen.css") + _part("page.css") + _part("parts.css"),
+        "{{page-style}}": "".join(map(_part, STYLES)),
         "{{data}}": "\n".join(f'<script type="text/plain" class="run">{run}</script>' for run in runs),
         "{{d3}}": _part("d3.v7.9.0.min.js"),
         "{{script}}": "\n".join(['"use strict";', *map(_module, MODULES)]),

@@ -1,26 +1,12 @@
-// The page of `daadkvs play`: what its parts have to do with each other.
+// The page of `daadkvs play`: what its parts have to do with each other, and the notices over the picture.
 
-import { Sea } from "./cluster-picture.js";
+import { connecting, Menu, offerCommands, offerEditing, offerOpening, offerSaving } from "./buttons-and-menus.js";
 import { byId, element } from "./elements.js";
-import { connecting, Menu, offerEditing, offerOpening } from "./menus-and-dialogs.js";
+import { looksOf, Sea } from "./picture-and-gestures.js";
 import { ask, enter, listen, Refusal } from "./requests.js";
-import { hint, Lines } from "./script-and-hints.js";
+import { announce, hint, Lines, offerTyping, showNext } from "./script-and-hints.js";
 import { Past, Stage } from "./state-and-animation.js";
 import { colours, showKeys, showStores } from "./stores-and-colours.js";
-
-const COMMANDS = [
-  "put",
-  "get",
-  "stabilize",
-  "printStore",
-  "breakConnection",
-  "createConnection",
-  "killServer",
-  "joinServer",
-  "joinClient",
-  "shapeConnection",
-];
-const FIRST_CLIENT = 10;
 
 const past = new Past();
 let chosen = null; // the key whose values are shown, if somebody has chosen one
@@ -110,31 +96,9 @@ function show() {
   const { now: cluster, shown } = stage;
   const name = key();
   stage.key = name;
-  const others = past.values(name);
   const command = past.entries.slice(0, shown + 1).findLastIndex(({ f }) => f);
   const entry = past.entries[command];
-  const look = (version) => colours(past.value(version), others);
-  sea.draw(cluster, {
-    server(id) {
-      const value = past.value(cluster.stores[id]?.[name]);
-      if (!cluster.servers[id]) return { ...look(0), label: "killed", kind: "dead", said: `server ${id}, killed` };
-      const label = value === null ? "" : short(value);
-      return {
-        ...look(cluster.stores[id]?.[name]),
-        label,
-        said: `server ${id}, ${name ?? "store"}: ${value ?? "nothing"}`,
-      };
-    },
-    client(id) {
-      const version = cluster.seen[id]?.[name];
-      const answer = entry?.f === "get" && String(entry.ids[0]) === id ? entry.answer : undefined;
-      const kind =
-        cluster.clients[id] === null ? "dead" : answer === undefined ? "" : entry.version ? "told" : `told ${answer}`;
-      const said = `client ${id}, has seen ${past.value(version) ?? "nothing"}${answer === undefined ? "" : `, was told ${answer}`}`;
-      const fill = version ? look(version).fill : "var(--unseen)";
-      return { fill, ink: "var(--ink)", label: short(answer ?? ""), kind, said };
-    },
-  });
+  sea.draw(cluster, looksOf(cluster, past, name, entry));
   byId("sea").classList.toggle("back", stage.back !== null);
   menu.refresh(cluster, name);
   const keys = past.keys(shown);
@@ -144,14 +108,12 @@ function show() {
     show();
   });
   showThen();
-  showNext();
+  showNext(past, stage);
   hint(byId("hint"), past, stage);
-  announce(entry, command);
+  announce(past, entry, command);
   lines.draw(past, shown, command, stage.back !== null); // last, since it scrolls in the room that the others leave
   document.documentElement.dataset.shown = shown + 1; // for tests
 }
-
-const short = (value) => (value.length > 12 ? `${value.slice(0, 11)}…` : value);
 
 function showThen() {
   const next = past.entries[past.done];
@@ -173,70 +135,14 @@ function tell(what, label, onclick) {
   place.replaceChildren(`${what} `, ...(label ? [element("button", { type: "button", onclick }, label)] : []));
 }
 
-/** In a lesson, the commands that come next wait until somebody wants to see what they do. */
-function showNext() {
-  const next = past.entries.slice(past.done).filter(({ state }) => state === 0);
-  const end = next.findIndex(({ text }) => !text.trim() || text.trim().startsWith("#"));
-  const commands = next.slice(0, end < 0 ? next.length : end).map(({ text }) => text);
-  const few = commands.length > 6 ? [...commands.slice(0, 4), `… and ${commands.length - 4} more`] : commands;
-  byId("next").hidden = !commands.length || stage.back !== null;
-  byId("coming").textContent = few.join("\n");
-  const begins = (start) => past.entries.some(({ text }) => text.startsWith(start));
-  byId("solution").hidden = !begins("# Exercise: ") || begins("# A solution:");
-}
-
-let announced = -1;
-
-/** Tells a screen reader what has come of the last line. */
-function announce(entry, shown) {
-  if (shown === announced || !entry?.f) return;
-  announced = shown;
-  const answer = entry.answer === undefined ? (entry.error ?? "done") : `${entry.key}: ${entry.answer}`;
-  byId("said").textContent = `Line ${shown + 1}, ${entry.text}: ${answer}. ${entry.why ? past.reason(shown) : ""}`;
-}
-
 // -- the tools ------------------------------------------------------------------------------------------------
 
-/** Returns an id that nobody has, nor will have by a line that waits to be carried out. */
-function free(from) {
-  const taken = new Set(past.entries.map(({ text }) => Number(text.match(/^\s*join\w+\s+(\d+)/i)?.[1])));
-  let id = from;
-  while (taken.has(id)) id++;
-  return id;
-}
-
-byId("add-server").onclick = () => run([`joinServer ${free(0)}`]);
-byId("add-client").onclick = () => {
-  const { servers, clients } = stage.now;
-  const guests = (id) => Object.values(clients).filter((connections) => connections?.[0] === Number(id)).length;
-  const [server] = Object.keys(servers)
-    .filter((id) => servers[id])
-    .sort((a, b) => guests(a) - guests(b));
-  if (server === undefined) return;
-  run([`joinClient ${free(FIRST_CLIENT)} ${server}`]);
-};
+offerCommands(past, stage, run);
+offerSaving(text, tell);
 byId("solution").onclick = () => said(() => ask("solution"));
 byId("go-on").onclick = () => said(() => ask("go-on"));
-byId("stabilize").onclick = () => run(["stabilize"]);
-byId("save").onclick = () => {
-  const link = element("a", {
-    href: URL.createObjectURL(new Blob([text()], { type: "text/plain" })),
-    download: "script.txt",
-  });
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 1000);
-  tell("Saved as script.txt. Its first line says how to run it.");
-};
-
-byId("type").onsubmit = async (event) => {
-  event.preventDefault();
-  const field = byId("command");
-  const line = field.value.trim();
-  field.value = ""; // at once, since somebody may type the next one already
-  if (line && !(await run([line])) && !field.value) field.value = line;
-};
+offerTyping(run);
 offerEditing(byId("edit"), byId("dialog"), text);
-byId("commands").append(...COMMANDS.map((value) => element("option", { value })));
 
 document.addEventListener("keydown", (event) => {
   if (event.key === "Escape" && stage.back !== null) stage.look(null);

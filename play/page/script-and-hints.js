@@ -1,6 +1,7 @@
-// What the page says in words: each line of the script with its outcome, and hints that lead to a first ERR_DEP.
+// The script: each line with its outcome, the lines that wait, and the field for a command; and the hints that lead
+// to a first ERR_DEP.
 
-import { element } from "./elements.js";
+import { byId, element } from "./elements.js";
 import { partitions } from "./state-and-animation.js";
 
 const [WAITING, , UNDER_WAY, DONE] = [0, 1, 2, 3]; // the states of an entry (play/live_cluster.py)
@@ -127,8 +128,8 @@ export class Lines {
     const outcomes = entries.slice(index, folded ? head[0] + 1 : index + 1).flatMap((one) => outcome(one));
     if (isKnown) row.append(...outcomes);
     if (isKnown && entry.why) {
-      const details = element("ul", {}, ...entry.why.map((reason) => element("li", {}, reason)));
-      row.append(element("details", { class: "why" }, element("summary", {}, this.past.reason(index)), details));
+      const details = element("ul", {}, ...entry.why.map((sentence) => element("li", {}, sentence)));
+      row.append(element("details", { class: "why" }, element("summary", {}, reason(this.past, index)), details));
     }
     return row;
   }
@@ -176,6 +177,67 @@ function outcome(entry) {
   for (const event of events) found.push(element("p", { class: "error" }, event));
   return found;
 }
+
+/** Says in one sentence why the get in a line was answered ERR_DEP. */
+function reason(past, line) {
+  const { ids, key } = past.entries[line];
+  const { seen, clients, servers } = past.after(line, 0);
+  const value = past.value(seen[ids[0]]?.[key]) ?? "a newer value";
+  const asked = (clients[ids[0]] ?? []).filter((server) => servers[server]);
+  const nobody = asked.length > 1 ? `none of the servers ${asked.join(", ")} has` : `server ${asked[0]} has not`;
+  return `Client ${ids[0]} has already seen ${value}, and ${nobody} heard of it yet.`;
+}
+
+let announced = -1;
+
+/** Tells a screen reader what has come of the last line. */
+export function announce(past, entry, shown) {
+  if (shown === announced || !entry?.f) return;
+  announced = shown;
+  const answer = entry.answer === undefined ? (entry.error ?? "done") : `${entry.key}: ${entry.answer}`;
+  byId("said").textContent = `Line ${shown + 1}, ${entry.text}: ${answer}. ${entry.why ? reason(past, shown) : ""}`;
+}
+
+// -- below the script ---------------------------------------------------------------------------------------
+
+/** In a lesson, the commands that come next wait until somebody wants to see what they do. */
+export function showNext(past, stage) {
+  const next = past.entries.slice(past.done).filter(({ state }) => state === WAITING);
+  const end = next.findIndex(({ text }) => !text.trim() || text.trim().startsWith("#"));
+  const commands = next.slice(0, end < 0 ? next.length : end).map(({ text }) => text);
+  const few = commands.length > 6 ? [...commands.slice(0, 4), `… and ${commands.length - 4} more`] : commands;
+  byId("next").hidden = !commands.length || stage.back !== null;
+  byId("coming").textContent = few.join("\n");
+  const begins = (start) => past.entries.some(({ text }) => text.startsWith(start));
+  byId("solution").hidden = !begins("# Exercise: ") || begins("# A solution:");
+}
+
+const COMMANDS = [
+  "put",
+  "get",
+  "stabilize",
+  "printStore",
+  "breakConnection",
+  "createConnection",
+  "killServer",
+  "joinServer",
+  "joinClient",
+  "shapeConnection",
+];
+
+/** Has the field for a command suggest names, and *run* what is typed. */
+export function offerTyping(run) {
+  byId("type").onsubmit = async (event) => {
+    event.preventDefault();
+    const field = byId("command");
+    const line = field.value.trim();
+    field.value = ""; // at once, since somebody may type the next one already
+    if (line && !(await run([line])) && !field.value) field.value = line;
+  };
+  byId("commands").append(...COMMANDS.map((value) => element("option", { value })));
+}
+
+// -- hints --------------------------------------------------------------------------------------------------
 
 /** Returns what to do next, or "" if nothing has to be said. */
 function next(past, stage) {

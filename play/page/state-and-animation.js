@@ -90,16 +90,6 @@ export class Past {
     return this.known.get(key) ?? [];
   }
 
-  /** Says in one sentence why the get in a line was answered ERR_DEP. */
-  reason(line) {
-    const { ids, key } = this.entries[line];
-    const { seen, clients, servers } = this.after(line, 0);
-    const value = this.value(seen[ids[0]]?.[key]) ?? "a newer value";
-    const asked = (clients[ids[0]] ?? []).filter((server) => servers[server]);
-    const nobody = asked.length > 1 ? `none of the servers ${asked.join(", ")} has` : `server ${asked[0]} has not`;
-    return `Client ${ids[0]} has already seen ${value}, and ${nobody} heard of it yet.`;
-  }
-
   /** The keys that have been written up to a line, in that order. */
   keys(line) {
     const keys = new Set();

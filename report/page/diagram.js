@@ -1,29 +1,26 @@
 // The space-time diagram (Lamport, 1978): a line for each process, with time downwards, and an arrow for each message.
 //
 // Only what is in sight is drawn, and what falls on the same pixels is drawn once. So the work depends on the size of
-// the window, and not on that of the run. Where everything is stands in diagram-layout.js.
+// the window, and not on that of the run. Where everything is stands in diagram-layout-and-zoom.js.
 
+import { sayEvent } from "./details-and-tooltips.js";
 import {
-  COLOURS,
   drawArrows,
   drawBars,
   drawFollowed,
   drawLosses,
   drawMissing,
-  drawNames,
   drawSummary,
   isCrowded,
-} from "./diagram-arrows.js";
-import { HEAD, headings, Layout, ROW, scrolled } from "./diagram-layout.js";
-import { COMMAND, duration, fitted, lineOf, PLAIN, pixels, plate, sayEvent } from "./elements.js";
+} from "./diagram-arrows-and-bars.js";
+import { HEAD, headings, Layout, LINE, NEARER, placeLabels, ROW, scrolled, TIMES } from "./diagram-layout-and-zoom.js";
+import { duration, PLAIN, pixels, plate } from "./elements.js";
 
-export const BESIDE = 12; // pixels from a mark to its label
-const TIMES = 58; // pixels at the left edge, which the times have for themselves
-const LINE = 13; // labels that are closer than this would touch
-const LABEL = 190; // pixels that a label may take to the right of its mark, also beyond its column if nothing is there
 const EDGE = 5; // pixels: the edge of a band
-const NEARER = 4; // times, until events can be told apart
 const NEXT = 44; // pixels between two times at the left edge
+
+/** The colours of partitions. */
+export const COLOURS = d3.schemeTableau10;
 
 const SHAPES = {
   command: [d3.symbolSquare, 42],
@@ -384,7 +381,7 @@ export class Diagram {
       const rank = chosen ? 2 : matters ? 1 : 0;
       marks.push({ number, event, look, x: layout.x.get(event.process), y, on: this.isOn(number), rank, telling });
     }
-    this.label(marks);
+    placeLabels(layout, marks);
     const listening = (drawn) =>
       this.listen(
         drawn,
@@ -428,41 +425,67 @@ export class Diagram {
       .attr("cy", (number) => layout.place(number)[1])
       .raise();
   }
+}
 
-  /** Give the marks their labels, so that no label covers another or a mark: what matters comes first. */
-  label(marks) {
-    const { layout } = this;
-    const placed = [];
-    const ranked = marks.map((mark, index) => ({ index, mark })).sort((one, other) => other.mark.rank - one.mark.rank);
-    for (const { index, mark } of ranked) {
-      const { event, x, y, look, telling } = mark;
-      if (!telling) continue;
-      const most = Math.max(LABEL, layout.column(event.process));
-      const rooms = this.around(marks, index, placed).map((room) => Math.min(most, room) - BESIDE - 8);
-      const isNumber = look === "command" && !layout.tellsCommands && event.where;
-      const text = isNumber ? lineOf(event.where).replace("line ", "") : event.text;
-      mark.font = look === "command" ? COMMAND : PLAIN;
-      const isRight = rooms[1] >= rooms[0] || pixels(text, mark.font) <= rooms[1];
-      mark.label = fitted(text, rooms[isRight ? 1 : 0], mark.font);
-      if (!mark.label) continue;
-      const width = pixels(mark.label, mark.font);
-      mark.from = isRight ? x + BESIDE : x - BESIDE - width;
-      mark.to = mark.from + width;
-      placed.push({ from: mark.from, to: mark.to, y });
-    }
-  }
+const NAME = 16; // pixels for a row of names
 
-  /** Returns how many pixels are free to the left and to the right of a mark, up to the next mark or label. */
-  around(marks, index, placed) {
-    const { x, y } = marks[index];
-    const near = placed.filter((one) => Math.abs(one.y - y) < LINE);
-    for (const step of [-1, 1]) {
-      for (let at = index + step; at in marks && Math.abs(marks[at].y - y) < LINE; at += step) {
-        if (marks[at].x !== x) near.push({ from: marks[at].x, to: marks[at].x });
-      }
-    }
-    const left = d3.max(near, ({ from, to }) => (from < x ? Math.min(to, x) : TIMES)) ?? TIMES;
-    const right = d3.min(near, ({ from, to }) => (to > x ? Math.max(from, x) : this.layout.width)) ?? this.layout.width;
-    return [x - left, right - x];
-  }
+/** Says of each partition which servers are in it: above its band, or, if that is out of sight, above the others. */
+function drawNames(diagram, layer, top, bottom) {
+  const { run, layout } = diagram;
+  const names = run.partitions.flatMap(([event, components], index) => {
+    const next = run.partitions[index + 1];
+    const end = next && next[0] <= diagram.limit ? layout.y[next[0]] : layout.height;
+    const begin = layout.y[event];
+    if (components.length < 2 || event > diagram.limit || begin > bottom || end < top + 3 * NAME) return [];
+    const stays = begin < top + 2 * NAME;
+    const rows = []; // where the last name of each row ends
+    const inSight = components.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
+    return inSight.flatMap(([servers, number]) => {
+      if (!servers.length) return [];
+      const ids = servers.map((one) => run.processes[one].split(" ")[1]);
+      const which = ids.length > 4 ? `${ids.length} servers` : `server${ids.length > 1 ? "s" : ""} ${ids.join(", ")}`;
+      const text = `partition: ${which}`;
+      const width = pixels(text, PLAIN);
+      const from = Math.min(layout.x.get(servers[0]) - layout.half + 6, layout.width - width - 4);
+      const to = from + width;
+      const free = rows.findIndex((taken) => taken < from - 8);
+      const row = free < 0 ? rows.length : free;
+      if (row > 2) return [];
+      rows[row] = to;
+      const y = stays ? top + 9 + NAME * row : begin - 15 - NAME * row;
+      return [{ text, from, to, y, stays, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
+    });
+  });
+  const low = d3.max(
+    names.filter(({ stays }) => stays),
+    ({ y }) => y,
+  );
+  layer
+    .selectAll("rect.shelf")
+    .data(low === undefined ? [] : [low + 9])
+    .join("rect")
+    .attr("class", "plate shelf")
+    .attr("width", layout.width)
+    .attr("y", top - 100)
+    .attr("height", (end) => end - top + 100)
+    .lower();
+  layer.selectAll("rect.plate:not(.shelf)").data(names).join("rect").call(plate);
+  layer
+    .selectAll("rect.colour")
+    .data(names)
+    .join("rect")
+    .attr("class", "colour")
+    .attr("x", ({ from }) => from - 6)
+    .attr("width", 4)
+    .attr("y", ({ y }) => y - 6)
+    .attr("height", 12)
+    .attr("fill", ({ colour }) => colour);
+  layer
+    .selectAll("text")
+    .data(names)
+    .join("text")
+    .attr("class", "name")
+    .attr("x", ({ from }) => from)
+    .attr("y", ({ y }) => y + 4)
+    .text(({ text }) => text);
 }

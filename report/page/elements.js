@@ -1,4 +1,4 @@
-// What every part of the page needs: elements, numbers as people write them, labels that fit, and what tips say.
+// What every part of the page needs: elements, numbers as people write them, and labels that fit.
 
 export const byId = (id) => document.getElementById(id);
 
@@ -42,7 +42,6 @@ export const PLAIN = "12px system-ui, 'Helvetica Neue', Arial, sans-serif"; // a
 export const COMMAND = "11.5px ui-monospace, Menlo, Consolas, monospace";
 export const HEADING = `650 ${PLAIN}`;
 const OUTCOME = /(→ |: )?(ERR_DEP|ERR_KEY|refused|uncertain|unusable|undone|lost)$/;
-const MOST = 8; // of the writes or operations that a tip names
 
 /** Returns how many pixels a text takes. */
 export function pixels(text, font) {
@@ -94,42 +93,4 @@ export function plate(drawn) {
 export function shorten(text, most) {
   const line = text.replaceAll("\n", "⏎");
   return line.length > most ? `${line.slice(0, Math.max(1, most - 1))}…` : line;
-}
-
-/** Returns a text that stays in one line. */
-export function unbroken(text) {
-  return text.replaceAll(" ", "\u00a0");
-}
-
-export function sayClock(run, number) {
-  return run
-    .clockAt(number)
-    .map(([process, events]) => unbroken(`${run.processes[process]}: ${events}`))
-    .join(", ");
-}
-
-/** Returns an event as lines; the first is the heading. */
-export function sayEvent(run, number) {
-  const { text, kind, process, time, where, printed } = run.events[number];
-  const place = where ? `, ${lineOf(where)}` : "";
-  const lines = [text || kind, `${run.processes[process]}, at ${duration(time)}${place}`];
-  return printed ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
-}
-
-/** Returns a message as lines; the first is the heading. */
-export function sayMessage(run, message) {
-  const [sent, received] = [run.events[message.sent], run.events[message.received]];
-  const what = message.answer ? "answer" : "call";
-  const lines = [`${message.name}: ${what} from ${run.processes[sent.process]} to ${run.processes[received.process]}`];
-  for (const one of message.writes.slice(0, MOST)) {
-    lines.push(`brings ${run.writes[one].key} = ${shorten(run.writes[one].value, 60)}`);
-  }
-  if (message.writes.length > MOST) lines.push(`and ${count(message.writes.length - MOST, "write")} more`);
-  for (const one of message.operations.slice(0, MOST)) {
-    const { put, key, value } = run.operations[one];
-    lines.push(put ? `put ${key} ${shorten(value, 60)}` : `get ${key}`);
-  }
-  if (message.operations.length > MOST) lines.push(`and ${count(message.operations.length - MOST, "operation")} more`);
-  lines.push(`sent at ${duration(sent.time)}, took ${duration(received.time - sent.time)}`);
-  return lines;
 }

@@ -1,7 +1,7 @@
 // What the toolbar does: search, buttons, filters, the link to a place, and the diagram as a picture and on paper.
 
 import { Diagram } from "./diagram.js";
-import { HEAD, Layout, ROW } from "./diagram-layout.js";
+import { HEAD, Layout, ROW, ZOOM_STEP, ZOOM_WHEEL } from "./diagram-layout-and-zoom.js";
 import { byId, element } from "./elements.js";
 import { KINDS } from "./story-data.js";
 
@@ -87,14 +87,21 @@ export function choices(place, pressed, attribute, act) {
   }
 }
 
+/** Have a button go from one ERR_DEP to the next, and from the last one to the first. */
+export function offerNextDependency(run, view) {
+  byId("next-dependency").disabled = !run.missed.length;
+  byId("next-dependency").onclick = () =>
+    view.choose(run.missed[d3.bisectRight(run.missed, view.diagram.selected ?? -1)] ?? run.missed[0]);
+}
+
 export function listenToZoom(views) {
   const act = (button, zoom) => {
     byId(button).onclick = () => {
       for (const { diagram } of views) zoom(diagram);
     };
   };
-  act("in", (diagram) => diagram.zoomBy(1.6));
-  act("out", (diagram) => diagram.zoomBy(1 / 1.6));
+  act("in", (diagram) => diagram.zoomBy(ZOOM_STEP));
+  act("out", (diagram) => diagram.zoomBy(1 / ZOOM_STEP));
   act("fit", (diagram) => diagram.fit());
   for (const { diagram } of views) {
     diagram.scroller.addEventListener(
@@ -103,7 +110,7 @@ export function listenToZoom(views) {
         if (!wheel.ctrlKey && !wheel.metaKey) return;
         wheel.preventDefault();
         const top = diagram.canvas.node().getBoundingClientRect().top;
-        diagram.zoomBy(Math.exp(-wheel.deltaY / 400), wheel.clientY - top - diagram.scroller.scrollTop);
+        diagram.zoomBy(Math.exp(-wheel.deltaY / ZOOM_WHEEL), wheel.clientY - top - diagram.scroller.scrollTop);
       },
       { passive: false },
     );

@@ -1,8 +1,9 @@
-// Where everything in the diagram is: which events get a mark, the x of each process, the y of each event.
+// Where everything in the diagram is: which events get a mark, the x of each process, the y of each event, the room
+// of each label; and the steps and limits of the zoom.
 //
 // Nothing here draws. All heights are those of the whole diagram, which may be millions of pixels high.
 
-import { count, HEADING, pixels } from "./elements.js";
+import { COMMAND, count, fitted, HEADING, lineOf, PLAIN, pixels } from "./elements.js";
 import { KINDS } from "./story-data.js";
 
 export const ROW = 24; // pixels between two events, in order
@@ -16,6 +17,10 @@ const BAND = 44; // half of the widest band of a partition
 const ROOMY = 170; // a column so wide leaves room for whole commands
 const ARROW_END = 0.45; // rows that an event takes which is only the end of an arrow
 const LAST = 1.4; // columns: the labels of the last lane have no room beyond it
+
+export const ZOOM_STEP = 1.6; // times, for a click on + or −
+export const ZOOM_WHEEL = 400; // pixels that the wheel turns to zoom e times
+export const NEARER = 4; // times, until events can be told apart
 const NEAR = 4; // rows between two events at the largest zoom; in real time, between half of them
 const TALLEST = 8e6; // pixels, which is what browsers can bear
 
@@ -207,4 +212,47 @@ export function headings(run, layout) {
     }
     return texts;
   });
+}
+
+// -- labels -------------------------------------------------------------------------------------------------
+
+const BESIDE = 12; // pixels from a mark to its label
+export const TIMES = 58; // pixels at the left edge, which the times have for themselves
+export const LINE = 13; // labels that are closer than this would touch
+const LABEL = 190; // pixels that a label may take to the right of its mark, also beyond its column if nothing is there
+
+/** Give the marks their labels, so that no label covers another or a mark: what matters comes first. */
+export function placeLabels(layout, marks) {
+  const placed = [];
+  const ranked = marks.map((mark, index) => ({ index, mark })).sort((one, other) => other.mark.rank - one.mark.rank);
+  for (const { index, mark } of ranked) {
+    const { event, x, y, look, telling } = mark;
+    if (!telling) continue;
+    const most = Math.max(LABEL, layout.column(event.process));
+    const rooms = around(layout, marks, index, placed).map((room) => Math.min(most, room) - BESIDE - 8);
+    const isNumber = look === "command" && !layout.tellsCommands && event.where;
+    const text = isNumber ? lineOf(event.where).replace("line ", "") : event.text;
+    mark.font = look === "command" ? COMMAND : PLAIN;
+    const isRight = rooms[1] >= rooms[0] || pixels(text, mark.font) <= rooms[1];
+    mark.label = fitted(text, rooms[isRight ? 1 : 0], mark.font);
+    if (!mark.label) continue;
+    const width = pixels(mark.label, mark.font);
+    mark.from = isRight ? x + BESIDE : x - BESIDE - width;
+    mark.to = mark.from + width;
+    placed.push({ from: mark.from, to: mark.to, y });
+  }
+}
+
+/** Returns how many pixels are free to the left and to the right of a mark, up to the next mark or label. */
+function around(layout, marks, index, placed) {
+  const { x, y } = marks[index];
+  const near = placed.filter((one) => Math.abs(one.y - y) < LINE);
+  for (const step of [-1, 1]) {
+    for (let at = index + step; at in marks && Math.abs(marks[at].y - y) < LINE; at += step) {
+      if (marks[at].x !== x) near.push({ from: marks[at].x, to: marks[at].x });
+    }
+  }
+  const left = d3.max(near, ({ from, to }) => (from < x ? Math.min(to, x) : TIMES)) ?? TIMES;
+  const right = d3.min(near, ({ from, to }) => (to > x ? Math.max(from, x) : layout.width)) ?? layout.width;
+  return [x - left, right - x];
 }

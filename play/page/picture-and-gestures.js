@@ -1,6 +1,7 @@
 // The picture: islands of servers with their clients, and what hands do to it.
 
 import { arrange, CLIENT, SERVER } from "./cluster-layout.js";
+import { colours } from "./stores-and-colours.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 const EASE = 110; // milliseconds in which a way that is left becomes a third of it
@@ -20,6 +21,35 @@ const pairs = (ids) => ids.flatMap((one, index) => ids.slice(index + 1).map((oth
 function shapeOf({ shapes }, ends) {
   const shape = shapes[[...ends].sort((a, b) => a - b).join(" ")];
   return shape && shape !== "0ms" ? shape : "";
+}
+
+const short = (value) => (value.length > 12 ? `${value.slice(0, 11)}…` : value);
+
+/** Returns colours and labels of servers and clients. *name*: the key that is shown. *entry*: the last command. */
+export function looksOf(cluster, past, name, entry) {
+  const others = past.values(name);
+  const look = (version) => colours(past.value(version), others);
+  return {
+    server(id) {
+      const value = past.value(cluster.stores[id]?.[name]);
+      if (!cluster.servers[id]) return { ...look(0), label: "killed", kind: "dead", said: `server ${id}, killed` };
+      const label = value === null ? "" : short(value);
+      return {
+        ...look(cluster.stores[id]?.[name]),
+        label,
+        said: `server ${id}, ${name ?? "store"}: ${value ?? "nothing"}`,
+      };
+    },
+    client(id) {
+      const version = cluster.seen[id]?.[name];
+      const answer = entry?.f === "get" && String(entry.ids[0]) === id ? entry.answer : undefined;
+      const kind =
+        cluster.clients[id] === null ? "dead" : answer === undefined ? "" : entry.version ? "told" : `told ${answer}`;
+      const said = `client ${id}, has seen ${past.value(version) ?? "nothing"}${answer === undefined ? "" : `, was told ${answer}`}`;
+      const fill = version ? look(version).fill : "var(--unseen)";
+      return { fill, ink: "var(--ink)", label: short(answer ?? ""), kind, said };
+    },
+  };
 }
 
 const calm = matchMedia("(prefers-reduced-motion: reduce)");

@@ -1,74 +1,8 @@
-// What the diagram draws between and above its lanes: arrows from near, sums from far away, or bars in its second view.
+// What the diagram draws between its lanes: arrows from near, sums from far away, or bars in its second view.
 
-import { ROW } from "./diagram-layout.js";
-import { count, duration, fitted, PLAIN, pixels, plate, sayEvent, sayMessage, shorten } from "./elements.js";
-
-export const COLOURS = d3.schemeTableau10;
-
-// -- names --------------------------------------------------------------------------------------------------
-
-const NAME = 16; // pixels for a row of names
-
-/** Says of each partition which servers are in it: above its band, or, if that is out of sight, above the others. */
-export function drawNames(diagram, layer, top, bottom) {
-  const { run, layout } = diagram;
-  const names = run.partitions.flatMap(([event, components], index) => {
-    const next = run.partitions[index + 1];
-    const end = next && next[0] <= diagram.limit ? layout.y[next[0]] : layout.height;
-    const begin = layout.y[event];
-    if (components.length < 2 || event > diagram.limit || begin > bottom || end < top + 3 * NAME) return [];
-    const stays = begin < top + 2 * NAME;
-    const rows = []; // where the last name of each row ends
-    const inSight = components.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
-    return inSight.flatMap(([servers, number]) => {
-      if (!servers.length) return [];
-      const ids = servers.map((one) => run.processes[one].split(" ")[1]);
-      const which = ids.length > 4 ? `${ids.length} servers` : `server${ids.length > 1 ? "s" : ""} ${ids.join(", ")}`;
-      const text = `partition: ${which}`;
-      const width = pixels(text, PLAIN);
-      const from = Math.min(layout.x.get(servers[0]) - layout.half + 6, layout.width - width - 4);
-      const to = from + width;
-      const free = rows.findIndex((taken) => taken < from - 8);
-      const row = free < 0 ? rows.length : free;
-      if (row > 2) return [];
-      rows[row] = to;
-      const y = stays ? top + 9 + NAME * row : begin - 15 - NAME * row;
-      return [{ text, from, to, y, stays, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
-    });
-  });
-  const low = d3.max(
-    names.filter(({ stays }) => stays),
-    ({ y }) => y,
-  );
-  layer
-    .selectAll("rect.shelf")
-    .data(low === undefined ? [] : [low + 9])
-    .join("rect")
-    .attr("class", "plate shelf")
-    .attr("width", layout.width)
-    .attr("y", top - 100)
-    .attr("height", (end) => end - top + 100)
-    .lower();
-  layer.selectAll("rect.plate:not(.shelf)").data(names).join("rect").call(plate);
-  layer
-    .selectAll("rect.colour")
-    .data(names)
-    .join("rect")
-    .attr("class", "colour")
-    .attr("x", ({ from }) => from - 6)
-    .attr("width", 4)
-    .attr("y", ({ y }) => y - 6)
-    .attr("height", 12)
-    .attr("fill", ({ colour }) => colour);
-  layer
-    .selectAll("text")
-    .data(names)
-    .join("text")
-    .attr("class", "name")
-    .attr("x", ({ from }) => from)
-    .attr("y", ({ y }) => y + 4)
-    .text(({ text }) => text);
-}
+import { sayEvent, sayMessage } from "./details-and-tooltips.js";
+import { ROW } from "./diagram-layout-and-zoom.js";
+import { count, duration, fitted, PLAIN, pixels, plate, shorten } from "./elements.js";
 
 // -- arrows -------------------------------------------------------------------------------------------------
 //

@@ -1,7 +1,9 @@
-// What opens over the page: the menu of a server or a client, the script as a text, and the list of lessons.
+// The menu of a server or a client, the dialogs that edit and open a script, and the buttons of the toolbar.
 
-import { element } from "./elements.js";
+import { byId, element } from "./elements.js";
 import { ask, Refusal } from "./requests.js";
+
+// -- the menu of a server or a client -----------------------------------------------------------------------
 
 const TOP = 58; // pixels: the room of the sentence above the picture
 const [BESIDE_SERVER, BESIDE_CLIENT] = [14, 62]; // pixels: the answer above a client stays in sight
@@ -151,6 +153,8 @@ export class Menu {
   }
 }
 
+// -- dialogs ------------------------------------------------------------------------------------------------
+
 const button = (text, onclick, more = {}) => element("button", { type: "button", ...more, onclick }, text);
 
 /** Shows a dialog. *parts* is given a function that asks the server for something, and then ends the dialog. */
@@ -216,4 +220,44 @@ export function offerOpening(opener, dialog, lessons) {
         ),
       ];
     });
+}
+
+// -- the toolbar --------------------------------------------------------------------------------------------
+
+const FIRST_CLIENT = 10;
+
+/** Returns an id that nobody has, nor will have by a line that waits to be carried out. */
+function free(past, from) {
+  const taken = new Set(past.entries.map(({ text }) => Number(text.match(/^\s*join\w+\s+(\d+)/i)?.[1])));
+  let id = from;
+  while (taken.has(id)) id++;
+  return id;
+}
+
+/** Has the buttons for a new server, a new client and stabilize carry out their lines. */
+export function offerCommands(past, stage, run) {
+  byId("add-server").onclick = () => run([`joinServer ${free(past, 0)}`]);
+  byId("add-client").onclick = () => {
+    const { servers, clients } = stage.now;
+    const guests = (id) => Object.values(clients).filter((connections) => connections?.[0] === Number(id)).length;
+    const [server] = Object.keys(servers)
+      .filter((id) => servers[id])
+      .sort((a, b) => guests(a) - guests(b));
+    if (server === undefined) return;
+    run([`joinClient ${free(past, FIRST_CLIENT)} ${server}`]);
+  };
+  byId("stabilize").onclick = () => run(["stabilize"]);
+}
+
+/** Has a button save the script, which *text* returns. *tell* says something above the picture. */
+export function offerSaving(text, tell) {
+  byId("save").onclick = () => {
+    const link = element("a", {
+      href: URL.createObjectURL(new Blob([text()], { type: "text/plain" })),
+      download: "script.txt",
+    });
+    link.click();
+    setTimeout(() => URL.revokeObjectURL(link.href), 1000);
+    tell("Saved as script.txt. Its first line says how to run it.");
+  };
 }

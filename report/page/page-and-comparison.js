@@ -1,80 +1,26 @@
 // Brings the parts of the page together, for one run or for two side by side.
 
-import { Details, isQuestion, Quiz } from "./details-and-quiz.js";
+import { Details, showTip } from "./details-and-tooltips.js";
 import { byId, count, element } from "./elements.js";
-import { listenToKeys, View } from "./player-and-minimap.js";
-import { Script } from "./script-view.js";
+import { listenToKeys, View } from "./player-minimap-stores.js";
+import { isQuestion, isQuiz, Script, startQuiz } from "./script-and-quiz.js";
 import { Run, unpack } from "./story-data.js";
-import { Charts, legend, otherAnswers, showVerdict, summary } from "./summary-and-charts.js";
 import {
   choices,
   closeMenus,
   fillFilters,
   listenToPrinter,
   listenToZoom,
+  offerNextDependency,
   picture,
   readPlace,
   Search,
   save,
-  setAddress,
   writePlace,
 } from "./toolbar-and-bookmarks.js";
-
-// -- the tip ------------------------------------------------------------------------------------------------
-
-const CLOSE = 6; // pixels that the pointer moves before a tip comes back after a click
-
-const tip = byId("tip");
-let clicked = null; // where the last click was: what was just clicked is not to be covered
-
-function showTip(pointer, lines = []) {
-  if (pointer && clicked && Math.hypot(pointer.clientX - clicked.clientX, pointer.clientY - clicked.clientY) < CLOSE)
-    return;
-  clicked = null;
-  tip.hidden = pointer === null;
-  if (pointer === null) return;
-  const [heading, ...rest] = lines;
-  tip.replaceChildren(element("b", {}, heading), ...rest.map((line) => element("small", {}, line)));
-  const { offsetWidth: width, offsetHeight: height } = tip;
-  tip.style.left = `${Math.max(4, Math.min(pointer.clientX + 16, innerWidth - width - 8))}px`;
-  const below = pointer.clientY + 20;
-  tip.style.top = `${below + height > innerHeight ? Math.max(4, pointer.clientY - height - 12) : below}px`;
-}
-
-document.addEventListener(
-  "click",
-  (click) => {
-    clicked = click;
-    tip.hidden = true;
-  },
-  true,
-);
+import { Charts, legend, otherAnswers, showVerdict, summary } from "./verdict-charts-legend.js";
 
 // -- one run ------------------------------------------------------------------------------------------------
-
-const isQuiz = () => document.body.classList.contains("quiz");
-
-function startQuiz(run, view, script) {
-  const { diagram } = view;
-  document.body.classList.add("quiz");
-  const hide = (limit, from) => {
-    diagram.limit = limit;
-    diagram.hiddenFrom = from;
-    script.hide((line) => line.event > limit || (run.events[line.event].operation ?? -1) >= from);
-  };
-  const leave = () => {
-    hide(Infinity, Infinity);
-    document.body.classList.remove("quiz");
-    setAddress(location.pathname + location.hash);
-    view.choose(run.opening ?? 0);
-  };
-  const showUpTo = (number, answered) => {
-    const { command, event } = run.operations[number];
-    hide(answered ? event : command, answered ? number + 1 : number);
-    view.choose(answered ? event : command);
-  };
-  new Quiz(run, byId("details"), { showUpTo, leave }).ask();
-}
 
 function single(run) {
   byId("centre").hidden = false;
@@ -121,9 +67,7 @@ function single(run) {
     if (!closeMenus() && !isQuiz()) view.unchoose();
   });
   listenToPrinter([view], script);
-  byId("next-dependency").disabled = !run.missed.length;
-  byId("next-dependency").onclick = () =>
-    view.choose(run.missed[d3.bisectRight(run.missed, diagram.selected ?? -1)] ?? run.missed[0]);
+  offerNextDependency(run, view);
   byId("save").onclick = () => save(picture(diagram));
   const begin = () => startQuiz(run, view, script);
   byId("predict").onclick = begin;
