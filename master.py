@@ -348,7 +348,9 @@ def main() -> int:
         return _run(arguments)
     except CannotBegin as error:
         say(f"error: {error}")
-        return 2
+    except ImportError as error:
+        say(f"error: {environment.culprit(error)}")
+    return 2
 
 
 def _arguments() -> Arguments:
@@ -415,8 +417,6 @@ def _start_cluster(arguments: Arguments, settings: Settings, master: Master) -> 
         from control.commands import Cluster
         from control.this_machine import EngineError
         from storage import StorageError
-    except ImportError as error:
-        raise CannotBegin(environment.culprit(error)) from error
     except MemoryError as error:
         raise CannotBegin(NO_MEMORY) from error
     if arguments.trace:
