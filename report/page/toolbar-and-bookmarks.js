@@ -153,7 +153,7 @@ export function fillFilters(run, view, charts) {
     layout.hidden = new Set(boxes.flatMap((box, process) => (box.checked ? [] : [process])));
     view.stores.hidden = layout.hidden;
     const some = layout.hidden.size ? ` (${boxes.length - layout.hidden.size} of ${boxes.length} processes)` : "";
-    byId("menu").firstElementChild.textContent = `show${some}`;
+    byId("menu").firstElementChild.textContent = `more${some}`;
     view.refilter();
   };
   const boxes = run.processes.map((name) =>

@@ -685,3 +685,10 @@ def test_two_runs_and_what_is_for_one(trace: Path) -> None:
         done = report(trace, trace, *more)
         assert done.returncode == 2
         assert said in done.stderr
+
+
+def test_the_menu_keeps_its_name_and_counts_the_processes_that_are_shown(page):
+    processes = page.locator("#menu [data-process]").count()
+    for name in (f"more ({processes - 1} of {processes} processes)", "more"):
+        use(page, "#menu [data-process='server 0']")
+        assert page.text_content("#menu summary") == name

@@ -148,7 +148,7 @@ def test_the_modules_of_the_page_import_what_stands_before_them() -> None:
     for name in MODULES:
         source = (PARTS / f"{name}.js").read_text("utf-8")
         assert len(source.splitlines()) <= 500
-        for names, module in re.findall(r'^import \{([^}]*)\} from "\./(\w+)\.js";$', source, re.MULTILINE):
+        for names, module in re.findall(r'^import \{([^}]*)\} from "\./([\w-]+)\.js";$', source, re.MULTILINE):
             wanted = {one.strip() for one in names.split(",")} - {""}
             assert wanted <= exported.get(module, set()), f"{name}.js imports {wanted} from {module}.js"
         assert len(IMPORT.findall(source)) == source.count("\nimport ") + source.startswith("import ")
