@@ -1,7 +1,7 @@
 """The client process: the session of one user.
 
 May live here: calls to the servers of a session. May not: what the session remembers, and which server it asks next
-(server_choice.py).
+(client_connections.py).
 
 The master sends one put or get, or this client's part of a group (parallel_commands.py). For one, the client asks its
 first server, and goes on to the next one if that server is dead or silent, or can't satisfy the session. It answers
@@ -17,11 +17,11 @@ from typing import Any
 
 import msgpack
 
+from client_connections import Refused, ServerLost, Session
 from delay_and_loss import Fate, Lane, Lanes, Shape
 from messages import Operation, Stored, flat_outcome, outcome_of, pack_columns
 from parallel_commands import Part, answer_to_one
 from rpc import delayed_calls, tracing, transport
-from server_choice import Refused, ServerLost, Session
 from vector_clock import Version
 
 EMPTY_COLUMN = msgpack.packb([])
@@ -142,7 +142,7 @@ class _Client(transport.Service):
             tracing.event("undone")
 
     def _ask(self, server: int, operation: Operation) -> tuple[Any, Version | None]:
-        """Have a server carry out an operation (`server_choice.Ask`)."""
+        """Have a server carry out an operation (`client_connections.Ask`)."""
         try:
             answered = self._call(server, "execute", tuple(pack_columns([operation])))
         except transport.NoRoom as no_room:

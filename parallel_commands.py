@@ -52,10 +52,10 @@ from typing import Any, NamedTuple, Protocol
 
 import msgpack
 
+from client_connections import Session
 from messages import Columns, Operation, OperationOutcome, Stored, answer_to_get, outcome_of
 from model import Decision, Model
 from printed_lines import answer_line
-from server_choice import Session
 from vector_clock import Version
 
 GROUP_STEPS = 5000

@@ -1,8 +1,8 @@
 """What a session may read: Read Your Writes and Monotonic Reads.
 
 May live here: when a server may answer a get, and what the session has seen afterwards (Terry et al., 1994, "Session
-guarantees for weakly consistent replicated data"). May not: which server is asked (server_choice.py), and what it holds
-(model.py).
+guarantees for weakly consistent replicated data"). May not: which server is asked (client_connections.py), and what it
+holds (model.py).
 
 Theory of operation
 -------------------

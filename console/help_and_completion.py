@@ -17,7 +17,7 @@ from console.status import wrapped
 from control import grammar
 
 if TYPE_CHECKING:  # this needs RPyC, and --help does not
-    from control.ids_and_connections import Overview
+    from control.known_ids import Overview
 
 # -- pages -------------------------------------------------------------------------------------------------
 

@@ -23,7 +23,7 @@ import msgpack
 from console.text_output import WitnessedOutput, write_all
 from control.commands import Cluster
 from control.grammar import Uncertain
-from control.ids_and_connections import Overview
+from control.known_ids import Overview
 from control.script_reader import Step
 from control.why_err_dep import Witness
 from messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value

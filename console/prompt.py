@@ -42,7 +42,7 @@ from console.show_and_step import Player, ask_about_servers, read_terminal, sing
 from console.text_output import PromptOutput, TextOutput, coloured, hidden_when_writing
 from control import grammar
 from control.commands import Cluster
-from control.ids_and_connections import Overview
+from control.known_ids import Overview
 from control.script_reader import Step
 from control.why_err_dep import Explanations, Witness
 from rpc import tracing, transport

@@ -25,7 +25,7 @@ from text_encodings import visible
 
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
     from control.commands import Cluster
-    from control.ids_and_connections import Overview
+    from control.known_ids import Overview
     from control.why_err_dep import Explanations, Witness
 
 

@@ -28,11 +28,11 @@ import parallel_commands
 from control.data_directory import DataDirectory
 from control.failure_detection import GroupCalls, Supervisor
 from control.grammar import CommandError, Uncertain
-from control.ids_and_connections import Client, Members, Overview, Server
-from control.process_start import Starter
+from control.known_ids import Client, Members, Overview, Server
 from control.run_directory import RunDirectory
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
+from control.start_and_revive import Starter
 from control.this_machine import EngineError, Hosts, ThisMachine
 from delay_and_loss import Shape, Shapes
 from messages import (

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from control.ids_and_connections import Client, Members, Server
+from control.known_ids import Client, Members, Server
 from control.settings import Settings
 from parallel_commands import MemberAnswer
 from rpc import tracing, transport

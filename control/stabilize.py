@@ -24,7 +24,7 @@ from timeouts_and_limits import STABILIZE_SILENT_SECONDS
 
 if TYPE_CHECKING:
     from control.failure_detection import Supervisor
-    from control.ids_and_connections import Members
+    from control.known_ids import Members
 
 
 class Servers(Protocol):

@@ -4,7 +4,7 @@ May live here: the sentences, which reports use as well; what each session has p
 reasons of an ERR_DEP; what the prompt's `why` remembers and says. May not: when a get is ERR_DEP
 (session_guarantees.py); calls; what is written where.
 
-A report takes its facts from the traces of all processes (report/event_sentences.py). A running master knows only what
+A report takes its facts from the traces of all processes (report/explanations.py). A running master knows only what
 it has seen itself, and what the servers say when it asks them right after the answer. If gossip has moved a write in
 between, the sentences say so. No other command must move one, so a get that may be ERR_DEP (`is_sure`) runs alone.
 """
@@ -20,7 +20,7 @@ from messages import Command, Outcome, Stored, Value
 from text_encodings import visible
 
 if TYPE_CHECKING:
-    from control.ids_and_connections import Overview
+    from control.known_ids import Overview
 
 # -- the sentences ---------------------------------------------------------------------------------------
 

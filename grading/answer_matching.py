@@ -1,7 +1,7 @@
 """Which line of an output answers which command of a script.
 
 May live here: reading lines that programs decorate, and finding for each question the lines that answer it. May not:
-what these are worth (grading/grader.py).
+what these are worth (grading/scoring.py).
 
 Theory of operation
 -------------------

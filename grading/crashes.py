@@ -1,7 +1,7 @@
 """How a graded program has ended: whether it has crashed or was killed, and which few lines of its stderr say why.
 
 May live here: what counts as a crash, the sentences about an ending, and how interpreters, runtimes and compilers write
-about failures. May not: when a program is killed (grading/sandbox.py), and what that costs (grading/grader.py).
+about failures. May not: when a program is killed (grading/sandbox.py), and what that costs (grading/scoring.py).
 
 A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
 stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a

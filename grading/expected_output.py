@@ -7,8 +7,8 @@ Everything else in grading works with `Allowed`, be it a given output or all tha
 
 Theory of operation
 -------------------
-Who runs, who is linked to whom, and which servers a client asks don't depend on gossip: outcomes/plan.py tells. The
-contract binds nobody across keys, so each key is followed by itself.
+Who runs, who is linked to whom, and which servers a client asks don't depend on gossip: outcomes/steps_and_deaths.py
+tells. The contract binds nobody across keys, so each key is followed by itself.
 
 For each server there is a write that it certainly has, and there are others that gossip may have brought from any
 server of its component. An answer shows which write it was, and rules out older ones. After stabilize, the same write
@@ -41,7 +41,7 @@ from typing import NamedTuple
 
 from grading.answer_matching import match, read_lines, with_keys
 from grading.case_settings import CONFLICTS, ERRORS, Allowed, Question, Step, to_text
-from outcomes.plan import Get, Plan, Print, Put, Stabilize, make_plan
+from outcomes.steps_and_deaths import Get, Plan, Print, Put, Stabilize, make_plan
 from router import components
 
 MAX_CASES = 200_000

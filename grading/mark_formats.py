@@ -1,7 +1,7 @@
 """What results look like: the text in the terminal, JSON, CSV, JUnit XML, TAP, and Markdown for GitHub.
 
 May live here: the names, rows and lines of each format, how a wrong answer is laid out, and writing them. May not: what
-is wrong, and what it costs (grading/grader.py); Gradescope's results.json (grading/gradescope/zip_and_run.py).
+is wrong, and what it costs (grading/scoring.py); Gradescope's results.json (grading/gradescope/zip_and_run.py).
 
 docs/grading.md lists the fields of the JSON. TAP is described by testanything.org (version 14).
 """
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from grading.case_settings import Case
-from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult, points_of
+from grading.scoring import NOTHING, CaseResult, Difference, SubmissionResult, points_of
 
 FORMATS = {
     "json": "all results, for programs",

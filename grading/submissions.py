@@ -2,7 +2,7 @@
 
 May live here: building submissions, finding the program in a folder, a zip file or a file, its command, and why it
 can't be started; the list of a class. May not: its settings (grading/case_settings.py), how it is run
-(grading/parallel_runs.py), and what it is worth (grading/grader.py).
+(grading/parallel_runs.py), and what it is worth (grading/scoring.py).
 """
 
 from __future__ import annotations

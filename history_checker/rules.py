@@ -1,7 +1,7 @@
 """The checker of histories: it takes their lines one by one, and finds what the contract does not allow.
 
 May live here: what a line means for keys and sessions. May not: files, and any module of the store, since the checker
-is a second opinion. timeline.py knows who is running and connected; version_spread.py and contradictions.py know how
+is a second opinion. timeline.py knows who is running and connected; version_spread.py and gossip_search.py know how
 versions spread.
 """
 
@@ -12,7 +12,7 @@ from collections import deque
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from history_checker.contradictions import explain
+from history_checker.gossip_search import explain
 from history_checker.timeline import LINE, Invalid, Members, Timeline
 from history_checker.version_spread import Contradiction, KeyLog, Undecided
 

@@ -1,4 +1,4 @@
-"""How the versions of a key spread over the links of a history; history_checker/contradictions.py decides with it.
+"""How the versions of a key spread over the links of a history; history_checker/gossip_search.py decides with it.
 
 May live here: what is known of a key, and how early a version can reach a server by the contract
 (docs/semantics.md). May not: files, what a command means, sessions, and any module of the store, since the checker is a

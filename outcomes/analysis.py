@@ -1,7 +1,7 @@
 """All outputs that a script can have: the one function that programs call.
 
 May live here: putting the search together: which lines depend on timing, whole outputs, schedules. May not: when a
-server may die (plan.py), and what is shown of it (text_and_page.py).
+server may die (steps_and_deaths.py), and what is shown of it (text_and_page.py).
 
     from outcomes.analysis import outcomes
     found = outcomes(b"joinServer 0\\n…", limit=1000, deaths=0)
@@ -16,8 +16,7 @@ from typing import NamedTuple
 
 from model import CHUNK_BYTES
 from outcomes.knowledge import Chain, Exchange, World
-from outcomes.plan import Death, Get, Plan, Print, Put, Stabilize, Step, make_plan, possible_deaths
-from outcomes.replay import shortest
+from outcomes.schedules import shortest
 from outcomes.search import (
     FEW_STEPS,
     STEPS,
@@ -29,6 +28,7 @@ from outcomes.search import (
     State,
     live_puts,
 )
+from outcomes.steps_and_deaths import Death, Get, Plan, Print, Put, Stabilize, Step, make_plan, possible_deaths
 
 __all__ = ["LIMIT", "LineAnswers", "Outcome", "Outcomes", "outcomes"]
 

@@ -24,7 +24,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from outcomes.plan import GAP, Life, Plan, Put, Stabilize
+from outcomes.steps_and_deaths import GAP, Life, Plan, Put, Stabilize
 
 
 class Exchange(NamedTuple):

@@ -1,7 +1,7 @@
 """Which answers a script can have, and with which exchanges: the search.
 
 May live here: which states are kept, what they must still agree with, and when two are the same. May not: what an
-exchange does and which ways a version has (knowledge.py), and what a script asks for (plan.py).
+exchange does and which ways a version has (knowledge.py), and what a script asks for (steps_and_deaths.py).
 
 Theory of operation
 -------------------
@@ -44,7 +44,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 
 from outcomes.knowledge import Chain, Epoch, Knowledge, Ways, World, ranked
-from outcomes.plan import Get, Plan, Print, Put, Stabilize, Step
+from outcomes.steps_and_deaths import Get, Plan, Print, Put, Stabilize, Step
 
 BEHIND = -1
 """The answer ERR_DEP, where others are the numbers of puts; 0 is ERR_KEY."""

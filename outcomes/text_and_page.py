@@ -1,6 +1,6 @@
 """What is shown of a script's outcomes: text, JSON, a page.
 
-May live here: words and their order. May not: finding anything out (analysis.py, replay.py).
+May live here: words and their order. May not: finding anything out (analysis.py, schedules.py).
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import Any
 
 from outcomes.analysis import LineAnswers, Outcome, Outcomes
 from outcomes.knowledge import Exchange
-from outcomes.plan import Get, Plan
-from outcomes.replay import play
+from outcomes.schedules import play
+from outcomes.steps_and_deaths import Get, Plan
 
 PAGE = Path(__file__).resolve().parent / "page.html"
 

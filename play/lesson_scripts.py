@@ -1,7 +1,7 @@
 """The scripts that can be opened in the page: the lessons and their exercises.
 
 May live here: which there are, where a lesson stops, how a file of exercises is read, and what is written above a
-script. May not: carrying them out (play/live_cluster.py), and the pages of the lessons (workshop/lessons.py).
+script. May not: carrying them out (play/live_cluster.py), and the pages of the lessons (workshop/lesson_pages.py).
 
 A file of exercises has those of one lesson. Each begins with a comment, `# Exercise: …`, and goes on with the commands
 of the solution. Behind a command, `> ` stands before each line that it prints.

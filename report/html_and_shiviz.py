@@ -2,14 +2,14 @@
 
 May live here: putting the page together from its parts in report/page/, comparing the stories of two runs line by line,
 how a story travels to the page, and the lines of the log. May not: reading traces (rpc/tracing.py), what they
-mean (report/story_from_traces.py), why something came about (report/event_sentences.py), and how the page looks
+mean (report/story_from_traces.py), why something came about (report/explanations.py), and how the page looks
 (report/page/).
 
 How a story travels
 -------------------
-As columns of numbers and texts, deflated, in base64; report/page/story-data.js has the inverse. Records of one kind are
-a table, {column: [type, …]}. In each column, neighbours are alike, so that deflate (RFC 1951) finds much to leave out;
-a run of 10,000 operations takes a twentieth of what its records take as JSON.
+As columns of numbers and texts, deflated, in base64; report/page/unpack-and-index.js has the inverse. Records of one
+kind are a table, {column: [type, …]}. In each column, neighbours are alike, so that deflate (RFC 1951) finds much to
+leave out; a run of 10,000 operations takes a twentieth of what its records take as JSON.
 
 | type      | then                                                                                      |
 |-----------|-------------------------------------------------------------------------------------------|
@@ -44,7 +44,7 @@ PARTS = Path(__file__).resolve().parent / "page"
 """The folder with the parts of the page."""
 
 MODULES = (
-    *("elements", "story-data", "details-and-tooltips", "diagram-layout-and-zoom", "diagram-arrows-and-bars"),
+    *("elements", "unpack-and-index", "details-and-tooltips", "diagram-layout-and-zoom", "diagram-arrows-and-bars"),
     *("diagram", "verdict-charts-legend", "player-minimap-stores", "toolbar-and-bookmarks", "script-and-quiz"),
     "page-and-comparison",
 )

@@ -1,7 +1,7 @@
 """Tells the story of a run from the events of its traces.
 
 May live here: what the events of rpc/tracing.py mean. May not: files, what a story consists of (report/story.py), why
-operations were answered as they were (report/event_sentences.py), and how anything looks (report/html_and_shiviz.py).
+operations were answered as they were (report/explanations.py), and how anything looks (report/html_and_shiviz.py).
 
 Theory of operation
 -------------------
@@ -29,7 +29,7 @@ import router
 from control.why_err_dep import shown
 from messages import Operation, Stored, Value, Write, outcome_from_flat
 from model import unpack_delta
-from report.event_sentences import Reasons, say
+from report.explanations import Reasons, say
 from report.story import (
     MASTER,
     Arrival,

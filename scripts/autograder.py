@@ -22,11 +22,11 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from grading.grader import points_of
+from grading.feedback_page import explain
 from grading.gradescope.zip_and_run import fitting, pack, time_for_tests
 from grading.mark_formats import printable
 from grading.sandbox import Limits
-from grading.student_feedback import explain
+from grading.scoring import points_of
 from grading.tests_folder import NoSuite, read_suite
 from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
 

@@ -26,11 +26,11 @@ from pathlib import Path
 from typing import Any
 
 from grading.case_settings import Case
-from grading.grader import Grader, SubmissionResult, collect, points_of
+from grading.feedback_page import explain, write_pages
 from grading.mark_formats import FORMATS, printable, text, write
 from grading.parallel_runs import Workers
 from grading.sandbox import Limits, why_not_as
-from grading.student_feedback import explain, write_pages
+from grading.scoring import Grader, SubmissionResult, collect, points_of
 from grading.submissions import (
     NoRoster,
     NoSubmission,

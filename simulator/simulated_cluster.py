@@ -4,8 +4,8 @@ May live here: the state of the cluster, and what happens to it one event at a t
 (simulation.py), groups and stabilize, which are several events (group_calls.py), and a copy of what the real parts do.
 
 `Cluster` knows who runs, who is linked to whom, and how an exchange goes on. Whoever builds on it decides how long
-messages take and what becomes of them: gossip_measurements.py, outcomes/replay.py, and `World`, which adds the disks,
-clients, faults and checks of a simulation.
+messages take and what becomes of them: gossip_measurements.py, outcomes/schedules.py, and `World`, which adds the
+disks, clients, faults and checks of a simulation.
 """
 
 from __future__ import annotations

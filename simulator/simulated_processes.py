@@ -20,11 +20,11 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from client_connections import Session
 from gossip import Peer
 from log_format import HEADER, Progress
 from messages import Write
 from model import Model, unpack_delta
-from server_choice import Session
 from storage import Storage, StorageError
 from vector_clock import Dot, Replica, Version, dot_of
 

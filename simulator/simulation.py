@@ -60,11 +60,11 @@ from typing import Any, NamedTuple
 import log_compaction
 import model
 import router
+from client_connections import Refused, ServerLost, Session
 from control.stabilize import stabilize
 from gossip import Held
 from messages import Command, Operation, Stored, pack_columns
 from parallel_commands import Group, Undone, answer_to_one, may_take_part, pack_answers
-from server_choice import Refused, ServerLost, Session
 from simulator.group_calls import GroupCalls, Interruptions, Stabilizing
 from simulator.simulated_cluster import CLIENTS, FIRST_CLIENT, GOSSIP_INTERVAL, SERVERS, SHAPES, World
 from simulator.simulated_processes import Client, Crash, Server, Violation

@@ -21,10 +21,10 @@ from pathlib import Path
 from typing import Any
 
 from grading.case_settings import Case, Rules
-from grading.grader import CaseResult, Grader, SubmissionResult, collect
 from grading.mark_formats import mistakes, printable, summary
 from grading.parallel_runs import Workers
 from grading.sandbox import Limits
+from grading.scoring import CaseResult, Grader, SubmissionResult, collect
 from grading.submissions import Submission, choose_python, prepare
 
 # -- on Gradescope ---------------------------------------------------------------------------------------
@@ -113,7 +113,7 @@ _MODULES = (
     "answer_matching.py",
     "case_settings.py",
     "mark_formats.py",
-    "grader.py",
+    "scoring.py",
     "gradescope/__init__.py",
     "gradescope/zip_and_run.py",
     "linux_namespaces.py",

@@ -4,7 +4,7 @@
 // Nothing here draws. All heights are those of the whole diagram, which may be millions of pixels high.
 
 import { COMMAND, count, fitted, HEADING, lineOf, PLAIN, pixels } from "./elements.js";
-import { KINDS } from "./story-data.js";
+import { KINDS } from "./unpack-and-index.js";
 
 export const ROW = 24; // pixels between two events, in order
 export const HEAD = 46;

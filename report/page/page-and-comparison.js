@@ -4,7 +4,6 @@ import { Details, showTip } from "./details-and-tooltips.js";
 import { byId, count, element } from "./elements.js";
 import { listenToKeys, View } from "./player-minimap-stores.js";
 import { isQuestion, isQuiz, Script, startQuiz } from "./script-and-quiz.js";
-import { Run, unpack } from "./story-data.js";
 import {
   choices,
   closeMenus,
@@ -18,6 +17,7 @@ import {
   save,
   writePlace,
 } from "./toolbar-and-bookmarks.js";
+import { Run, unpack } from "./unpack-and-index.js";
 import { Charts, legend, otherAnswers, showVerdict, summary } from "./verdict-charts-legend.js";
 
 // -- one run ------------------------------------------------------------------------------------------------

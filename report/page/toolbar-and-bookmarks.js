@@ -3,7 +3,7 @@
 import { Diagram } from "./diagram.js";
 import { HEAD, Layout, ROW, ZOOM_STEP, ZOOM_WHEEL } from "./diagram-layout-and-zoom.js";
 import { byId, element } from "./elements.js";
-import { KINDS } from "./story-data.js";
+import { KINDS } from "./unpack-and-index.js";
 
 // -- search -------------------------------------------------------------------------------------------------
 //

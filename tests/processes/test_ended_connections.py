@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from control.failure_detection import Supervisor
-from control.ids_and_connections import Client, Members
+from control.known_ids import Client, Members
 from rpc import transport
 
 

@@ -18,11 +18,11 @@ import msgpack
 import pytest
 
 from client import _Client
+from client_connections import ServerLost
 from log_format import pack_record
 from messages import Operation
 from rpc import transport
 from server import Options, Server, _Service
-from server_choice import ServerLost
 from workshop.driver import LIMIT_SECONDS, ROOT, Conversation, Output, run, wait_until
 from workshop.oracle import Oracle, random_script
 

@@ -10,8 +10,8 @@ from random import Random
 from control.grammar import parse
 from grading.case_settings import Case, Question, Settings
 from grading.expected_output import allowed
-from grading.grader import Mark, mark
 from grading.sandbox import Ran
+from grading.scoring import Mark, mark
 
 SCRIPT = b"""\
 joinServer 0

@@ -22,7 +22,7 @@ from support.judge import Judge
 from support.small import Run, puzzle, spelled, tamper
 from support.sources import FOLDERS
 
-from history_checker import contradictions
+from history_checker import gossip_search
 from history_checker.verdict import Verdict, check
 from workshop.driver import ROOT, run
 from workshop.oracle import random_script
@@ -394,7 +394,7 @@ def test_the_other_relay_is_found_where_the_first_choice_spoils_it(tmp_path: Pat
 
 
 def test_with_too_many_orders_of_gossip_the_verdict_is_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(contradictions, "MOST_STATES", 3)
+    monkeypatch.setattr(gossip_search, "MOST_STATES", 3)
     verdict = verdict_of(spelled(GOSSIP, two_ways([2, 5], [])), tmp_path)
     assert verdict.verdict == "unknown"
     assert "too many ways" in verdict.why

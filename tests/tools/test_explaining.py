@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from grading.grader import mark
+from grading.feedback_page import explain
 from grading.sandbox import Ran
-from grading.student_feedback import explain
+from grading.scoring import mark
 from grading.tests_folder import read_suite
 
 SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"

@@ -17,7 +17,7 @@ from play.lesson_scripts import Exercise, exercises
 from simulator.gossip_measurements import picture
 from workshop.driver import ROOT
 from workshop.driver import run as run_master
-from workshop.lessons import EXAMPLES, PAGES, learn, scripts, text
+from workshop.lesson_pages import EXAMPLES, PAGES, learn, scripts, text
 
 pytestmark = pytest.mark.long
 

@@ -146,25 +146,25 @@ MUTANTS = [
     ),
     Mutant(
         "the dependency is dropped when the session goes on to its next server",
-        "server_choice.py",
+        "client_connections.py",
         "                unsatisfied = True",
         "                unsatisfied, operation = True, operation._replace(seen=None)",
     ),
     Mutant(
         "a put that goes on to the next server counts as refused by the first",
-        "server_choice.py",
+        "client_connections.py",
         "                self.mark(server, False)\n                cut_short = cut_short or loss.cut_short",
         "                return UncertainPut(timestamp)",
     ),
     Mutant(
         "a session forgets what it has written",
-        "server_choice.py",
+        "client_connections.py",
         "                    self._seen[key] = seen\n",
         "                    self._seen[key] = seen if value is None else operation.seen\n",
     ),
     Mutant(
         "a session forgets what it has read",
-        "server_choice.py",
+        "client_connections.py",
         "                    self._seen[key] = seen\n",
         "                    self._seen[key] = seen if value is not None else operation.seen\n",
     ),
@@ -210,7 +210,7 @@ MUTANTS = [
         "model.py",
         "_deltas(list(self._store.values()), self.context.copy())",
         "_deltas(list(self._store.values()), self.context)",
-        pytest_run("tests/unit/test_log_compaction.py", "-k", "compaction or snapshot"),
+        pytest_run("tests/unit/test_log_compaction.py", "-k", "does_not_speak_of_writes"),
     ),
     Mutant(
         "the old log is deleted before the snapshot is complete",
@@ -344,7 +344,7 @@ MUTANTS = [
         "control/commands.py",
         '            self._tell_ends("unlink", first.ident, second.ident)\n',
         "",
-        pytest_run("tests/tools/test_scripts.py", "-k", "random"),
+        pytest_run("tests/tools/test_scripts.py", "-k", "random and 0.002"),
     ),
     Mutant(
         "a client keeps the connection that was broken",
@@ -420,10 +420,10 @@ MUTANTS = [
     ),
     Mutant(
         "only the last server that was lost makes a put uncertain",
-        "server_choice.py",
+        "client_connections.py",
         "cut_short = cut_short or loss.cut_short",
         "cut_short = loss.cut_short",
-        pytest_run("tests/unit/test_server_choice.py", "-k", "cut_short"),
+        pytest_run("tests/unit/test_client_connections.py", "-k", "cut_short"),
     ),
     Mutant(
         "what is left of a long torn record stays behind a short one",
@@ -570,7 +570,7 @@ MUTANTS = [
     ),
     Mutant(
         "the checker chooses paths without regard to each other",
-        "history_checker/contradictions.py",
+        "history_checker/gossip_search.py",
         "            case.add_up(ups, parent, time, arrivals.version)\n",
         "",
         RELAYS,
@@ -661,7 +661,7 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: a shortcut counts though its link is broken by then",
-        "outcomes/plan.py",
+        "outcomes/steps_and_deaths.py",
         "return self.start < first and last < self.end",
         "return self.start < first",
         OUTCOMES,
@@ -675,7 +675,7 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: a death matters to puts and gets alone",
-        "outcomes/plan.py",
+        "outcomes/steps_and_deaths.py",
         "        for server in self._members.servers:\n            self._matters(server)\n",
         "",
         pytest_run("tests/tools/test_outcomes.py", "-k", "just_before_stabilize"),

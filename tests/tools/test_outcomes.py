@@ -20,7 +20,7 @@ import pytest
 from support.every import TooMany, every_output, tiny_script
 
 from outcomes.analysis import outcomes
-from outcomes.replay import play
+from outcomes.schedules import play
 from outcomes.text_and_page import page, schedule_of, text
 from scripts.random_scripts import TOPOLOGIES, Plan, Sizes, Workload
 from workshop.driver import ROOT, Conversation, opened, run

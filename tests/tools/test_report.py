@@ -157,7 +157,7 @@ def test_the_modules_of_the_page_import_what_stands_before_them() -> None:
 
 
 def test_the_page_unpacks_what_belongs_to_others() -> None:
-    source = (PARTS / "story-data.js").read_text("utf-8")
+    source = (PARTS / "unpack-and-index.js").read_text("utf-8")
     assert {*re.findall(r'gather\(story\.(\w+), story\.(\w+), "(\w+)"', source)} == {
         (table, *owner) for table, owner in OWNED.items()
     }

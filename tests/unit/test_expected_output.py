@@ -14,8 +14,8 @@ from support.every import every_output_of_any_order
 from grading import expected_output
 from grading.case_settings import CONFLICTS, Allowed, Case
 from grading.expected_output import BadExpectation, allowed, allowed_by_output
-from grading.grader import Mark, mark
 from grading.sandbox import Ran
+from grading.scoring import Mark, mark
 from outcomes.analysis import outcomes
 
 PEERS = Path(__file__).resolve().parent.parent / "support" / "peers"

@@ -14,8 +14,8 @@ from support.cases import RIGHT, SCRIPT, case, marked, small_script, wrong_lines
 
 from grading.answer_matching import match, read_lines, with_keys
 from grading.case_settings import BadSetting, Case, Settings
-from grading.grader import Mark, mark
 from grading.sandbox import Ran
+from grading.scoring import Mark, mark
 from outcomes.analysis import outcomes
 
 STARTS = b"joinServer 0\njoinClient 5 0\nput 5 a x"

@@ -28,7 +28,8 @@ LAYERS = (
     "server client",
     "storage log_format log_compaction",
     "rpc",
-    "gossip parallel_commands printed_lines server_choice model session_guarantees router gossip_timing delay_and_loss",
+    "gossip parallel_commands printed_lines client_connections model session_guarantees "
+    "router gossip_timing delay_and_loss",
     "messages",
     "vector_clock text_encodings timeouts_and_limits",
     "daadkvs",  # which imports none of them

@@ -8,10 +8,10 @@ import msgpack
 from hypothesis import given
 from hypothesis import strategies as st
 
+from client_connections import Session
 from messages import NoValue, Operation, Stored, Unsatisfied, Value
 from model import Decision, Model
 from parallel_commands import Answers, Group, MemberAnswer, Part, ServerGroups, Undone
-from server_choice import Session
 from vector_clock import Replica
 
 SERVER_OF = {10: 0, 11: 0, 12: 1}

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from console.help_and_completion import TOPICS, hint, suggestions
 from console.status import draw
 from control import grammar
-from control.ids_and_connections import ClientOverview, Overview
+from control.known_ids import ClientOverview, Overview
 from vector_clock import Context, Dot, Replica
 
 

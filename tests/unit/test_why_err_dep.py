@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.ids_and_connections import ClientOverview, Overview
+from control.known_ids import ClientOverview, Overview
 from control.why_err_dep import Witness
 from messages import Command, Done, Stored, Unsatisfied, Value
 

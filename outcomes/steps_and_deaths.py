@@ -5,7 +5,7 @@ when, which server takes a put, and which servers a get may ask. None of this de
 for each script. May not: what servers know of (knowledge.py), and what comes of it (search.py).
 
 Lines are read, parsed and judged by the rooms that the master uses: control/script_reader.py,
-control/ids_and_connections.py, server_choice.py and router.py. Only the texts that control/commands.py has for itself
+control/known_ids.py, client_connections.py and router.py. Only the texts that control/commands.py has for itself
 are repeated here.
 """
 
@@ -15,11 +15,11 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
-from control import ids_and_connections
+from client_connections import Session
+from control import known_ids
 from control.grammar import Command, CommandError
 from control.script_reader import Script
 from router import components
-from server_choice import Session
 from text_encodings import NotText
 
 GAP = 1 << 20
@@ -123,8 +123,8 @@ class Plan(NamedTuple):
     bytes_put: int
 
 
-class _Server(ids_and_connections.Server):
-    """A server id, as control/ids_and_connections.py knows it, without processes."""
+class _Server(known_ids.Server):
+    """A server id, as control/known_ids.py knows it, without processes."""
 
     up = False
 
@@ -133,7 +133,7 @@ class _Server(ids_and_connections.Server):
         return self.up
 
 
-class _Client(ids_and_connections.Client):
+class _Client(known_ids.Client):
     """A client id with its session."""
 
     def __init__(self, ident: int) -> None:
@@ -163,7 +163,7 @@ def possible_deaths(script: bytes, most: int, before: tuple[Death, ...] = ()) ->
 class _Planner:
     def __init__(self, deaths: Sequence[Death]) -> None:
         self._deaths = deaths
-        self._members = ids_and_connections.Members()
+        self._members = known_ids.Members()
         self._clients: dict[int, _Client] = {}
         self._plan = Plan([], [], [], {}, {}, {}, {}, [], 0)
         self._time = 0

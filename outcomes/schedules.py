@@ -13,15 +13,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from client_connections import Session
 from control.stabilize import stabilize
 from gossip import Answer, Peer
 from gossip import Exchange as PeerExchange
 from messages import NoValue, Operation, OperationOutcome, Unsatisfied, Value, answer_to_get
 from outcomes.knowledge import Chain, Exchange, World
-from outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
 from outcomes.search import Budget, Exhausted, Search, State
+from outcomes.steps_and_deaths import Change, Get, Plan, Print, Put, Stabilize
 from printed_lines import store_lines
-from server_choice import Session
 from simulator.simulated_cluster import GOSSIP_INTERVAL, Cluster, MemoryLog
 from vector_clock import Replica, Version
 

@@ -14,7 +14,7 @@ import msgpack
 
 from control.failure_detection import Supervisor
 from control.grammar import CommandError
-from control.ids_and_connections import Client, Members, Server
+from control.known_ids import Client, Members, Server
 from control.settings import Settings
 from control.this_machine import Host, Hosts
 from rpc import transport

@@ -1,9 +1,9 @@
 """What students are told: why a script has to be answered as it has to be, and a page for each student.
 
 May live here: a run of our own master with a trace, what its story says about each answer, and how the page looks. May
-not: what is right; what is wrong in a test (grading/grader.py), and how a run is drawn (report/svg_diagram.py).
+not: what is right; what is wrong in a test (grading/scoring.py), and how a run is drawn (report/svg_diagram.py).
 
-The reasons for a get are those of the report page (report/event_sentences.py). Those for a printStore say of each key
+The reasons for a get are those of the report page (report/explanations.py). Those for a printStore say of each key
 who put what stands there and how it came to that server, and which newer write had not reached it. They are true of a
 run without gossip where the last put stands; so there are none where other lines may be right as well.
 
@@ -24,8 +24,8 @@ from pathlib import Path
 
 from control.why_err_dep import shown, unbound
 from grading.case_settings import Case, from_text
-from grading.grader import NOTHING, CaseResult, Difference, SubmissionResult
 from grading.mark_formats import printable, summary
+from grading.scoring import NOTHING, CaseResult, Difference, SubmissionResult
 from report.story import MASTER, Story, StoryWrite
 from report.story_from_traces import PRINTED_BYTES, tell
 from report.svg_diagram import draw

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule
 from support.versions import version_of
 
+from client_connections import Refused, ServerLost, Session
 from messages import Missing, Operation, Refusal, UncertainPut, Unusable, Write, pack_columns
 from model import Decision, Model, Pull, unpack_delta
 from parallel_commands import Part, answer_to_one, pack_answers
-from server_choice import Refused, ServerLost, Session
 from session_guarantees import seen_after
 from vector_clock import Dot, Replica, VectorClock, Version, clock_of
 
