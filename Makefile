@@ -9,7 +9,7 @@
 #               ARGS="--operations 100 --kill-every 20" for the script, or SCRIPT=path (or -) for one of yours
 # make pages    the lessons' pages in docs/lessons/, from examples/
 # make book     README, docs and lessons as one site, book/index.html, with search; needs no network once it is built
-# make plots    the pictures in docs/performance.md (some minutes)
+# make plots    the pictures in docs/performance.md and docs/protocol.md (some minutes)
 # make clean    removes what these have made
 # make lock     pins what pyproject.toml asks for, with hashes, in the requirements files; versions stay, as far as they
 #               can: ARGS=--upgrade takes the newest, ARGS="--upgrade-package rpyc" that of one
