@@ -19,8 +19,6 @@ from delay_and_loss import Shape, loss_of, time_of
 from scripts.shared import at_least
 from timeouts_and_limits import MAX_VALUE
 
-__all__ = ["TOPOLOGIES", "Plan", "Sizes", "Workload"]
-
 FIRST_CLIENT = 1000
 """The id of the first client, unless there are more servers than this."""
 

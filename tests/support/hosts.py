@@ -27,17 +27,6 @@ from workshop.namespace_hosts import why_not
 if TYPE_CHECKING:
     from workshop.namespace_hosts import Cluster, Host
 
-__all__ = [
-    "WAYS",
-    "WORKERS",
-    "Stranger",
-    "cluster",
-    "clusters_can_be_had",
-    "fresh_cluster",
-    "hosts_can_be_had",
-    "in_all_ways",
-]
-
 WAYS = ("ssh", "dask")
 
 WORKERS = ("alpha", "beta", "gamma")

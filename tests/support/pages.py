@@ -16,8 +16,6 @@ from typing import Any
 
 from workshop.driver import ROOT
 
-__all__ = ["data_of", "report", "use"]
-
 
 def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     """Run scripts/report.py."""

@@ -17,8 +17,6 @@ from urllib.parse import urlsplit
 
 from workshop.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 
-__all__ = ["Played", "played", "visited"]
-
 
 class Played:
     """A running `play`."""

@@ -9,8 +9,6 @@ import jsonschema
 
 from workshop.driver import ROOT
 
-__all__ = ["SCHEMA", "commands_of", "errors_of", "objects_of", "stdout_of"]
-
 SCHEMA = json.loads((ROOT / "docs" / "json.schema.json").read_text())
 _VALIDATOR = jsonschema.Draft202012Validator(SCHEMA)
 

@@ -12,8 +12,6 @@ from pathlib import Path
 
 from workshop.driver import Conversation, wait_until
 
-__all__ = ["Ground", "Story"]
-
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
 
 
