@@ -192,10 +192,6 @@ class Shapes:
         """Note the shape of the link between a client and a server."""
         self._of_clients[frozenset((client, server))] = shape
 
-    def of_servers(self, one: int, other: int) -> Shape:
-        """The shape of the link between two servers."""
-        return self._of_servers.get(frozenset((one, other)), self.usual)
-
     def of_client(self, client: int, server: int) -> Shape:
         """The shape of the link between a client and a server."""
         return self._of_clients.get(frozenset((client, server)), NO_SHAPE)

@@ -1,7 +1,7 @@
 """One host of a cluster, as the master has it: the agent there, and all connections to that host.
 
-May live here: what is asked of an agent, and noticing that it can't be asked any more. May not: which hosts there are
-(remote_hosts/placement.py).
+May live here: what is asked of an agent, noticing that it can't be asked any more, and what ssh and Dask have to offer
+for starting one (`Way`). May not: which hosts there are (remote_hosts/placement.py).
 
 The master's thread may be waiting for a server when the server's host is lost. So a thread for each host waits for the
 end of the connection to the agent, and then ends all other connections to that host. This is the only thing that the

@@ -1,7 +1,7 @@
 """A connection of RPyC, made safe: how its bytes travel, which requests are answered, and how a call can fail.
 
-May live here: what Daadkvs changes in RPyC's streams and connections. May not: who may connect, threads (both in
-rpc/transport.py), and the meaning of what is sent.
+May live here: what Daadkvs changes in RPyC's streams and connections, and accepting a connection at all. May not: who
+may connect, threads (both in rpc/transport.py), and the meaning of what is sent.
 
 RPyC's own stream waits without limit in the middle of a message, and copying makes its time quadratic in a message's
 length. On this one, a peer that neither takes nor sends a byte of a message it has begun loses the connection once the

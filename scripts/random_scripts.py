@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from console.command_line import reading
 from delay_and_loss import Shape, loss_of, time_of
-from scripts.shared import at_least
+from scripts.shared import at_least, between
 from timeouts_and_limits import MAX_VALUE
 
 FIRST_CLIENT = 1000
@@ -243,7 +243,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--servers", type=at_least(1), default=5, metavar="N", help="how many servers")
     add("--clients", type=at_least(1), default=5, metavar="N", help="how many clients, spread evenly over the servers")
     add("--topology", choices=TOPOLOGIES, default="full", help="how servers are linked; tree is a random tree")
-    add("--reads", type=_share, default=0.5, metavar="SHARE", help="the share of gets among puts and gets, from 0 to 1")
+    add(
+        "--reads",
+        type=between(0, 1, "share"),
+        default=0.5,
+        metavar="SHARE",
+        help="the share of gets among puts and gets, from 0 to 1",
+    )
     add("--keys", type=at_least(1), default=100, metavar="N", help="how many keys there are")
     add("--distribution", choices=("uniform", "zipf"), default="uniform", help="how often each key is chosen")
     sizes = "the size of a value: N, or MIN-MAX, or a list of these with weights, like 16:90,1000-4000:9,40000:1"
@@ -262,13 +268,3 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--delay", type=reading(time_of), default="0ms", metavar="TIME", help="the longest delay of a link")
     add("--loss", type=reading(loss_of), default="0%", metavar="PERCENT", help="the largest loss of such a link")
     add("--seed", type=at_least(0), default=0, metavar="N", help="each seed gives another script")
-
-
-def _share(text: str) -> float:
-    try:
-        share = float(text)
-    except ValueError:
-        share = -1.0
-    if not 0 <= share <= 1:
-        raise argparse.ArgumentTypeError(f"not a share from 0 to 1: {text!r}")
-    return share

@@ -117,8 +117,8 @@ def at_least(smallest: int) -> Callable[[str], int]:
     return number
 
 
-def between(least: float, most: float = 1e6) -> Callable[[str], float]:
-    """Return a type for argparse: a number within bounds."""
+def between(least: float, most: float = 1e6, kind: str = "number") -> Callable[[str], float]:
+    """Return a type for argparse: a number within bounds. *kind*: what an error calls it."""
 
     def number(text: str) -> float:
         try:
@@ -126,7 +126,7 @@ def between(least: float, most: float = 1e6) -> Callable[[str], float]:
         except ValueError:
             found = float("nan")
         if not least <= found <= most:
-            raise argparse.ArgumentTypeError(f"not a number from {least:g} to {most:g}: {text!r}")
+            raise argparse.ArgumentTypeError(f"not a {kind} from {least:g} to {most:g}: {text!r}")
         return found
 
     return number

@@ -2,7 +2,7 @@
 
 import { sayEvent, sayMessage } from "./details-and-tooltips.js";
 import { ROW } from "./diagram-layout-and-zoom.js";
-import { count, duration, fitted, PLAIN, pixels, plate, shorten } from "./elements.js";
+import { count, duration, fitted, lettering, PLAIN, pixels, plate, shorten } from "./elements.js";
 
 // -- arrows -------------------------------------------------------------------------------------------------
 //
@@ -143,14 +143,7 @@ export function drawMissing(diagram, layer) {
   path("rest", ([, stop, to], y) => `M${stop},${y}H${to}`);
   path("stop", ([, stop], y) => `M${stop},${y - 8}v16`);
   layer.selectAll("rect").data(ways).join("rect").call(plate);
-  layer
-    .selectAll("text")
-    .data(ways)
-    .join("text")
-    .attr("class", "why")
-    .attr("x", ({ from }) => from)
-    .attr("y", ({ y }) => y + 4)
-    .text(({ text }) => text);
+  layer.selectAll("text").data(ways).join("text").attr("class", "why").call(lettering);
 }
 
 function line(layout, { sent, received }) {

@@ -14,7 +14,7 @@ import {
   isCrowded,
 } from "./diagram-arrows-and-bars.js";
 import { HEAD, headings, Layout, LINE, NEARER, placeLabels, ROW, scrolled, TIMES } from "./diagram-layout-and-zoom.js";
-import { duration, PLAIN, pixels, plate } from "./elements.js";
+import { duration, lettering, PLAIN, pixels, plate } from "./elements.js";
 
 const EDGE = 5; // pixels: the edge of a band
 const NEXT = 44; // pixels between two times at the left edge
@@ -480,12 +480,5 @@ function drawNames(diagram, layer, top, bottom) {
     .attr("y", ({ y }) => y - 6)
     .attr("height", 12)
     .attr("fill", ({ colour }) => colour);
-  layer
-    .selectAll("text")
-    .data(names)
-    .join("text")
-    .attr("class", "name")
-    .attr("x", ({ from }) => from)
-    .attr("y", ({ y }) => y + 4)
-    .text(({ text }) => text);
+  layer.selectAll("text").data(names).join("text").attr("class", "name").call(lettering);
 }

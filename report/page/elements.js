@@ -94,3 +94,11 @@ export function shorten(text, most) {
   const line = text.replaceAll("\n", "⏎");
   return line.length > most ? `${line.slice(0, Math.max(1, most - 1))}…` : line;
 }
+
+/** Write labels, {from, y, text}, into these text elements. */
+export function lettering(drawn) {
+  drawn
+    .attr("x", ({ from }) => from)
+    .attr("y", ({ y }) => y + 4)
+    .text(({ text }) => text);
+}
