@@ -1,8 +1,10 @@
-"""Programs that users have written by the pages of commit cfd5edc go on working.
+"""Programs that users have written by the pages of earlier releases go on working.
 
 Each file in programs/ is such a program: it uses what the pages name, and nothing else. What it printed with the code
-of that commit stands beside it, in NAME.out. It leaves out what differs from run to run, and how most sentences for
+of its release stands beside it, in NAME.out. It leaves out what differs from run to run, and how most sentences for
 people are worded. So neither file is changed when the code changes.
+
+These were recorded with commit cfd5edc:
 
 | program        | what it was written by                                                                              |
 |----------------|-----------------------------------------------------------------------------------------------------|
@@ -21,7 +23,18 @@ people are worded. So neither file is changed when the code changes.
 | tools.sh       | README.md: Where things are; docs/performance.md, docs/reliability.md                               |
 | installed.sh   | README.md: pip install, and the command daadkvs; docs/python.md: In your own tests                  |
 
-docs/cluster.md needs a cluster, and tests/processes/test_cluster_recipe.py carries out its commands.
+These cover what 0.2.0 added, and were recorded with commit 4b365c3:
+
+| program        | what it was written by                                                                              |
+|----------------|-----------------------------------------------------------------------------------------------------|
+| subcommands.sh | docs/reference.md: Programs, Running scripts; each subcommand's --help                              |
+| snapshot.py    | docs/json.md: Snapshots; docs/python.md                                                             |
+| hosts.sh       | docs/cluster.md: --hosts, with a stand-in for ssh                                                   |
+| submissions.sh | docs/grading.md                                                                                     |
+| play_http.py   | docs/play.md, and the requests that its page makes                                                  |
+| analysis.sh    | docs/outcomes.md: For programs                                                                      |
+
+The rest of docs/cluster.md needs a cluster, and tests/processes/test_cluster_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """
 
@@ -63,6 +76,8 @@ def checkout(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda path: path.name)
 def test_a_program_prints_what_it_printed(program: Path, checkout: Path, tmp_path: Path) -> None:
     """In a folder of its own, which is its home as well."""
+    if program.name == "hosts.sh":
+        pytest.importorskip("cryptography", reason="needs the packages of the extra `cluster`")
     environment = {
         "DAADKVS": str(checkout),
         "HOME": str(tmp_path),

@@ -43,8 +43,8 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return Path(shutil.copytree(request.param, tmp_path / "stored"))
 
 
-def test_there_is_data_of_both_releases() -> None:
-    assert {"cfd5edc", "d0c0509"} <= {release.name for release in RELEASES}
+def test_there_is_data_of_each_release() -> None:
+    assert {"cfd5edc", "d0c0509", "4b365c3"} <= {release.name for release in RELEASES}
 
 
 def test_servers_come_back_with_all_that_they_had(release: Path) -> None:
