@@ -3,7 +3,7 @@
 # make run      shows the tour line by line; SCRIPT=path runs another, SCRIPT=- one from standard input
 # make play     a live cluster in the browser; ARGS=2-sessions opens a lesson in it
 # make test     the tests that find a fault quickly, four at a time since many of them wait; ARGS=--all runs all tests,
-#               and ARGS="tests/unit/test_model.py -k pull" some of them
+#               and ARGS="tests/test_model.py -k pull" some of them
 # make check    ruff and mypy (for Linux and for macOS), and Biome for the pages in the browser
 # make lesson   writes a random script, runs it, checks its history, and makes lesson/report.html, to look at;
 #               ARGS="--operations 100 --kill-every 20" for the script, or SCRIPT=path (or -) for one of yours
@@ -52,7 +52,7 @@ check: .venv/dev
 	@$(IN_VENV) -m ruff check .
 	@$(IN_VENV) -m ruff format --check .
 	@$(IN_VENV) -m mypy --platform linux
-	@if [ -x .venv/bin/biome ]; then .venv/bin/biome check --error-on-warnings report/page play/page; \
+	@if [ -x .venv/bin/biome ]; then .venv/bin/biome check --error-on-warnings tools/report/page tools/play/page; \
 		else echo "the pages are not checked: Biome has no wheel for this machine" >&2; fi
 	@$(IN_VENV) -m mypy --platform darwin --cache-dir .mypy_cache/darwin
 

@@ -1,9 +1,9 @@
 """The client process: the session of one user.
 
 May live here: calls to the servers of a session. May not: what the session remembers, and which server it asks next
-(client_connections.py).
+(protocol/session.py).
 
-The master sends one put or get, or this client's part of a group (parallel_commands.py). For one, the client asks its
+The master sends one put or get, or this client's part of a group (protocol/batch.py). For one, the client asks its
 first server, and goes on to the next one if that server is dead or silent, or can't satisfy the session. It answers
 with the outcomes, and with the servers that it has lost meanwhile.
 """
@@ -17,10 +17,10 @@ from typing import Any
 
 import msgpack
 
-from client_connections import Refused, ServerLost, Session
-from delay_and_loss import Fate, Lane, Lanes, Shape
-from messages import Operation, Stored, flat_outcome, outcome_of, pack_columns
-from parallel_commands import Part, answer_to_one
+from formats.messages import Operation, Stored, flat_outcome, outcome_of, pack_columns
+from protocol.batch import Part, answer_to_one
+from protocol.session import Refused, ServerLost, Session
+from protocol.shaping import Fate, Lane, Lanes, Shape
 from rpc import delayed_calls, tracing, transport
 from vector_clock import Version
 

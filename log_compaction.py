@@ -1,7 +1,7 @@
 """Generations: the log that is open, the snapshot that is written beside it, and how one generation follows another.
 
 May live here: when and how a log is replaced. May not: how a folder is read at a start (storage.py), the format of
-records (log_format.py), what a delta means (model.py), sockets, threads. The snapshot is given to an executor;
+records (formats/wal.py), what a delta means (model.py), sockets, threads. The snapshot is given to an executor;
 server.py hands in one that has a thread.
 
 Compaction
@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import msgpack
 
-from log_format import (
+from formats.wal import (
     Progress,
     RecordFile,
     StorageError,

@@ -2,11 +2,11 @@
 """The master: reads commands, has the cluster carry them out, prints what they answer.
 
 May live here: how a run begins and ends, carrying out scripts, and who is told of what came of each command.
-May not: what a command means (control/grammar.py) or does (control/commands.py); the prompt (console/prompt.py).
+May not: what a command means (control/grammar.py) or does (control/cluster.py); the prompt (console/prompt.py).
 
 Each command goes one way: `Script` reads its line and has it parsed (control/script_reader.py), `Cluster.execute`
-carries it out (control/commands.py), and `TextOutput` prints what it answers (console/text_output.py). Puts and gets
-that are waiting already are carried out together, as a `Group` (parallel_commands.py); what they print is the same.
+carries it out (control/cluster.py), and `TextOutput` prints what it answers (console/text_output.py). Puts and gets
+that are waiting already are carried out together, as a `Group` (protocol/batch.py); what they print is the same.
 """
 
 from __future__ import annotations
@@ -52,14 +52,14 @@ from control.settings import (
     enable_trace,
     settings_of,
 )
-from messages import Command, Outcome
-from parallel_commands import GROUP_BYTES, GROUP_STEPS, Group, Undone
+from formats.messages import Command, Outcome
+from protocol.batch import GROUP_BYTES, GROUP_STEPS, Group, Undone
 from rpc import tracing
 
 if TYPE_CHECKING:
     from console.progress import Progress
     from console.prompt import Prompt
-    from control.commands import Cluster
+    from control.cluster import Cluster
     from control.history import History
 
 __version__ = "0.1.0"
@@ -89,7 +89,7 @@ class Master:
         self.quiet = quiet or show
         self._shown: Callable[[bytes], bytes] | None = None
         if show:
-            from console.show_and_step import dressed_for  # not at the top: few runs show their scripts
+            from console.player import dressed_for  # not at the top: few runs show their scripts
 
             self._shown = dressed_for(1)
         self.output = TextOutput()
@@ -414,8 +414,8 @@ def _start_cluster(arguments: Arguments, settings: Settings, master: Master) -> 
     The import waits until there is a command: RPyC takes longer to import than an empty script takes.
     """
     try:
-        from control.commands import Cluster
-        from control.this_machine import EngineError
+        from control.cluster import Cluster
+        from control.hosts import EngineError
         from storage import StorageError
     except MemoryError as error:
         raise CannotBegin(NO_MEMORY) from error
@@ -438,7 +438,7 @@ def _run_commands(arguments: Arguments, master: Master, script: Script | None, p
         # leaves an older history as it is, and that the spawner loads its part at the same time.
         if arguments.json:
             from console.json_output import JsonOutput  # not at the top: it needs RPyC
-            from control.why_err_dep import Witness
+            from control.explain import Witness
 
             master.output, master.for_programs = JsonOutput(Witness(lambda: master.cluster)), True
         history = arguments.history or (master.cluster.record / "history" if arguments.record else None)

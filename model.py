@@ -4,7 +4,7 @@ May live here: the store of one replica, and the anti-entropy protocol as functi
 sockets, threads, locks, files or the time of day. server.py has those, and calls this under a lock.
 
 (vector_clock.py explains the words used here: replica, dot, version, context. Who pulls from whom, and when, is the
-matter of gossip.py.)
+matter of protocol/peer.py.)
 
 Theory of operation
 -------------------
@@ -46,9 +46,9 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from messages import Missing, Operation, Write, check_bytes, check_versions, checker
+from formats.limits import MAX_KEY, MAX_VALUE
+from formats.messages import Missing, Operation, Write, check_bytes, check_versions, checker
 from session_guarantees import readable, seen_after
-from timeouts_and_limits import MAX_KEY, MAX_VALUE
 from vector_clock import Context, Dot, Replica, Version, dot_of, past_of
 
 CHUNK_BYTES = 1 << 20

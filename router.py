@@ -1,7 +1,7 @@
 """The router: which servers can reach each other, over which links, and to whom a server passes on its news.
 
 May live here: links, what servers know of each other's links, and what follows from that (components, reachable
-servers, spanning trees). May not: when it is time to gossip (gossip_timing.py); sockets, threads or files.
+servers, spanning trees). May not: when it is time to gossip (protocol/gossip_timer.py); sockets, threads or files.
 
 Links
 -----

@@ -1,6 +1,6 @@
 """The server process: an RPyC service and a gossip loop around one replica.
 
-May live here: threads, locks and calls. May not: what a put, an exchange or a link does to the replica (gossip.py
+May live here: threads, locks and calls. May not: what a put, an exchange or a link does to the replica (protocol/peer.py
 and the pure rooms below it), and what is on disk (storage.py). This file brings them together.
 
 Threads
@@ -11,7 +11,7 @@ once a second; if a sync fails, the log is replaced by a new one, and the next p
 thread does the work of storage.py that no append should wait for: it writes snapshots and removes files. The main
 thread waits until the watchdog ends, and then ends the process.
 
-The threads of clients that have a part in the same *group* (parallel_commands.py) wait for each other, and the last one
+The threads of clients that have a part in the same *group* (protocol/batch.py) wait for each other, and the last one
 carries out all parts. A thread that starts, answers or applies an exchange waits until no group holds exchanges.
 
 One lock guards the peer and the storage. It is never held during a call to another process. What is sent to a client or
@@ -32,16 +32,15 @@ from typing import Any, Literal
 
 import msgpack
 
-import messages
-import printed_lines
-from delay_and_loss import Shape
-from gossip import Peer, unpack_entries, unpack_request
-from log_format import Progress, StorageError
-from messages import Columns, Operation, Write
+from formats import messages, output
+from formats.messages import Columns, Operation, Write
+from formats.wal import Progress, StorageError
 from model import Decision, Model, pack_delta
-from parallel_commands import Answers, ServerGroup, pack_answers
+from protocol.batch import Answers, ServerGroup, pack_answers
+from protocol.peer import Peer, unpack_entries, unpack_request
+from protocol.shaping import Shape
 from rpc import tracing, transport
-from rpc.gossip_exchanges import Exchanges
+from rpc.exchanges import Exchanges
 from rpc.spawner import Options
 from storage import SYNC_SECONDS, Storage
 from vector_clock import Context, Replica
@@ -429,7 +428,7 @@ class _Service(transport.Service):
 
     def exposed_print_store(self) -> bytes:
         """The first piece of the store at this instant; `exposed_print_more` returns the others."""
-        self._pieces = printed_lines.store_lines(self._server.writes())
+        self._pieces = output.store_lines(self._server.writes())
         return self.exposed_print_more()
 
     def exposed_print_versions(self) -> bytes:

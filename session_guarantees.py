@@ -1,7 +1,7 @@
 """What a session may read: Read Your Writes and Monotonic Reads.
 
 May live here: when a server may answer a get, and what the session has seen afterwards (Terry et al., 1994, "Session
-guarantees for weakly consistent replicated data"). May not: which server is asked (client_connections.py), and what it
+guarantees for weakly consistent replicated data"). May not: which server is asked (protocol/session.py), and what it
 holds (model.py).
 
 Theory of operation
@@ -19,7 +19,7 @@ operation out says what the session has seen afterwards.
 
 from __future__ import annotations
 
-from messages import Missing, Write
+from formats.messages import Missing, Write
 from vector_clock import Version, clock_of, dot_of, flat_past
 
 

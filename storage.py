@@ -1,7 +1,7 @@
 """One replica's store on disk: the log, its snapshots, and how they are recovered.
 
 May live here: the files of one server, their recovery, what makes them durable, and the lock on their folder. May not:
-the format of records (log_format.py), the course of a compaction (log_compaction.py), what the records mean (model.py),
+the format of records (formats/wal.py), the course of a compaction (log_compaction.py), what the records mean (model.py),
 sockets. It starts no thread except for one that waits for a lock, since the system offers no wait that ends in time.
 
 The files of one server
@@ -12,7 +12,7 @@ The files of one server
     server-ID/snapshot.G.part   a snapshot that is being written
     server-ID/NAME.damaged-S    a file in which damage was found, set aside by the start with stamp S
 
-G, the *generation*, counts from 0. Files of records have the format described in log_format.py.
+G, the *generation*, counts from 0. Files of records have the format described in formats/wal.py.
 
 The loss of the machine
 -----------------------
@@ -64,8 +64,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from log_compaction import Files, Generations, Source, list_files
-from log_format import (
+from formats.wal import (
     Progress,
     Scan,
     group_body,
@@ -76,7 +75,8 @@ from log_format import (
     sync_folder,
     sync_path,
 )
-from log_format import StorageError as StorageError  # whoever uses a storage has to catch it
+from formats.wal import StorageError as StorageError  # whoever uses a storage has to catch it
+from log_compaction import Files, Generations, Source, list_files
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor

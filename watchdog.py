@@ -1,7 +1,7 @@
 """The watchdog process: it starts its one server, guards it, and kills it when the master asks for that.
 
 May live here: starting, guarding and killing one server process. May not: when it is to be killed
-(control/failure_detection.py), and anything that the server does.
+(control/supervisor.py), and anything that the server does.
 
 The watchdog is the server's parent. Therefore it can kill the server reliably, and wait until it is gone. The two
 processes hold the ends of a socket pair, the *tether*. When one end is closed, its process is dead. A server ends when

@@ -18,8 +18,8 @@ from console.text_output import OutputGone, output_gone, say, write_all
 from control import grammar
 from control.script_reader import script_path
 from control.settings import ENGINE, Arguments
-from delay_and_loss import Shape, loss_of, time_of
-from timeouts_and_limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS, STABILIZE_SILENT_SECONDS
+from formats.limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS, STABILIZE_SILENT_SECONDS
+from protocol.shaping import Shape, loss_of, time_of
 
 Value = TypeVar("Value")
 
@@ -177,7 +177,7 @@ def _parser(version: str) -> argparse.ArgumentParser:
 
 def _help(parser: argparse.ArgumentParser) -> str:
     """The text of --help: the options, and then the commands."""
-    from console.help_and_completion import SUMMARIES  # not at the top: no other option needs it
+    from console.help import SUMMARIES  # not at the top: no other option needs it
 
     listed = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
     words = "\n".join(f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.PROMPT_WORDS)

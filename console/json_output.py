@@ -1,7 +1,7 @@
 """What a run tells of its commands to a program: JSON Lines on stdout, one object for each line of the script.
 
 May live here: how that is spelled (docs/json.md has each field); what has changed since the last `snapshot`. May not:
-when it is told (master.py), and why a get is ERR_DEP (control/why_err_dep.py). Fields that the history has as well
+when it is told (master.py), and why a get is ERR_DEP (control/explain.py). Fields that the history has as well
 (control/history.py) have its names, and bytes are spelled as there.
 
 Each line that comes in gets exactly one object, in the order of the lines, when it is done: so a program that sends a
@@ -21,12 +21,12 @@ from typing import Any, NamedTuple
 import msgpack
 
 from console.text_output import WitnessedOutput, write_all
-from control.commands import Cluster
+from control.cluster import Cluster
+from control.explain import Witness
 from control.grammar import Uncertain
-from control.known_ids import Overview
+from control.membership import Overview
 from control.script_reader import Step
-from control.why_err_dep import Witness
-from messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 from model import unpack_delta
 from rpc import tracing
 from vector_clock import Context

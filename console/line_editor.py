@@ -1,7 +1,7 @@
 """Typing a line at a real terminal: editing, completion, hints, and a history that lasts.
 
 May live here: everything that depends on prompt_toolkit. May not: what a line means; which words and hints are shown
-(console/help_and_completion.py).
+(console/help.py).
 
 prompt_toolkit runs an event loop of its own for each line. A signal that ends the run is therefore only noted while
 this loop runs. Then the line is given up, the terminal is restored, and the signal is handled.
@@ -37,7 +37,7 @@ from prompt_toolkit.output import create_output
 from prompt_toolkit.output.vt100 import Vt100_Output
 from prompt_toolkit.styles import Style
 
-from console.help_and_completion import Suggestion, hint, split
+from console.help import Suggestion, hint, split
 
 HISTORY_LINES = 2000
 HISTORY_LINE_BYTES = 4096

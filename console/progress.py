@@ -2,7 +2,7 @@
 
 May live here: the progress of a long script, and whom a command of the prompt is waiting for: when these lines are
 shown, and how they are drawn. May not: counting commands (master.py); who is waited for
-(control/known_ids.py); what Ctrl-C does (console/prompt.py).
+(control/membership.py); what Ctrl-C does (console/prompt.py).
 """
 
 from __future__ import annotations

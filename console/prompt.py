@@ -1,7 +1,7 @@
 """The prompt: what a user types at a terminal, and what is shown there.
 
 May live here: the prompt's own commands, what is written to the terminal, Ctrl-C. May not: how a line is edited
-(console/line_editor.py), help and completion (console/help_and_completion.py), and what a command means or does.
+(console/line_editor.py), help and completion (console/help.py), and what a command means or does.
 
 Only the answers of commands are written to stdout. Everything that is written here goes to the terminal itself, and
 errors go to stderr. On a terminal without any capabilities (TERM=dumb), lines are read without editing and colours.
@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Protocol
 
 from console import environment, status
-from console.help_and_completion import (
+from console.help import (
     EXPLAINED_IN,
     QUOTED,
     TOPICS,
@@ -37,14 +37,14 @@ from console.help_and_completion import (
     remember_key,
     suggestions,
 )
+from console.player import Player, ask_about_servers, read_terminal, single_keys
 from console.progress import Waiting
-from console.show_and_step import Player, ask_about_servers, read_terminal, single_keys
 from console.text_output import PromptOutput, TextOutput, coloured, hidden_when_writing
 from control import grammar
-from control.commands import Cluster
-from control.known_ids import Overview
+from control.cluster import Cluster
+from control.explain import Explanations, Witness
+from control.membership import Overview
 from control.script_reader import Step
-from control.why_err_dep import Explanations, Witness
 from rpc import tracing, transport
 
 PROMPT = "daadkvs> "
@@ -150,7 +150,7 @@ class Prompt:
         return _size(self.terminal)[0]
 
     def interrupted(self) -> bool:
-        """See `console.show_and_step.Stage`."""
+        """See `console.player.Stage`."""
         return self._interrupted
 
     def run(self, version: str) -> None:
@@ -364,11 +364,11 @@ class Prompt:
         self._begin()
 
     def look(self, word: str) -> None:
-        """See `console.show_and_step.Stage`."""
+        """See `console.player.Stage`."""
         self._status() if word == "status" else self._why()
 
     def carry_out(self, step: Step) -> None:
-        """See `console.show_and_step.Stage`."""
+        """See `console.player.Stage`."""
         with self._waited_for():
             self._master.run_step(step)
 

@@ -1,7 +1,7 @@
 """What the prompt's `status` shows of a cluster: tables, and a small picture of the links, as text.
 
 May live here: how the state of a cluster is drawn, and how the writes that a server lacks are counted. May not: what
-the state is, and how it is obtained (control/known_ids.py); sockets, files.
+the state is, and how it is obtained (control/membership.py); sockets, files.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from vector_clock import Context
 
 if TYPE_CHECKING:  # this needs RPyC, and --help does not
-    from control.known_ids import ClientOverview, Overview
+    from control.membership import ClientOverview, Overview
 
 MATRIX_SERVERS = 10
 """For how many running servers, at most, the links are shown as a picture. If there are more, or the picture would be

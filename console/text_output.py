@@ -2,8 +2,8 @@
 
 May live here: how an error and a warning are written, and in which colour; writing to the standard streams, completely
 and in order, also where a terminal shows a line of progress at the same time. May not: the lines of get and printStore
-(printed_lines.py); when something is told, and what counts as an error (master.py); objects for programs
-(console/json_output.py); why a get is ERR_DEP (control/why_err_dep.py).
+(formats/output.py); when something is told, and what counts as an error (master.py); objects for programs
+(console/json_output.py); why a get is ERR_DEP (control/explain.py).
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from control.grammar import Uncertain
 from control.script_reader import Step, wait_for
-from messages import Command, Outcome, Unsatisfied
-from printed_lines import printed
+from formats.messages import Command, Outcome, Unsatisfied
+from formats.output import printed
+from formats.text import visible
 from rpc import tracing
-from text_encodings import visible
 
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
-    from control.commands import Cluster
-    from control.known_ids import Overview
-    from control.why_err_dep import Explanations, Witness
+    from control.cluster import Cluster
+    from control.explain import Explanations, Witness
+    from control.membership import Overview
 
 
 # -- answers, errors and warnings --------------------------------------------------------------------------

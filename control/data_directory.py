@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from log_format import Scan, StorageError, open_file, printable, remove, sync, sync_folder, write_all
+from formats.wal import Scan, StorageError, open_file, printable, remove, sync, sync_folder, write_all
 from model import largest_number_in
 from storage import Lock, make_folder
 

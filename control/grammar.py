@@ -1,7 +1,7 @@
 """The command language: what a line of a script means.
 
 May live here: the grammar, and what is said of mistakes. May not: anything that carries out a command; the texts of
-help (console/help_and_completion.py).
+help (console/help.py).
 
 A line consists of bytes, and so do keys and values. Only the names of commands and the ids are read as text.
 """
@@ -13,12 +13,12 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import NamedTuple
 
-from delay_and_loss import Shape
-from messages import Command as Command
-from text_encodings import BLANK, may_hide, unseen
-from timeouts_and_limits import MAX_KEY as MAX_KEY
-from timeouts_and_limits import MAX_LINE as MAX_LINE
-from timeouts_and_limits import MAX_VALUE as MAX_VALUE
+from formats.limits import MAX_KEY as MAX_KEY
+from formats.limits import MAX_LINE as MAX_LINE
+from formats.limits import MAX_VALUE as MAX_VALUE
+from formats.messages import Command as Command
+from formats.text import BLANK, may_hide, unseen
+from protocol.shaping import Shape
 
 BLANKS = b" \t"
 _WORD_END = re.compile(rb"[ \t]+")

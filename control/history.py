@@ -24,7 +24,7 @@ from typing import Any
 
 from control.grammar import Uncertain
 from control.settings import Arguments, CannotBegin
-from messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
 """The version of the format, which the first line of each history contains."""

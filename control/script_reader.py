@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from control import grammar
-from text_encodings import MARK, Decoder, NotText, may_hide, unseen
+from formats.text import MARK, Decoder, NotText, may_hide, unseen
 
 READ_BYTES = 64 << 10  # larger buffers are handed out page by page, which takes 40 µs for each read
 READY_READS = 64

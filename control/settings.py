@@ -2,7 +2,7 @@
 
 May live here: the options, as typed values; the settings and the trace that they ask for; why a run can't begin with
 them. May not: parsing a command line (console/command_line.py); writing a trace (rpc/tracing.py); the history
-(control/history.py); the list of `--hosts` (remote_hosts/ssh_hosts.py).
+(control/history.py); the list of `--hosts` (control/remote/ssh_hosts.py).
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ import stat
 from pathlib import Path
 from typing import NamedTuple
 
-from gossip_timing import INTERVAL_SECONDS
-from parallel_commands import ANSWER_BYTES
+from formats.limits import HOST_SILENT_SECONDS, SILENT_SECONDS
+from protocol.batch import ANSWER_BYTES
+from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc import tracing
-from timeouts_and_limits import HOST_SILENT_SECONDS, SILENT_SECONDS
 
 ENGINE = "dask:"
 """How an --engine begins."""
@@ -110,7 +110,7 @@ def _engine_of(arguments: Arguments) -> Engine | None:
 
 def _hosts_of(text: str) -> tuple[str, ...]:
     """The hosts that are listed here, or in the file with this name. Raises CannotBegin."""
-    from remote_hosts.ssh_hosts import listed_hosts  # not at the top: few runs have hosts
+    from control.remote.ssh_hosts import listed_hosts  # not at the top: few runs have hosts
 
     try:
         return tuple(listed_hosts(text))

@@ -1,8 +1,8 @@
 """stabilize: bring all servers that can reach each other to the same store.
 
 May live here: in which order servers fetch updates from each other, and when this is complete. May not: how long a
-server may be silent meanwhile (timeouts_and_limits.py); sockets, processes, clocks. The master hands in its
-`Supervisor`, and a simulated cluster has its own `Servers` (simulator/group_calls.py), so the rooms that call processes
+server may be silent meanwhile (formats/limits.py); sockets, processes, clocks. The master hands in its
+`Supervisor`, and a simulated cluster has its own `Servers` (checking/simulator/master_calls.py), so the rooms that call processes
 are imported for their types only.
 
 Theory of operation
@@ -19,12 +19,12 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from control.grammar import CommandError
+from formats.limits import STABILIZE_SILENT_SECONDS
 from router import Graph, centre, components, spanning_tree
-from timeouts_and_limits import STABILIZE_SILENT_SECONDS
 
 if TYPE_CHECKING:
-    from control.failure_detection import Supervisor
-    from control.known_ids import Members
+    from control.membership import Members
+    from control.supervisor import Supervisor
 
 
 class Servers(Protocol):

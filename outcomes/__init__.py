@@ -1,1 +1,1 @@
-"""Every outcome that a script can have, however gossip runs: see analysis.py, and docs/outcomes.md."""
+"""Alias of `checking.outcomes`, the import path that release 0.2.0 documented."""

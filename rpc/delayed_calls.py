@@ -1,7 +1,7 @@
 """Calls over links with delay and loss, and the exchanges of a thread that are under way over such links.
 
 May live here: when a message of a call leaves and arrives, and waiting for that. May not: the fate of a message
-(delay_and_loss.py); what is called, and what follows.
+(protocol/shaping.py); what is called, and what follows.
 
 Theory of operation
 -------------------
@@ -21,8 +21,8 @@ import time
 from collections.abc import Callable, Collection, Generator, Iterator
 from typing import Any
 
-from delay_and_loss import Fate, Lane, Lanes
-from gossip import Exchange
+from protocol.peer import Exchange
+from protocol.shaping import Fate, Lane, Lanes
 from rpc import tracing, transport
 
 Send = Callable[[Lane, int], Fate]

@@ -39,11 +39,11 @@ from typing import Any, Literal, NamedTuple, NoReturn, get_type_hints
 
 from setproctitle import setproctitle
 
-import messages
-from delay_and_loss import NO_SHAPE
-from parallel_commands import ANSWER_BYTES
+from formats import messages
+from formats.limits import END_PATIENCE_SECONDS
+from protocol.batch import ANSWER_BYTES
+from protocol.shaping import NO_SHAPE
 from rpc import process_table, transport
-from timeouts_and_limits import END_PATIENCE_SECONDS
 
 MOST_DESCRIPTORS = 10_240 if sys.platform == "darwin" else 65_536
 """How many descriptors a process of a run may have where the system would allow more."""

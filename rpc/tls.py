@@ -1,7 +1,7 @@
 """TLS over TCP: how processes on several machines reach each other, and nobody else reaches them.
 
 May live here: certificates in use, sockets until they are connected, how the loss of a machine is noticed. May not: who
-makes the certificates (remote_hosts/certificates_and_code.py), and what is sent. Only rpc/transport.py imports this
+makes the certificates (control/remote/bundle.py), and what is sent. Only rpc/transport.py imports this
 room, and uses it for addresses of this kind.
 
 An address is `tls:IP:PORT`. Each process of a run has a certificate from the run's own authority, and both sides check
@@ -15,7 +15,7 @@ Traps, each of which has a line here:
 
 - `SSLSocket.shutdown` forgets the encryption, and goes on in plain text; it must be the plain socket's.
 - The system does not show bytes that TLS has already decrypted. But it decrypts one record at a time, of at most
-  `RECORD_BYTES`, and rpc/rpyc_connection.py always asks for more than that at once. So none are ever left.
+  `RECORD_BYTES`, and rpc/connection.py always asks for more than that at once. So none are ever left.
 - Session tickets would make a socket readable with nothing to read; none are sent.
 - A closed connection is seen by `POLLRDHUP` alone while this side is still open (`POLLHUP` on Unix sockets).
 """
@@ -32,8 +32,8 @@ import time
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from rpc.rpyc_connection import Listener, NoRoom, Silent, Unreachable, why
-from timeouts_and_limits import HOST_SILENT_SECONDS
+from formats.limits import HOST_SILENT_SECONDS
+from rpc.connection import Listener, NoRoom, Silent, Unreachable, why
 
 HANDSHAKE_SECONDS = 10.0
 """How long a peer may take from connecting until both sides know each other."""
@@ -60,7 +60,7 @@ class Credentials(NamedTuple):
 
 
 class _TlsSocket(ssl.SSLSocket):
-    """A connected socket after its handshake, as rpc/rpyc_connection.py expects sockets to behave."""
+    """A connected socket after its handshake, as rpc/connection.py expects sockets to behave."""
 
     def recv(self, buflen: int = 1024, flags: int = 0) -> bytes:
         try:

@@ -2,7 +2,7 @@
 
 May live here: the events of this process, and the files that events are written to and read from. May not: which events
 there are (each room records its own, by `event`), and how traces get here from other machines
-(remote_hosts/agent_calls.py).
+(control/remote/host.py).
 
 Theory of operation
 -------------------
@@ -11,7 +11,7 @@ of the event in which it was sent. The event in which it arrives records the sta
 clock of each event follows when the traces are read (Fowler and Zwaenepoel, 1990; `with_vector_clocks`), so that no
 message has to carry one. Without --trace, there are no events and no stamps.
 
-Whoever reads traces takes the cause of an event to be older than the event (report/story_from_traces.py). The clocks of
+Whoever reads traces takes the cause of an event to be older than the event (tools/report/builder.py). The clocks of
 several machines differ, and by how much is known only as exactly as a message is fast. So their traces are put into the
 time of one clock, and an event that would still be older than its cause, or than an earlier event of its process, is
 moved behind that (`align_clocks`).
@@ -83,7 +83,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from messages import Missing, Operation, Write
+from formats.messages import Missing, Operation, Write
 
 on = False
 """Whether this run is traced."""

@@ -1,7 +1,7 @@
 """Listening, connecting, serving and calling, with time limits: what the processes use of this folder.
 
 May live here: addresses, who may connect, the loops that serve, the calling end, and their threads. May not: what
-happens within a connection (rpc/rpyc_connection.py), and the meaning of what is sent.
+happens within a connection (rpc/connection.py), and the meaning of what is sent.
 
 Theory of operation
 -------------------
@@ -35,7 +35,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from rpc import tls, tracing
-from rpc.rpyc_connection import (
+from rpc.connection import (
     ENDED,
     MAX_MESSAGE,
     Failure,
@@ -57,7 +57,7 @@ from rpc.rpyc_connection import (
     why,
 )
 
-__all__ = [  # what the processes need of rpc/rpyc_connection.py, besides what stands here
+__all__ = [  # what the processes need of rpc/connection.py, besides what stands here
     "ENDED",
     "MAX_MESSAGE",
     "Failure",

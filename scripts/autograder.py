@@ -22,13 +22,13 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from grading.feedback_page import explain
-from grading.gradescope.zip_and_run import fitting, pack, time_for_tests
-from grading.mark_formats import printable
-from grading.sandbox import Limits
-from grading.scoring import points_of
-from grading.tests_folder import NoSuite, read_suite
 from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
+from tools.grading.feedback import explain
+from tools.grading.gradescope.autograder import fitting, pack, time_for_tests
+from tools.grading.reporters import printable
+from tools.grading.sandbox import Limits
+from tools.grading.scoring import points_of
+from tools.grading.suite import NoSuite, read_suite
 
 MIB = 1 << 20
 

@@ -36,9 +36,9 @@ import time
 from typing import NamedTuple
 
 from scripts.shared import need, run_main
-from workshop.benchmark_runs import Row, compare
-from workshop.benchmarks import BENCHMARKS, profile
-from workshop.scale_and_host_benchmarks import plot
+from tools.dev.benchmarks import BENCHMARKS, profile
+from tools.dev.measure import Row, compare
+from tools.dev.scale_benchmarks import plot
 
 
 def main() -> int:

@@ -33,15 +33,15 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from scripts.shared import at_least, minutes, need, run_main, show_progress
-from workshop.chaos import Round, Violation, run_rounds
-from workshop.namespace_hosts import LabError
+from tools.dev.chaos import Round, Violation, run_rounds
+from tools.dev.lab import LabError
 
 
 @contextmanager
 def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
     """A function that makes a round on the hosts of a new lab."""
     need("distributed", "requirements-cluster.txt")
-    from workshop.namespace_cluster import ClusterRound, cluster_in_a_lab
+    from tools.dev.lab_cluster import ClusterRound, cluster_in_a_lab
 
     try:
         with cluster_in_a_lab(["alpha", "beta", "gamma"]) as cluster:

@@ -30,7 +30,7 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
-from history_checker.verdict import check, report
+from checking.history.verdict import check, report
 from scripts.shared import parser_of, run_main
 
 

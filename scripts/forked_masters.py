@@ -20,12 +20,12 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 import master
-from control.this_machine import load_roles
+from control.hosts import load_roles
 
 
 def get_ready() -> None:
     """Import what a run imports, also in the processes that it starts."""
-    import control.commands  # noqa: F401
+    import control.cluster  # noqa: F401
 
     load_roles()
 

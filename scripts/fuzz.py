@@ -7,7 +7,7 @@
                                         lines that are chosen by coverage, with atheris
                                         (pip install -r scripts/requirements-fuzz.txt)
 
-A line must give a Command, or nothing, or a CommandError; workshop/fuzz.py, which states the grammar once more, says
+A line must give a Command, or nothing, or a CommandError; tools/dev/fuzz.py, which states the grammar once more, says
 which of them. The exit status is 1 if the two disagree; then the smallest part of the lines that still fails is
 shown.
 """
@@ -33,9 +33,9 @@ if __name__ == "__main__" and "--coverage" in sys.argv:
     import atheris
 
     with atheris.instrument_imports(include=["control.grammar", "control.script_reader"]):
-        import control.script_reader  # noqa: F401 - which imports control.commands
+        import control.script_reader  # noqa: F401 - which imports control.cluster
 
-from workshop import fuzz
+from tools.dev import fuzz
 
 
 def main() -> int:

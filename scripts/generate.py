@@ -25,8 +25,8 @@ environment.enter(__name__, ("msgpack",))
 import argparse
 from collections.abc import Sequence
 
-from scripts.random_scripts import Plan, Workload, add_options
 from scripts.shared import output_gone, parser_of, run_main
+from scripts.workload import Plan, Workload, add_options
 
 
 class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):

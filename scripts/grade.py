@@ -25,13 +25,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from grading.case_settings import Case
-from grading.feedback_page import explain, write_pages
-from grading.mark_formats import FORMATS, printable, text, write
-from grading.parallel_runs import Workers
-from grading.sandbox import Limits, why_not_as
-from grading.scoring import Grader, SubmissionResult, collect, points_of
-from grading.submissions import (
+from rpc.process_table import HAS_PROC
+from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
+from tools.grading.case import Case
+from tools.grading.feedback import explain, write_pages
+from tools.grading.reporters import FORMATS, printable, text, write
+from tools.grading.sandbox import Limits, why_not_as
+from tools.grading.scoring import Grader, SubmissionResult, collect, points_of
+from tools.grading.submissions import (
     NoRoster,
     NoSubmission,
     Submission,
@@ -42,9 +43,8 @@ from grading.submissions import (
     prepare,
     read_class,
 )
-from grading.tests_folder import FILE, NoSuite, Suite, read_suite, write_start_file
-from rpc.process_table import HAS_PROC
-from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
+from tools.grading.suite import FILE, NoSuite, Suite, read_suite, write_start_file
+from tools.grading.workers import Workers
 
 MIB = 1 << 20
 

@@ -27,10 +27,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from control.script_reader import example_names, script_path
+from formats.text import NotText, clean
 from scripts import check, report
-from scripts.random_scripts import Plan, Workload, add_options
 from scripts.shared import ROOT, parser_of, run_main
-from text_encodings import NotText, clean
+from scripts.workload import Plan, Workload, add_options
 
 SHORT = (
     "--operations=200 --keys=10 --clients=4 --servers=4 "

@@ -21,7 +21,7 @@ import tempfile
 from pathlib import Path
 
 from scripts.shared import run_main
-from workshop.lesson_pages import PAGES, learn, picture, scripts, text
+from tools.dev.lesson_pages import PAGES, learn, picture, scripts, text
 
 
 def main() -> int:

@@ -5,7 +5,7 @@
     scripts/load.py --operations 50000      fewer
 
 It prints a table: the memory of the processes, and how many descriptors and threads they have, as the run goes on.
-What each get must print is predicted by workshop/oracle.py, which knows nothing of how the store works. Gossip is off.
+What each get must print is predicted by tools/dev/oracle.py, which knows nothing of how the store works. Gossip is off.
 The number of keys is bounded, and with it the size of a store; so memory must be bounded as well.
 """
 
@@ -28,8 +28,8 @@ from random import Random
 from typing import NamedTuple
 
 from scripts.shared import at_least, run_main
-from workshop.driver import Conversation
-from workshop.oracle import Mismatch, Oracle
+from tools.dev.driver import Conversation
+from tools.dev.oracle import Mismatch, Oracle
 
 SERVERS = tuple(range(10))
 CLIENTS = tuple(range(100, 150))

@@ -25,11 +25,11 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
+from checking.outcomes.analysis import LIMIT, outcomes
+from checking.outcomes.render import page, plain, text
 from control.script_reader import script_path
-from outcomes.analysis import LIMIT, outcomes
-from outcomes.text_and_page import page, plain, text
+from formats.text import NotText
 from scripts.shared import at_least, parser_of, run_main
-from text_encodings import NotText
 
 SHOWN = 20
 

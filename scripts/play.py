@@ -20,8 +20,8 @@ import argparse
 from collections.abc import Sequence
 
 from console.command_line import seconds
-from play.web_server import play
 from scripts.shared import open_in_browser, parser_of, run_main
+from tools.play.web_server import play
 
 
 def main(words: Sequence[str] | None = None, program: str | None = None) -> int:

@@ -24,14 +24,14 @@ import gc
 from collections.abc import Sequence
 from pathlib import Path
 
-from report.html_and_shiviz import comparison, page, shiviz
-from report.story import Story
-from report.story_from_traces import tell
-from report.svg_diagram import draw
-from report.verdict_on_page import Mismatch, assess_history, assess_script
+from formats.text import NotText
 from rpc.tracing import NoTrace, read_run, stream_run
 from scripts.shared import open_in_browser, parser_of, run_main
-from text_encodings import NotText
+from tools.report.assessment import Mismatch, assess_history, assess_script
+from tools.report.builder import tell
+from tools.report.html_page import comparison, page, shiviz
+from tools.report.story import Story
+from tools.report.svg import draw
 
 
 def _write(path: Path, text: str) -> None:

@@ -4,7 +4,7 @@
     scripts/simulate.py                      10,000 random schedules; what docs/reliability.md promises is checked
     scripts/simulate.py --seed 37            only the schedules of one seed, which a failure names
     scripts/simulate.py --replay FILE        one schedule, a step a line; the steps are explained in
-                                             simulator/simulation.py
+                                             checking/simulator/simulation.py
     scripts/simulate.py --servers 1000 --topology random
                                              rounds, messages and bytes until a write has reached all servers
     scripts/simulate.py --plot FILE          a picture of these figures for several topologies and sizes (needs
@@ -31,10 +31,10 @@ import math
 import time
 from pathlib import Path
 
+from checking.simulator import measurements
+from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
+from checking.simulator.simulation import Step
 from scripts.shared import at_least, need, run_main, show_progress
-from simulator import gossip_measurements
-from simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
-from simulator.simulation import Step
 
 
 def check(options: argparse.Namespace) -> int:
@@ -87,15 +87,15 @@ def _read(path: Path) -> list[Step]:
 
 def scale(options: argparse.Namespace) -> int:
     """Measure one large cluster; returns the exit status."""
-    name, writes = options.topology or gossip_measurements.TOPOLOGY, options.writes or gossip_measurements.WRITES
-    graph = gossip_measurements.topology(name, options.servers)
+    name, writes = options.topology or measurements.TOPOLOGY, options.writes or measurements.WRITES
+    graph = measurements.topology(name, options.servers)
     links = sum(map(len, graph.values())) // 2
     print(f"{options.servers} servers, {links} links ({name}), {writes} writes at one server")
     print("| how | rounds | messages | a server | bytes | a server |")
     print("|---|---|---|---|---|---|")
     for name, measure in (
-        ("gossip", gossip_measurements.measure_gossip),
-        ("stabilize", gossip_measurements.measure_stabilize),
+        ("gossip", measurements.measure_gossip),
+        ("stabilize", measurements.measure_stabilize),
     ):
         show_progress(f"{name} …")
         rounds, messages, size = measure(graph, writes)
@@ -109,7 +109,7 @@ def main() -> int:
     """Returns the exit status: 0, or 1 if a promise was broken, or 2 for wrong options."""
     parser = argparse.ArgumentParser(
         description="Runs simulated clusters: thousands to find mistakes, or a large one to see how gossip scales.",
-        epilog="simulator/simulation.py explains what is simulated, and what the steps of a schedule do.",
+        epilog="checking/simulator/simulation.py explains what is simulated, and what the steps of a schedule do.",
     )
     schedules = parser.add_argument_group("many random schedules")
     schedules.add_argument(
@@ -123,11 +123,9 @@ def main() -> int:
     schedules.add_argument("--replay", type=Path, metavar="FILE", help="one schedule: a step a line, # for comments")
     large = parser.add_argument_group("one large cluster")
     large.add_argument("--servers", type=at_least(1), metavar="N", help="how many; 1,000 take a few seconds")
+    large.add_argument("--topology", choices=measurements.TOPOLOGIES, help=f"default: {measurements.TOPOLOGY}")
     large.add_argument(
-        "--topology", choices=gossip_measurements.TOPOLOGIES, help=f"default: {gossip_measurements.TOPOLOGY}"
-    )
-    large.add_argument(
-        "--writes", type=at_least(1), metavar="N", help=f"how many writes (default: {gossip_measurements.WRITES})"
+        "--writes", type=at_least(1), metavar="N", help=f"how many writes (default: {measurements.WRITES})"
     )
     large.add_argument("--plot", type=Path, metavar="FILE", help="draw all topologies, up to --servers (default: 200)")
     large.add_argument("--plot-delay", type=Path, metavar="FILE", help="draw how long gossip takes over slow links")
@@ -136,11 +134,11 @@ def main() -> int:
         parser.error("--topology and --writes are for one large cluster: --servers says how large")
     if options.plot:
         need("matplotlib", "requirements-plots.txt")
-        gossip_measurements.plot(options.plot, options.servers or 200)
+        measurements.plot(options.plot, options.servers or 200)
         return 0
     if options.plot_delay:
         need("matplotlib", "requirements-plots.txt")
-        gossip_measurements.plot_staleness(options.plot_delay)
+        measurements.plot_staleness(options.plot_delay)
         return 0
     if options.servers:
         return scale(options)

@@ -14,7 +14,7 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-ELSEWHERE = ("docs", "tests", "workshop", "book", "lesson")
+ELSEWHERE = ("docs", "tests", "book", "lesson")
 """Folders of the checkout that are no product; the last two are made by `make book` and `make lesson`."""
 
 FOR_DEVELOPERS = ("bench", "book", "chaos", "fuzz", "lessons", "load", "simulate", "wheel")
@@ -23,13 +23,17 @@ FOR_DEVELOPERS = ("bench", "book", "chaos", "fuzz", "lessons", "load", "simulate
 PRODUCT = (".py", ".js", ".css", ".html", ".LICENSE")
 """How the names of the product's files end."""
 
-GRADESCOPE = Path("grading/gradescope")
+GRADESCOPE = Path("tools/grading/gradescope")
 
 
 def _is_product(inside: Path) -> bool:
     """Whether a file of the checkout belongs to the product. *inside*: its path in the checkout."""
     folder = inside.parts[0]
-    if folder in ELSEWHERE or (folder == "scripts" and inside.stem in FOR_DEVELOPERS):
+    if (
+        folder in ELSEWHERE
+        or inside.is_relative_to("tools/dev")
+        or (folder == "scripts" and inside.stem in FOR_DEVELOPERS)
+    ):
         return False
     if folder == "examples":
         return inside.suffix == ".txt"

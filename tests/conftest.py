@@ -12,13 +12,16 @@ import pytest
 from hypothesis import Phase, settings
 from support.browser import chromium, downloads, firefox, playwright
 from support.hosts import cluster, clusters_can_be_had, fresh_cluster, hosts_can_be_had
+from support.storage_fixtures import eager, folders
 
 __all__ = [
     "chromium",
     "cluster",
     "clusters_can_be_had",
     "downloads",
+    "eager",
     "firefox",
+    "folders",
     "fresh_cluster",
     "hosts_can_be_had",
     "playwright",
@@ -85,7 +88,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--seeds",
         type=int,
         default=SEARCHES["seeds"],
-        help="how many random scripts are run (test_pipeline.py, test_given_up.py, test_check.py)",
+        help="how many random scripts are run (tests/master/test_batching.py, tests/master/test_aborted_batches.py, tests/checking/history/test_checker.py)",
     )
     parser.addoption(
         "--schedules", type=int, default=SEARCHES["schedules"], help="how many are simulated (test_simulation.py)"
@@ -94,8 +97,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--hosts",
         type=int,
         default=SEARCHES["hosts"],
-        help="how often each failure on several hosts is tried (test_cluster_failures.py); then all transcripts are "
-        "told there as well (test_cluster_transcripts.py). 0: once, and a part of the transcripts",
+        help="how often each failure on several hosts is tried (tests/control/remote/test_failures.py); then all transcripts are "
+        "told there as well (tests/control/remote/test_transcripts.py). 0: once, and a part of the transcripts",
     )
     parser.addoption(
         "--search",

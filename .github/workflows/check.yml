@@ -42,4 +42,4 @@ jobs:
           cache-dependency-path: "**/requirements*.txt"
       - run: make
       - run: make run
-      - run: make test ARGS="tests/unit tests/processes/test_transcripts.py -n 3"
+      - run: make test ARGS="tests/unit tests/master/test_transcripts.py -n 3"

@@ -34,7 +34,7 @@ These cover what 0.2.0 added, and were recorded with commit 4b365c3:
 | play_http.py   | docs/play.md, and the requests that its page makes                                                  |
 | analysis.sh    | docs/outcomes.md: For programs                                                                      |
 
-The rest of docs/cluster.md needs a cluster, and tests/processes/test_cluster_recipe.py carries out its commands.
+The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """
 

@@ -1,4 +1,4 @@
-"""The browsers of workshop/driver.py for tests, which are skipped with a reason if there are none."""
+"""The browsers of tools/dev/driver.py for tests, which are skipped with a reason if there are none."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from workshop.driver import NoBrowser, launched, started_playwright
+from tools.dev.driver import NoBrowser, launched, started_playwright
 
 
 @pytest.fixture(scope="session")

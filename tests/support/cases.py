@@ -8,10 +8,10 @@ from __future__ import annotations
 from random import Random
 
 from control.grammar import parse
-from grading.case_settings import Case, Question, Settings
-from grading.expected_output import allowed
-from grading.sandbox import Ran
-from grading.scoring import Mark, mark
+from tools.grading.case import Case, Question, Settings
+from tools.grading.expected import allowed
+from tools.grading.sandbox import Ran
+from tools.grading.scoring import Mark, mark
 
 SCRIPT = b"""\
 joinServer 0

@@ -1,4 +1,4 @@
-"""All outputs of a tiny script, by trying everything: to be compared with outcomes/.
+"""All outputs of a tiny script, by trying everything: to be compared with checking/outcomes/.
 
 Written from docs/semantics.md alone, and without any reduction. A state is what each server holds, what each has held
 since each of its links was made (an answer may come late), what each session has seen, and what was printed. Between

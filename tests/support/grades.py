@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from workshop.driver import LIMIT_SECONDS, ROOT
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 RIGHT = 'print("a:b")\n'

@@ -2,7 +2,7 @@
 can't be had.
 
 May live here: fixtures, and the stranger on a host. May not: how hosts and clusters are made
-(workshop/namespace_hosts.py), how a stranger knocks (tests/support/stranger.py), nor any test.
+(tools/dev/lab.py), how a stranger knocks (tests/support/stranger.py), nor any test.
 
 Tests say which *way* they want by parametrizing `cluster` or `fresh_cluster`, with `indirect=True`: "ssh", or "dask".
 """
@@ -22,10 +22,10 @@ import pytest
 
 from support import stranger
 from support.stranger import Attempt
-from workshop.namespace_hosts import why_not
+from tools.dev.lab import why_not
 
 if TYPE_CHECKING:
-    from workshop.namespace_hosts import Cluster, Host
+    from tools.dev.lab import Cluster, Host
 
 WAYS = ("ssh", "dask")
 
@@ -60,10 +60,10 @@ def _need(*packages: str) -> None:
 def _cluster(way: str) -> AbstractContextManager[Cluster]:
     _need("cryptography", *(["distributed"] if way == "dask" else []))
     if way == "dask":
-        from workshop.namespace_cluster import cluster_in_a_lab
+        from tools.dev.lab_cluster import cluster_in_a_lab
 
         return cluster_in_a_lab(WORKERS, ["stranger"])
-    from workshop.namespace_hosts import ssh_in_a_lab, why_no_ssh
+    from tools.dev.lab import ssh_in_a_lab, why_no_ssh
 
     if reason := why_no_ssh():
         pytest.skip(f"no ssh can be had here: {reason}")

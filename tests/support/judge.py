@@ -1,7 +1,7 @@
 """A judge of small histories that tries every way in which gossip can have run.
 
 May live here: what docs/semantics.md and docs/history.md say, and nothing else: `Judge` is an opinion of its own, which
-the tests compare with that of scripts/check.py. May not: anything of history_checker/rules.py and the rooms that it
+the tests compare with that of scripts/check.py. May not: anything of checking/history/checker.py and the rooms that it
 uses.
 
 For each key, `Judge` keeps *all* states that the servers can be in together. A state says which version each server

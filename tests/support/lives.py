@@ -18,12 +18,12 @@ from concurrent.futures import Executor
 from functools import partial
 from pathlib import Path
 
-from messages import Operation, Write
+from checking.simulator.nodes import Background
+from formats.messages import Operation, Write
 from model import Model, Pull, pack_delta, unpack_delta
-from simulator.simulated_processes import Background
 from storage import Storage
+from tools.dev.driver import ROOT
 from vector_clock import Replica, dot_of
-from workshop.driver import ROOT
 
 TIME = itertools.count(1)
 

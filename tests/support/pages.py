@@ -14,7 +14,7 @@ import zlib
 from pathlib import Path
 from typing import Any
 
-from workshop.driver import ROOT
+from tools.dev.driver import ROOT
 
 
 def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
@@ -24,7 +24,7 @@ def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 def data_of(page: Path) -> str:
-    """The data of all runs on a page of a report, as JSON; report/html_and_shiviz.py has the format."""
+    """The data of all runs on a page of a report, as JSON; tools/report/html_page.py has the format."""
     found = re.findall(r'<script type="text/plain" class="run">(.*?)</script>', page.read_text("utf-8"))
     assert found
     return "\n".join(zlib.decompress(base64.b64decode(run)).decode("utf-8") for run in found)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from workshop.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 
 
 class Played:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from workshop.driver import ROOT
+from tools.dev.driver import ROOT
 
 SESSIONS = """\
 joinServer 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from workshop.driver import ROOT
+from tools.dev.driver import ROOT
 
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 """The packages of the product."""

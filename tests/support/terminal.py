@@ -19,7 +19,7 @@ from types import TracebackType
 
 import pyte
 
-from workshop.driver import LIMIT_SECONDS, command, processes, run_directory, wait_until
+from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, wait_until
 
 PROMPT = "daadkvs> "
 OF_THE_USER = ("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY")

@@ -10,7 +10,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from workshop.driver import Conversation, wait_until
+from tools.dev.driver import Conversation, wait_until
 
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
 

@@ -1,0 +1,136 @@
+"""Makes random schedules for the simulator from seeds, and shrinks one that fails.
+
+May live here: how often each step comes; hypothesis. May not: what a schedule means, and what must hold, which are
+explained in checking/simulator/simulation.py.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import tempfile
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import hypothesis
+from hypothesis import strategies as st
+
+from checking.simulator.simulation import Step, run
+
+SCHEDULES_PER_SEED = 100
+STEPS = 60
+"""The number of steps in a random schedule, including steps that do nothing."""
+
+WEIGHTS = {
+    "join": 14,
+    "kill": 6,
+    "fuse": 6,
+    "wipe": 2,
+    "damage": 3,
+    "full": 2,
+    "restart": 1,
+    "connect": 12,
+    "disconnect": 5,
+    "link": 8,
+    "cut": 8,
+    "put": 44,
+    "get": 28,
+    "group": 18,
+    "late": 6,
+    "freeze": 3,
+    "unsync": 3,
+    "tick": 24,
+    "deliver": 40,
+    "double": 5,
+    "lose": 5,
+    "stabilize": 8,
+    "shape": 4,
+}
+"""How often each step comes in a random schedule, out of 256; the rest are steps that do nothing."""
+
+_WORDS = [word for word, weight in WEIGHTS.items() for _ in range(weight)]
+
+
+def decode(noise: bytes) -> list[Step]:
+    """Make a schedule from random bytes, three for each step.
+
+    Smaller bytes make simpler schedules; zeros make none.
+    """
+    return [
+        Step(_WORDS[word - 1], first, second)
+        for word, first, second in zip(noise[0::3], noise[1::3], noise[2::3], strict=True)
+        if 0 < word <= len(_WORDS)
+    ]
+
+
+class Failure(NamedTuple):
+    """A schedule that fails, and the reason."""
+
+    seed: int
+    schedule: list[Step]
+    why: str
+
+    def __str__(self) -> str:
+        steps = "".join(f"    {step}\n" for step in self.schedule)
+        return f"seed {self.seed}: {self.why}\n{steps}to run it again: scripts/simulate.py --seed {self.seed}"
+
+
+def check_seed(seed: int, shrink: bool = True) -> Failure | None:
+    """Run the random schedules of one seed; returns the smallest schedule that fails, or None."""
+    failure: Failure | None = None
+    generate, shrinking = hypothesis.Phase.generate, hypothesis.Phase.shrink
+
+    @hypothesis.seed(seed)
+    @hypothesis.settings(
+        max_examples=SCHEDULES_PER_SEED,
+        phases=(generate, shrinking) if shrink else (generate,),
+        database=None,
+        deadline=None,
+        derandomize=False,
+        report_multiple_bugs=False,
+        suppress_health_check=list(hypothesis.HealthCheck),
+        verbosity=hypothesis.Verbosity.quiet,
+    )
+    @hypothesis.given(st.binary(min_size=3 * STEPS, max_size=3 * STEPS))
+    def every_schedule_holds(noise: bytes) -> None:
+        nonlocal failure
+        schedule = decode(noise)
+        try:
+            run_in_memory(schedule)
+        except Exception as error:
+            failure = Failure(seed, schedule, f"{type(error).__name__}: {error}")
+            raise
+
+    try:
+        every_schedule_holds()
+    except Exception:
+        assert failure is not None
+    return failure
+
+
+def run_in_memory(schedule: list[Step], observe: Callable[[Step], None] = lambda _: None) -> None:
+    """Run a schedule on a disk in memory, if there is one. Raises what `run` raises."""
+    memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
+    with tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder:
+        run(schedule, Path(folder, "disks"), observe)
+
+
+def check_seeds(
+    seeds: range, jobs: int, shrink: bool = True, progress: Callable[[int], None] = lambda _: None
+) -> Failure | None:
+    """Run the schedules of many seeds, *jobs* at a time, and return the first failure.
+
+    *progress* is called with the number of schedules that are done.
+    """
+    # Ctrl-C is meant for this process alone, which ends the others: they inherit the set of blocked signals.
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
+    with multiprocessing.Pool(jobs) as pool:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])
+        for done, failure in enumerate(pool.imap_unordered(partial(check_seed, shrink=shrink), seeds), 1):
+            if failure is not None:
+                return failure
+            progress(done * SCHEDULES_PER_SEED)
+    return None

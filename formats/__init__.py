@@ -1,0 +1,1 @@
+"""Data formats: messages, the write-ahead log, printed output, text files, and their limits."""

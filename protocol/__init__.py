@@ -1,0 +1,1 @@
+"""The replication protocol. It does no I/O, so servers, unit tests and the simulator all run the same code."""

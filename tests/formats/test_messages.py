@@ -1,0 +1,135 @@
+"""What travels: outcomes come back as they were, and columns that are none are refused whole."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgpack
+import pytest
+
+from formats.limits import MAX_KEY, MAX_VALUE
+from formats.messages import (
+    Columns,
+    NoValue,
+    Operation,
+    OperationOutcome,
+    Refusal,
+    Stored,
+    UncertainPut,
+    Unsatisfied,
+    Unusable,
+    Value,
+    flat_outcome,
+    outcome_from_flat,
+)
+
+OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
+    (Stored(3, 7), ["stored", 3, 7]),
+    (UncertainPut(7), ["uncertain", 7]),
+]
+OF_GETS: list[tuple[OperationOutcome, list[object]]] = [
+    (Value(b"v", 3, 7), ["value", b"v", 3, 7]),
+    (NoValue(3), ["ERR_KEY", 3]),
+]
+OF_BOTH: list[tuple[OperationOutcome, list[object]]] = [
+    (Unsatisfied(), ["ERR_DEP"]),
+    (Unsatisfied(3), ["ERR_DEP", 3]),
+    (Refusal("server 3: full"), ["refused", "server 3: full"]),
+    (Unusable(), ["unusable"]),
+]
+
+
+@pytest.mark.parametrize(("outcome", "flat"), OF_PUTS + OF_GETS + OF_BOTH)
+def test_an_outcome_comes_back_of_the_same_type(outcome: OperationOutcome, flat: list[object]) -> None:
+    travelled = msgpack.unpackb(msgpack.packb(flat_outcome(outcome)))
+    assert travelled == flat
+    back = outcome_from_flat(travelled)
+    assert (type(back), back) == (type(outcome), outcome)
+
+
+KEYS, VALUES, TIMESTAMPS, SEEN = [b"k", b"l"], [b"v", None], [7, 8], [None, (1, 2, 3, 4, (2, 3, 4, 5, 6, 7))]
+
+
+def columns(keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS, seen: Any = SEEN) -> Columns:
+    return Columns(msgpack.packb(keys), msgpack.packb([values, timestamps]), msgpack.packb(seen))
+
+
+def test_columns_are_read_row_by_row() -> None:
+    assert columns().operations(session=5) == [
+        Operation(b"k", b"v", 7, None, 5),
+        Operation(b"l", None, 8, (1, 2, 3, 4, (2, 3, 4, 5, 6, 7)), 5),
+    ]
+
+
+@pytest.mark.parametrize("number", [-1, 1 << 63, 1.0, True, None, "1", b"1", [1]])
+def test_a_number_that_is_none_spoils_all(number: Any) -> None:
+    """In each place that has one: nothing else may get into a store, or into a log."""
+    version = [1, 2, 3, 4]
+    with pytest.raises((ValueError, TypeError)):
+        columns(timestamps=[7, number]).operations()
+    for place in range(4):
+        wrong = [*version[:place], number, *version[place + 1 :]]
+        with pytest.raises((ValueError, TypeError)):
+            columns(seen=[[*version, []], [*wrong, []]]).operations()
+    for place in range(3):
+        past = [*version[:place], number, *version[place + 1 : 3]]
+        with pytest.raises((ValueError, TypeError)):
+            columns(seen=[None, [*version, past]]).operations()
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"keys": [b"k"]},
+        {"keys": [b"k", b"l", b"m"]},
+        {"keys": [b"k", "l"]},
+        {"keys": [b"k", None]},
+        {"keys": [b"k", b"x" * (MAX_KEY + 1)]},
+        {"keys": b"kl"},
+        {"keys": {b"k": 1, b"l": 2}},
+        {"keys": None},
+        {"values": [b"v"]},
+        {"values": [b"v", "w"]},
+        {"values": [b"v", 0]},
+        {"values": [b"v", False]},
+        {"values": [None, b"x" * (MAX_VALUE + 1)]},
+        {"values": b"vw"},
+        {"values": {b"v": 1, b"w": 2}},
+        {"timestamps": [7]},
+        {"timestamps": b"78"},
+        {"timestamps": {7: 1, 8: 2}},
+        {"seen": [None]},
+        {"seen": [None, [1, 2, 3, 4]]},
+        {"seen": [None, [1, 2, 3, 4, [], 5]]},
+        {"seen": [[1, 2, 3, 4, []], [1, 2, 3, 4]]},
+        {"seen": [None, [1, 2, 3, 4, None]]},
+        {"seen": [None, [1, 2, 3, 4, 0]]},
+        {"seen": [None, [1, 2, 3, 4, b""]]},
+        {"seen": [None, [1, 2, 3, 4, b"abc"]]},
+        {"seen": [None, [1, 2, 3, 4, {}]]},
+        {"seen": [None, [1, 2, 3, 4, [1, 2]]]},
+        {"seen": [None, [1, 2, 3, 4, [[1, 2, 3]]]]},
+        {"seen": [None, 5]},
+        {"seen": [None, 0]},
+        {"seen": [None, False]},
+        {"seen": [None, []]},
+        {"seen": [None, b""]},
+        {"seen": [None, b"abcde"]},
+        {"seen": [None, {1: 1, 2: 2, 3: 3, 4: 4, 5: 5}]},
+        {"seen": {1: 1, 2: 2}},
+    ],
+    ids=lambda wrong: str(wrong)[:50],
+)
+def test_columns_that_are_none_are_refused_whole(wrong: dict[str, Any]) -> None:
+    with pytest.raises((ValueError, TypeError)):
+        columns(**wrong).operations()
+
+
+@pytest.mark.parametrize("place", range(3))
+@pytest.mark.parametrize(
+    "junk", [b"", b"\xc1", b"\x92", msgpack.packb([]) + b"\x00", msgpack.packb(5), msgpack.packb([[]])]
+)
+def test_bytes_that_hold_no_column_are_refused(place: int, junk: bytes) -> None:
+    packed = columns()
+    with pytest.raises((ValueError, TypeError)):
+        Columns(*packed[:place], junk, *packed[place + 1 :]).operations()

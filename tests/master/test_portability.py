@@ -1,0 +1,37 @@
+"""The transcripts, with everything taken from Python that only Linux has: what is left is what macOS has, too."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from support.elsewhere import environment
+from support.transcripts import Ground, Story
+
+from tools.dev.driver import ROOT, Conversation
+
+pytestmark = pytest.mark.long
+
+TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"))
+
+
+@pytest.fixture(scope="module")
+def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return environment(tmp_path_factory.mktemp("elsewhere"))
+
+
+class OtherSystem(Ground):
+    """This machine, as another system has it."""
+
+    def __init__(self, directory: Path, python: Path) -> None:
+        super().__init__(directory)
+        self._python = python
+
+    def start(self, options: list[str]) -> Conversation:
+        return Conversation(*options, begin=(str(self._python), str(ROOT / "master.py")))
+
+
+@pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
+def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
+    lines = path.read_bytes().split(b"\n")
+    assert Story(lines, OtherSystem(tmp_path / "data", python)).tell() == lines

@@ -1,0 +1,105 @@
+"""The layers of docs/architecture.md: imports run downwards only, without cycles."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+from support.sources import FOLDERS
+
+from tools.dev.driver import ROOT
+
+LAYERS = (
+    "scripts",
+    "master",
+    "console",
+    "tools outcomes",
+    "checking",
+    "control",
+    "watchdog",
+    "server client",
+    "rpc",
+    "protocol",
+    "model storage router",
+    "formats",
+    "vector_clock",
+    "daadkvs",
+)
+"""From top to bottom. Modules on one line may import each other."""
+
+OBSERVERS = ("tools.report", "checking")
+"""These packages examine runs from outside: they import no process, and only the trace format from rpc/."""
+
+PROCESSES = ("server", "client", "watchdog", "control.cluster")
+
+PRODUCT = sorted(
+    path.relative_to(ROOT)
+    for folder in (".", *FOLDERS)
+    for path in (ROOT / folder).glob("*.py" if folder == "." else "**/*.py")
+)
+
+
+def name_of(path: Path) -> str:
+    return ".".join(path.with_suffix("").parts).removesuffix(".__init__")
+
+
+def source(path: Path) -> str:
+    return (ROOT / path).read_text()
+
+
+MODULES = {name_of(path): path for path in PRODUCT}
+
+
+def imported_by(path: Path) -> Iterator[str]:
+    """The modules of ours that a file imports: at its top, within functions, or for types only."""
+    for node in ast.walk(ast.parse(source(path))):
+        names = []
+        if isinstance(node, ast.Import):
+            names = [alias.name for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            assert node.level == 0, f"{path}: a relative import"
+            names = [f"{node.module}.{alias.name}" for alias in node.names]
+        for name in names:
+            while name and name not in MODULES:
+                name = f"scripts.{name}" if f"scripts.{name}" in MODULES else name.rpartition(".")[0]
+            if name:
+                yield name
+
+
+IMPORTS = {name: set(imported_by(path)) for name, path in MODULES.items()}
+RANKS = {name: rank for rank, line in enumerate(LAYERS) for name in line.split()}
+
+
+def rank(module: str) -> int:
+    return RANKS[module.partition(".")[0]]
+
+
+def test_each_module_has_a_layer() -> None:
+    found = {name.partition(".")[0] for name in MODULES}
+    assert found == RANKS.keys()
+
+
+def test_imports_run_downwards_only() -> None:
+    upwards = {f"{a} -> {b}" for a, imported in IMPORTS.items() for b in imported if rank(b) < rank(a)}
+    assert upwards == set()
+
+
+def test_imports_make_no_cycle() -> None:
+    downwards = {a: {b for b in imported if rank(b) >= rank(a)} for a, imported in IMPORTS.items()}
+    TopologicalSorter(downwards).prepare()  # raises CycleError, which names the cycle
+
+
+def test_observers_import_no_process() -> None:
+    imported = {b for a in IMPORTS if a.startswith(OBSERVERS) for b in IMPORTS[a]}
+    assert imported.isdisjoint(PROCESSES)
+    assert {name for name in imported if name.startswith("rpc.")} <= {"rpc.tracing"}
+
+
+def test_source_does_not_import_tests() -> None:
+    found = {
+        str(path) for path in PRODUCT if re.search(r"^ *(from|import) (support|tests)\b", source(path), re.MULTILINE)
+    }
+    assert found == set()

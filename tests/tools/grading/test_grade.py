@@ -1,0 +1,401 @@
+"""Grading programs of others: each gets the marks that it should, or one clear line; nothing is left running."""
+
+from __future__ import annotations
+
+import csv
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from xml.etree import ElementTree
+
+import pytest
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
+from tools.grading.case import Allowed
+from tools.grading.isolation import _LISTS_CHILDREN, descendants
+from tools.grading.suite import NoSuite, read_suite
+
+PEERS = ROOT / "tests" / "support" / "peers"
+
+SESSIONS = """\
+#: tags = ["sessions"]
+joinServer 0
+joinServer 1
+joinClient 5 0
+put 5 a old
+stabilize
+breakConnection 0 1
+put 5 a new
+createConnection 5 1
+breakConnection 5 0
+get 5 a
+put 5 a own
+createConnection 0 1
+stabilize
+get 5 a
+printStore 0
+"""
+
+CONFLICT = """\
+# Client 5 puts last, at the smaller server.
+joinServer 0
+joinServer 1
+joinClient 5 0
+joinClient 6 1
+breakConnection 0 1
+put 6 k first
+put 5 k last
+createConnection 0 1
+stabilize
+get 5 k
+printStore 1
+"""
+
+MARKS = {
+    "right.py": (2, 2),
+    "orphans.py": (2, 2),
+    "forgets.py": (1.3333, 2),
+    "rereads.py": (1.6667, 2),
+    "by_id.py": (1, 2),
+    "hangs.py": (0, 2),
+    "binary.py": (0, 2),
+    "endless.py": (0, 2),
+    "forks.py": (0, 2),
+}
+"""What each peer deserves for both scripts."""
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    folder = tmp_path / "tests"
+    folder.mkdir()
+    (folder / "conflict.txt").write_text(CONFLICT)
+    (folder / "sessions.txt").write_text(SESSIONS)
+    return folder
+
+
+@pytest.fixture(autouse=True)
+def nothing_is_left(tmp_path: Path) -> Iterator[None]:
+    yield
+    wait_until(lambda: not [title for title in titles().values() if str(tmp_path) in title], "the end of all programs")
+    assert not list(tmp_path.glob("daadkvs-grade-*"))
+
+
+def grade(tests: Path, *options: str, script: str = "grade.py", **more: Any) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, str(ROOT / "scripts" / script), str(tests), *options],
+        capture_output=True,
+        text=True,
+        timeout=LIMIT_SECONDS,
+        check=False,
+        env={**os.environ, "TMPDIR": str(tests.parent)},
+        **more,
+    )
+
+
+def results(tests: Path, *options: str) -> dict[str, Any]:
+    """By submission."""
+    done = grade(tests, *options, "--json", "-")
+    assert (done.returncode, done.stderr) == (0, "")
+    return {one["name"]: one for one in json.loads(done.stdout)["submissions"]}
+
+
+def hand_in(folder: Path, peer: str) -> Path:
+    """A submission with this peer, in a folder that has its name."""
+    submission = folder / peer
+    submission.mkdir(parents=True)
+    shutil.copy(PEERS / peer, submission / "master.py")
+    shutil.copy(PEERS / "right.py", submission / "right.py")
+    return submission
+
+
+# -- processes ---------------------------------------------------------------------------------------------
+
+
+def test_descendants_are_found_with_the_kernel_s_list_of_children_and_without(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    script = "import os\nfor _ in range(3): os.fork()\nprint(1, flush=True)\nos.read(0, 1)"
+    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin and process.stdout
+        assert [process.stdout.readline() for _ in range(8)] == [b"1\n"] * 8
+        found = []
+        for lists in {_LISTS_CHILDREN, False}:
+            monkeypatch.setattr("tools.grading.isolation._LISTS_CHILDREN", lists)
+            found.append(sorted(descendants(process.pid)))
+        assert len(found[0]) == 7
+        assert found[-1] == found[0]
+        process.stdin.write(b"-" * 8)
+
+
+# -- marks -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("namespaces", [True, False], ids=["namespaces", "no-namespaces"])
+def test_each_peer_gets_the_marks_that_it_should(tests: Path, tmp_path: Path, namespaces: bool) -> None:
+    class_ = [str(hand_in(tmp_path / "in", peer)) for peer in MARKS]
+    options = ["--submissions", *class_, "--timeout", "5", "--processes", "40", "--output", "1"]
+    found = results(tests, *options, *([] if namespaces else ["--no-namespaces"]))
+    scores = {name: (one["score"], one["max_score"]) for name, one in found.items()}
+    assert scores == MARKS
+    notes = {name: one["tests"][0]["notes"] for name, one in found.items()}
+    assert notes["right.py"] == []
+    assert notes["orphans.py"] == ["It left 2 processes running, which were killed."]
+    assert notes["hangs.py"][0] == "It had not ended after 5 s, and was killed."
+    assert notes["binary.py"][0] == "It printed bytes that are no text."
+    assert notes["endless.py"][0] == "It printed more than it may, and was killed."
+    assert notes["forks.py"][0] == "It forked more processes than it may, and was killed."
+
+
+def test_a_difference_is_explained(tests: Path) -> None:
+    found = results(tests, "--only", "sessions", "--master", f"{sys.executable} {PEERS / 'rereads.py'}")
+    (difference,) = found[Path(sys.executable).name]["tests"][0]["differences"]
+    assert (difference["line"], difference["command"]) == (11, "get 5 a")
+    assert (difference["expected"], difference["came"]) == (["a:ERR_DEP"], "a:old")
+    why = " ".join(difference["why"])
+    assert "Client 5 had itself put a = new in line 8." in why
+    assert "Server 1 had old, put by client 5 in line 5. This value is older, so the server must not answer." in why
+
+
+def test_our_own_master_gets_full_marks(tests: Path) -> None:
+    command = shlex.join([sys.executable, str(ROOT / "master.py"), "--gossip-interval", "0"])
+    done = grade(tests, "--master", command, "--fail-under", "100")
+    assert (done.returncode, done.stderr) == (0, "")
+    assert "2 of 2 points" in done.stdout
+
+
+def test_settings_of_tests(tests: Path, tmp_path: Path) -> None:
+    """Points, runs, free conflicts, and patterns, from tests.toml and from headers."""
+    pattern = r"^\[.*\] (?P<key>\S+) = (?P<value>.*)$"
+    (tests / "tests.toml").write_text(
+        f"[defaults]\npattern = '{pattern}'\norder = 'free'\nruns = 2\n[tests.conflict]\npoints = 3\n"
+    )
+    found = results(tests, "--submissions", str(hand_in(tmp_path / "in", "decorated.py")))["decorated.py"]
+    assert [(one["score"], one["runs"], one["right_runs"]) for one in found["tests"]] == [(3, 2, 2), (1, 2, 2)]
+    assert found["tests"][1]["tags"] == ["sessions"]
+    (tests / "tests.toml").write_text("[tests.conflict]\nconflicts = 'any, but everywhere the same'\n")
+    found = results(tests, "--submissions", str(hand_in(tmp_path / "in", "by_id.py")))
+    assert found["by_id.py"]["score"] == 2
+
+
+def test_line_by_line(tests: Path) -> None:
+    master = f"{sys.executable} {PEERS / 'right.py'}"
+    (found,) = results(tests, "--master", master, "--per-line", "0.01").values()
+    assert found["score"] == 2
+
+
+def test_an_expected_output_counts(tests: Path) -> None:
+    (tests / "conflict.out").write_text("k:first\nk:first\n")
+    (found,) = results(tests, "--master", f"{sys.executable} {PEERS / 'by_id.py'}").values()
+    assert found["tests"][0]["passed"]
+
+
+@pytest.mark.parametrize(
+    "name", ["conflict.ans", "conflict.expected", "conflict.txt.out", "conflict.OUT", "conflict_expected.txt"]
+)
+def test_an_expected_output_may_have_other_names(tests: Path, name: str) -> None:
+    (tests / name).write_text("k:first\nk:first\n")
+    suite = read_suite(tests)
+    assert ([case.name for case in suite.cases], suite.problems) == (["conflict", "sessions"], ())
+    assert suite.cases[0].allowed == Allowed.only([{b"k": b"k:first"}] * 2)
+
+
+def test_a_script_is_no_expected_output_whatever_its_name(tests: Path) -> None:
+    (tests / "conflict_out.txt").write_text(SESSIONS)
+    (tests / "time-out.txt").write_text(SESSIONS)
+    suite = read_suite(tests)
+    assert [case.name for case in suite.cases] == ["conflict", "conflict_out", "sessions", "time-out"]
+    assert suite.problems == ()
+
+
+def test_expected_outputs_that_cannot_be_used_are_named(tests: Path) -> None:
+    (tests / "conflict.out").write_text("k:first\nk:first\n")
+    (tests / "conflict.ans").write_text("k:last\nk:last\n")
+    (tests / "conflcit.out").write_text("")
+    (tests / "output").mkdir()
+    suite = read_suite(tests)
+    assert [case.name for case in suite.cases] == ["sessions"]
+    assert [problem.replace(f"{tests}/", "") for problem in suite.problems] == [
+        "conflcit.out: there is no script for this expected output",
+        "output: not used; an expected output stands beside its script, as NAME.out",
+        "conflict.txt: it has several expected outputs: conflict.ans, conflict.out",
+    ]
+
+
+def test_folders_of_inputs_and_outputs_are_named(tests: Path) -> None:
+    (tests.parent / "output").mkdir()
+    scripts = tests.rename(tests.parent / "input")
+    assert read_suite(scripts).problems == (
+        f"{tests.parent}/output: not used; an expected output stands beside its script, as NAME.out",
+    )
+    with pytest.raises(NoSuite, match=f"is it {scripts} that you mean?"):
+        read_suite(tests.parent)
+
+
+def test_settings_count_in_whatever_letter_case_their_file_is_named(tests: Path) -> None:
+    (tests / "Tests.toml").write_text("[defaults]\npoints = 3\n")
+    assert [case.settings.points for case in read_suite(tests).cases] == [3, 3]
+    (tests / "tests.toml").write_text("[defaults]\npoints = 2\n")
+    with pytest.raises(NoSuite, match=r"there are Tests.toml and tests.toml, but only one can count"):
+        read_suite(tests)
+
+
+# -- formats -----------------------------------------------------------------------------------------------
+
+
+def test_all_formats_say_the_same(tests: Path, tmp_path: Path) -> None:
+    class_ = [str(hand_in(tmp_path / "in", peer)) for peer in ("right.py", "by_id.py")]
+    files = {name: str(tmp_path / f"out.{name}") for name in ("csv", "tap", "summary")}
+    if "junitparser" in sys.modules or _has_junitparser():
+        files["junit"] = str(tmp_path / "out.junit")
+    options = [word for name, path in files.items() for word in (f"--{name}", path)]
+    done = grade(tests, "--submissions", *class_, *options, "--fail-under", "90")
+    assert (done.returncode, done.stderr) == (1, "")
+    assert re.findall(r"^\S.*points$", done.stdout, re.MULTILINE) == [
+        "right.py: 2 of 2 points",
+        "by_id.py: 1 of 2 points",
+    ]
+    rows = list(csv.reader(Path(files["csv"]).read_text().splitlines()))
+    assert rows[0] == ["submission", "score", "conflict", "sessions", "problem"]
+    assert rows[2:] == [["right.py", "2.0", "1.0", "1.0", ""], ["by_id.py", "1.0", "0.0", "1.0", ""]]
+    points = re.findall("^(ok|not ok) (.*)$", Path(files["tap"]).read_text(), re.MULTILINE)
+    assert [word for word, _ in points] == ["ok", "ok", "not ok", "ok"]
+    assert points[2][1] == "3 - by_id.py: conflict"
+    assert "## by\\_id.py: 1 of 2 points" in Path(files["summary"]).read_text()
+    if "junit" in files:
+        suites = ElementTree.parse(files["junit"]).getroot().findall("testsuite")
+        assert [(one.get("name"), one.get("failures")) for one in suites] == [("right.py", "0"), ("by_id.py", "1")]
+
+
+def _has_junitparser() -> bool:
+    from importlib.util import find_spec
+
+    return find_spec("junitparser") is not None
+
+
+# -- bad input ---------------------------------------------------------------------------------------------
+
+
+def test_what_cannot_be_graded_is_named_and_the_others_are_graded(tests: Path, tmp_path: Path) -> None:
+    (tests / "wrong.txt").write_text("joinServer 0\njump 1\n")
+    (tests / "later.txt").write_text("joinServer 0\nkillServer 3\n")
+    right = hand_in(tmp_path / "in", "right.py")
+    idle = tmp_path / "in" / "idle"
+    idle.mkdir()
+    (idle / "master").write_text("#!/bin/sh\n")
+    missing = tmp_path / "in" / "nobody"
+    done = grade(tests, "--submissions", *map(str, (right, idle, missing)))
+    assert done.returncode == 2
+    wanted = "a test that wants it says `errors = true`"
+    assert [line.replace(f"{tmp_path}/", "") for line in done.stderr.splitlines()] == [
+        f"error: tests/later.txt: line 2 is an error (it can't be carried out); {wanted}",
+        f"error: tests/wrong.txt: line 2 is an error (unknown command: jump); {wanted}",
+        "error: in/nobody: no such submission",
+    ]
+    assert "right.py: 2 of 2 points" in done.stdout
+    assert "idle: 0 of 2 points" in done.stdout
+    assert "master is not executable, and was started all the same." in done.stdout
+
+
+def test_a_program_may_be_named_as_the_path_finds_it(tests: Path) -> None:
+    done = grade(tests, "--master", "true")
+    assert (done.stderr, done.returncode) == ("", 0)
+    assert done.stdout.startswith("true: ")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", ["", " --gossip-interval 0", " --no-such-option"])
+def test_our_own_master_starts_warm_and_is_graded_like_any_other(tests: Path, options: str) -> None:
+    own = str(ROOT / "master.py")
+    (warm,) = results(tests, "--master", f"{own}{options}").values()
+    (cold,) = results(tests, "--master", f"{sys.executable} {own}{options}").values()
+    assert warm["score"] == cold["score"] == (0 if options == " --no-such-option" else 2)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("files", "options", "told"),
+    [
+        ({}, ["--master", "true"], "no scripts there"),
+        ({"a.txt": "stabilize\n"}, [], "there is nothing to grade"),
+        ({"a.txt": "stabilize\n"}, ["--master", "no-such-program"], "no-such-program: no such program"),
+        (
+            {"a.txt": "stabilize\n", "tests.toml": "[defaults]\npoints = 'x'\n"},
+            ["--master", "true"],
+            "points is a number",
+        ),
+        ({"a.txt": "stabilize\n", "tests.toml": "[[[\n"}, ["--master", "true"], "tests.toml: "),
+        (
+            {"a.txt": "stabilize\n", "tests.toml": "[defaults]\npoints\u00a0= 2\n"},
+            ["--master", "true"],
+            "; it contains U+00A0 (no-break space), which nobody sees",
+        ),
+        ({"a.txt": "#: points\n"}, ["--master", "true"], "its header is not TOML"),
+        ({"a.txt": "stabilize\n", "a.out": "k:v\n"}, ["--master", "true"], "a.out doesn't fit it"),
+        ({"a.txt": "stabilize\n"}, ["--master", "true", "--only", "b"], "there is no test 'b'"),
+        ({"a.txt": "stabilize\n"}, ["--master", "true", "--user", "nobody-like-that"], "there is no user"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_one_clear_line_each(tmp_path: Path, files: dict[str, str], options: list[str], told: str) -> None:
+    folder = tmp_path / "tests"
+    folder.mkdir()
+    for name, text in files.items():
+        (folder / name).write_text(text)
+    done = grade(folder, *options)
+    assert done.returncode == 2
+    (line,) = done.stderr.splitlines()
+    assert line.startswith("error: ") and told in line
+
+
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda signum: signum.name)
+def test_a_grader_that_is_ended_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signals) -> None:
+    peer = hand_in(tmp_path / "in", "hangs.py")
+    mark = f"--mark={tmp_path}"
+    command = [sys.executable, str(ROOT / "scripts" / "grade.py"), str(tests), "--submissions", str(peer)]
+    command += ["--master", f"{sys.executable} master.py {mark}", "--timeout", "1000"]
+    variables = {**os.environ, "TMPDIR": str(tmp_path)}
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=variables) as grader:
+        wait_until(lambda: any(title.endswith(f"master.py {mark}") for title in titles().values()), "a program")
+        grader.send_signal(signum)
+        stdout, stderr = grader.communicate(timeout=LIMIT_SECONDS)
+    assert (stdout, stderr) == (b"", b"")
+    assert grader.returncode == {signal.SIGINT: 130, signal.SIGTERM: 143, signal.SIGKILL: -9}[signum]
+    wait_until(lambda: not list(tmp_path.glob("daadkvs-grade-*")), "the end of the private folders")
+
+
+# -- the manual --------------------------------------------------------------------------------------------
+
+
+@pytest.mark.long
+def test_each_command_of_the_manual_runs(tmp_path: Path) -> None:
+    manual = (ROOT / "docs" / "grading.md").read_text()
+    commands = re.findall(r"^    \$ (.*)$", manual, re.MULTILINE)
+    assert len(commands) == 8
+    (tmp_path / "requirements.txt").touch()
+    (tmp_path / "scripts").symlink_to(ROOT / "scripts")
+    master = tmp_path / "master"
+    master.write_text(f'#!/bin/sh\nexec {sys.executable} {ROOT / "master.py"} "$@"\n')
+    master.chmod(0o755)
+    (tmp_path / "lessons").mkdir()
+    shutil.copy(ROOT / "examples" / "2-sessions.txt", tmp_path / "lessons")
+    for peer in ("right.py", "rereads.py"):
+        hand_in(tmp_path / "handed-in", peer)
+    variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
+    for command in commands:
+        done = subprocess.run(
+            command, shell=True, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=60, check=False
+        )
+        assert (done.returncode, done.stderr) == (0, ""), command
+    assert (tmp_path / "autograder.zip").exists()
+    assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
+    assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()

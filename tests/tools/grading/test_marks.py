@@ -1,0 +1,88 @@
+"""The programs in tests/submissions/ get the marks that a careful teacher has written down for them."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+import tomllib
+from fractions import Fraction
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading import isolation
+
+FOLDER = ROOT / "tests" / "submissions"
+SCRIPTS = sorted(path.stem for path in (FOLDER / "scripts").glob("*.txt"))
+MARKS = tomllib.loads((FOLDER / "marks.toml").read_text())
+HANGING = [name for name in MARKS if name.startswith("Hangs")]
+ENDING = [name for name in MARKS if name not in HANGING]
+
+pytestmark = pytest.mark.skipif(not isolation.are_allowed(), reason="the kernel forbids namespaces")
+
+
+def written_down(name: str) -> dict[str, tuple[float, bool]]:
+    """For each script the share of its points, and whether the test is passed."""
+    marks = {}
+    for script in SCRIPTS:
+        mark = MARKS[name].get(script, MARKS[name].get("others", "passed")).partition(":")[0]
+        share = {"passed": 1, "all": 1, "none": 0}.get(mark)
+        marks[script] = round(float(Fraction(mark) if share is None else share), 4), mark == "passed"
+    return marks
+
+
+def grade(*options: str) -> list[dict[str, Any]]:
+    """The submissions, as the grader tells of them."""
+    done = subprocess.run(
+        [sys.executable, str(ROOT / "scripts" / "grade.py"), str(FOLDER / "scripts"), "--json", "-", *options],
+        capture_output=True,
+        text=True,
+        timeout=10 * LIMIT_SECONDS,
+        check=False,
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+    found: list[dict[str, Any]] = json.loads(done.stdout)["submissions"]
+    return found
+
+
+def graded(names: list[str], folder: Path, *options: str) -> dict[str, dict[str, tuple[float, bool]]]:
+    """The same, as the grader says."""
+    for name in names:
+        submission = folder / name
+        shutil.copytree(ROOT / "tests" / "support" / "peers", submission)
+        shutil.copy(FOLDER / "mistakes.py", submission)
+        (submission / "master.py").write_text(f"import mistakes\n\nmistakes.start({name!r})\n")
+    found = grade("--submissions", *(str(folder / name) for name in names), *options)
+    return {one["name"]: {test["name"]: (test["score"], test["passed"]) for test in one["tests"]} for one in found}
+
+
+def assert_marks(names: list[str], folder: Path, *options: str) -> None:
+    assert graded(names, folder, *options) == {name: written_down(name) for name in names}
+
+
+@pytest.mark.long
+def test_some_marks(tmp_path: Path) -> None:
+    assert_marks(ENDING[::5], tmp_path)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("jobs", [1, 2, 7])
+def test_all_marks_in_any_order_and_any_number_at_a_time(tmp_path: Path, jobs: int) -> None:
+    assert_marks(Random(jobs).sample(ENDING, len(ENDING)), tmp_path, "--jobs", str(jobs))
+
+
+@pytest.mark.long
+def test_programs_that_hang(tmp_path: Path) -> None:
+    assert_marks(HANGING, tmp_path, "--jobs", "16", "--timeout", "5")
+
+
+def test_our_own_master_passes_while_it_gossips(tmp_path: Path) -> None:
+    """Also where it is free which of several concurrent puts stands."""
+    command = f"{ROOT / 'master.py'} --gossip-interval 0.001 --no-pipeline"
+    done = grade("--master", command, "--per-line", "0.01")
+    assert [test["passed"] for test in done[0]["tests"]] == [True] * len(SCRIPTS)

@@ -1,0 +1,1 @@
+"""Applications built on the store: reports, the browser playground, grading, and developer tools."""

@@ -1,0 +1,293 @@
+"""Random lines for the master's line reader and parser, and what they mean by the grammar, stated once more.
+
+May live here: making lines, and comparing what the master makes of them with `meaning`. May not: options
+(scripts/fuzz.py).
+
+A line must give a Command, or nothing, or a CommandError. `meaning` says which of them, in another way than the parser
+does. Where the two disagree, the smallest part of the lines that still fails is told.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from control import grammar, script_reader
+from protocol.shaping import Shape
+
+STREAM_LINES = 2000
+"""How many lines are read as one stream."""
+
+SMALL_LIMITS = (12, 20, 60)
+"""The longest key, value and line in half of the streams; so short that random ones exceed them."""
+
+READ_BYTES = (100, 4096, script_reader.READ_BYTES)
+SMALL_READ_BYTES = (1, 7, 29, 60, 60)
+"""How many bytes are read at once: never more than the longest line has, as in the master itself."""
+
+ERROR = "error"
+Meaning = grammar.Command | str | None
+
+
+# -- the grammar, once more ---------------------------------------------------------------------------------
+
+_BLANK = "[ \t\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"
+"""What counts as a blank around ids. A key ends at a space or a tab alone."""
+
+_ID, _WORD, _REST = "0*([0-9]{1,18})", "([^ \t]+)", "([^ \t](?:.*[^ \t])?)"
+
+_FORMS = {
+    "joinServer": (_ID,),
+    "killServer": (_ID,),
+    "joinClient": (_ID, _ID),
+    "breakConnection": (_ID, _ID),
+    "createConnection": (_ID, _ID),
+    "shapeConnection": (_ID, _ID, _REST),
+    "stabilize": (),
+    "printStore": (_ID,),
+    "put": (_ID, _WORD, _REST),
+    "get": (_ID, _WORD),
+}
+
+
+def _pattern(name: str, words: tuple[str, ...]) -> re.Pattern[str]:
+    ids, text = words[: words.count(_ID)], words[words.count(_ID) :]
+    begin = f"{_BLANK}*{name}" + "".join(f"{_BLANK}+{word}" for word in ids)
+    end = f"{_BLANK}+(?!{_BLANK})" + "[ \t]+".join(text) + "[ \t]*" if text else f"{_BLANK}*"
+    return re.compile(begin + end, re.DOTALL | re.IGNORECASE | re.ASCII)
+
+
+_GRAMMAR = {name: _pattern(name, words) for name, words in _FORMS.items()}
+
+_NOTHING = re.compile(f"{_BLANK}*(#.*)?", re.DOTALL)
+
+_BEGINNING = re.compile(f"{_BLANK}*({'|'.join(_FORMS)})({_BLANK}|$)", re.IGNORECASE | re.ASCII)
+
+_OTHER_FILES = re.compile(
+    rb"\xff\xfe|\xfe\xff|\0\0\xfe\xff|\{\\rtf|PK\x03\x04|\xd0\xcf\x11\xe0|\x1f\x8b|%PDF-|\s*<(!doctype\s+html|html\b)",
+    re.IGNORECASE,
+)
+"""How streams begin that are in another encoding, or no text: nothing is said about them here."""
+
+_MARK = b"\xef\xbb\xbf"
+
+
+def meaning(line: bytes) -> Meaning:
+    """Return what a line, without its end, means by the contract: a command, nothing, or an error."""
+    text = line.decode("utf-8", "surrogateescape")
+    if _NOTHING.fullmatch(text):
+        return None
+    for name, pattern in _GRAMMAR.items():
+        match = pattern.fullmatch(text)
+        if match is None:
+            continue
+        ids = _FORMS[name].count(_ID)
+        key, value = [one.encode("utf-8", "surrogateescape") for one in (*match.groups()[ids:], "", "")[:2]]
+        if len(line.strip(b" \t")) > grammar.MAX_LINE or len(key) > grammar.MAX_KEY or len(value) > grammar.MAX_VALUE:
+            return ERROR
+        if name == "shapeConnection":
+            try:
+                key = str(Shape.parse(re.sub("[ \t]+", " ", match[3]))).encode()
+            except ValueError:
+                return ERROR
+        return grammar.Command(name, tuple(map(int, match.groups()[:ids])), key, value)
+    return ERROR
+
+
+def meanings(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
+    """Return what a stream means by the contract: for each line that means something, its number and its meaning."""
+    found = []
+    for number, (raw, line) in enumerate(_lines(stream), 1):
+        # The reader keeps no more of a line than a command can have, so it cannot know that a longer one is a comment.
+        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else meaning(line.removeprefix(_MARK))
+        if meant is not None:
+            found.append((number, meant))
+    return found
+
+
+def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
+    """The lines as they stand, and without their ends. None if lines end in CR alone, and are not all commands."""
+    *whole, last = stream.split(b"\n")
+    if whole or len(last) > grammar.MAX_LINE + 1:
+        end = last if len(last) > grammar.MAX_LINE + 1 else last.removesuffix(b"\x1a")
+        return [(line, line.removesuffix(b"\r")) for line in whole] + [(end, end)]
+    last = last.removesuffix(b"\x1a").removesuffix(b"\r")
+    parts = last.split(b"\r")
+    texts = [part.decode("utf-8", "surrogateescape") for part in parts]
+    if not any(map(_BEGINNING.match, texts[1:])):
+        return [(last, last)]
+    are_all = all(_BEGINNING.match(text) or _NOTHING.fullmatch(text) for text in texts)
+    return [(part, part) for part in parts] if are_all else []
+
+
+# -- what the master makes of it ----------------------------------------------------------------------------
+
+
+def understood(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> list[tuple[int, grammar.Command | str]]:
+    """Return what the master's reader and parser understand, as `meanings` does. Raises whatever they let through."""
+    script_reader.READ_BYTES = read_bytes
+    with tempfile.TemporaryFile() as file:
+        file.write(stream)
+        file.seek(0)
+        reader = script_reader.Script(file.fileno(), "line")
+        found: list[tuple[int, grammar.Command | str]] = []
+        while (step := reader.next()) is not None:
+            number = int(step.where.removeprefix("line "))
+            if step.command is None and not (step.error.isprintable() and 0 < len(step.error) < 200):
+                raise AssertionError(step.error)
+            found.append((number, step.command or ERROR))
+        return found
+
+
+def disagreement(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> str:
+    """Say how the master and the contract disagree about a stream; empty if they agree."""
+    if _OTHER_FILES.match(stream):
+        return ""
+    try:
+        got = understood(stream, read_bytes)
+    except Exception as error:
+        return f"{type(error).__name__}: {error}"
+    for one, other in zip([*got, "the end"], [*meanings(stream), "the end"], strict=False):
+        if one != other:
+            return f"the master: {one}, the contract: {other}"
+    return ""
+
+
+def smallest(stream: bytes, fails: Callable[[bytes], object]) -> bytes:
+    """Return a part of *stream* that still fails: pieces are taken out as long as the rest fails."""
+    size = len(stream) // 2
+    while size:
+        start = 0
+        while start < len(stream):
+            shorter = stream[:start] + stream[start + size :]
+            if fails(shorter):
+                stream = shorter
+            else:
+                start += size
+        size //= 2
+    return stream
+
+
+# -- random lines -------------------------------------------------------------------------------------------
+
+_NAMES = [name.encode() for name in grammar.COMMANDS]
+_BLANKS = (b" ", b" ", b" ", b" ", b"  ", b"\t", b" \t ")
+_ODD_BLANKS = (b"", b"\x0b", b"\x0c", b"\xa0", b"\0", b"\r", "\u2003".encode(), b"  \r ")
+_IDS = (b"0", b"7", b"12", b"007", b"9" * 18, b"0" * 20 + b"1")
+_NO_IDS = (b"9" * 19, b"-1", b"+1", b"1.0", b"1_0", b"0x1", "٣".encode(), b"x", b"1\0", b"\xb2", b"1e3", b"#")
+_SHAPES = (b"200ms", b"1.5s 3ms", b"20us\t20us  5%", b"0s 0.50%", b"61s", b"5%", b"1ms 2ms", b"1 2", b"1ms 1ms 91%")
+_ENDS = (b"\n", b"\n", b"\n", b"\r\n", b"\r\r\n", b"\n\n", b" \n", b"\t\r\n")
+
+
+def random_line(source: random.Random) -> bytes:
+    """Make a line without its end; most lines are nearly right."""
+    chance = source.random()
+    if chance < 0.05:
+        return source.randbytes(source.randrange(80)).replace(b"\n", b"")
+    if chance < 0.1:
+        return source.choice((b"", b" \t", b"#", b" # put 1 a b", b"#\0\xff", b"\r", b" #\x0b\xfe put"))
+    line = b"".join(_parts(source))
+    if chance < 0.4:
+        line = _damaged(line, source)
+    return line.replace(b"\n", b"")
+
+
+def _parts(source: random.Random) -> list[bytes]:
+    choice, chance = source.choice, source.random
+    name = choice(_NAMES)
+    ids = _FORMS[name.decode()].count(_ID)
+    parts = [choice(_BLANKS) if chance() < 0.1 else b"", name]
+    others = len(_FORMS[name.decode()]) - ids + choice((0,) * 12 + (1, -1, 2))
+    for number in range(ids + max(0, others)):
+        parts.append(choice(_BLANKS if chance() < 0.97 else _ODD_BLANKS))
+        if number < ids:
+            parts.append(choice(_IDS if chance() < 0.93 else _NO_IDS))
+        elif name == b"shapeConnection":
+            parts.append(choice(_SHAPES))
+        else:
+            parts.append(source.randbytes(choice((1, 2, 5, 12, 13, 20, 21))) if chance() < 0.5 else b"key")
+    if chance() < 0.1:
+        parts.append(choice(_BLANKS) * choice((1, 1, 50)))
+    return parts
+
+
+def _damaged(line: bytes, source: random.Random) -> bytes:
+    """Change, remove or insert a byte, or double a piece of the line."""
+    position, kind = source.randrange(len(line)), source.randrange(4)
+    if kind == 3:
+        return line[:position] + line[: source.randrange(len(line))] + line[position:]
+    return line[:position] + (source.randbytes(1) if kind else b"") + line[position + (kind < 2) :]
+
+
+def random_stream(source: random.Random, lines: int) -> bytes:
+    """Make this many lines with several kinds of line ends; the last one may have none."""
+    stream = b"".join(random_line(source) + source.choice(_ENDS) for _ in range(lines))
+    return stream if source.random() < 0.5 else stream.rstrip(b"\n")
+
+
+# -- running ------------------------------------------------------------------------------------------------
+
+
+def set_limits(key: int, value: int, line: int) -> None:
+    """Set the limits, in bytes, of the parser and of `meaning`."""
+    grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE = key, value, line
+
+
+def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callable[[str], None] = lambda _: None) -> int:
+    """Compare this many lines, or as many as the seconds allow; returns how many. Raises AssertionError.
+
+    *progress* is called after each stream.
+    """
+    limits = grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE
+    read_bytes = script_reader.READ_BYTES
+    source = random.Random(seed)
+    deadline = time.monotonic() + seconds
+    done = 0
+    try:
+        while done < lines and time.monotonic() < deadline:
+            count = min(STREAM_LINES, lines - done)
+            small_ones = source.random() < 0.5
+            set_limits(*(SMALL_LIMITS if small_ones else limits))
+            stream, piece = random_stream(source, count), source.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
+            if disagreement(stream, piece):
+                small = smallest(stream, lambda part: disagreement(part, piece))  # noqa: B023 - used at once
+                raise AssertionError(f"{small!r}, read by {piece} bytes: {disagreement(small, piece)}")
+            done += count
+            progress(f"{done:,} lines")
+    finally:
+        set_limits(*limits)
+        script_reader.READ_BYTES = read_bytes
+    return done
+
+
+def fuzz_by_coverage(seconds: float, seed: int) -> int:
+    """Compare lines chosen by coverage until something is found or the time is over; returns the exit status.
+
+    Atheris must have instrumented control/grammar.py and control/script_reader.py when they were imported
+    (scripts/fuzz.py).
+    """
+    import atheris  # not at the top: it may be missing
+
+    source = random.Random(seed)
+
+    def one(stream: bytes) -> None:
+        set_limits(*SMALL_LIMITS)
+        found = disagreement(stream, 1 + len(stream) % 7)
+        if found:
+            raise AssertionError(f"{stream!r}: {found}")
+
+    with tempfile.TemporaryDirectory() as corpus:
+        for number in range(300):
+            Path(corpus, str(number)).write_bytes(random_stream(source, 2))
+        options = f"-max_total_time={seconds:.0f} -seed={seed} -max_len=200 -artifact_prefix={corpus}/".split()
+        child = os.fork()
+        if not child:  # libFuzzer ends its process in its own way
+            atheris.Setup([sys.argv[0], *options, corpus], one)
+            atheris.Fuzz()
+        return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
