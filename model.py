@@ -35,6 +35,19 @@ by dot. The cost of an exchange is therefore proportional to what A lacks, and i
 (compare van Renesse et al., 2008, "Scuttlebutt").
 
 The log on disk is a sequence of deltas of the same form. Recovery applies them as if a peer had sent them.
+
+Session guarantees
+------------------
+(Terry et al., 1994, "Session guarantees for weakly consistent replicated data".)
+A server may be behind others. A session must never read a value of a key that is older than one that it has written
+(Read Your Writes) or read (Monotonic Reads). Therefore the session remembers, for each key, the *largest* version that
+it has seen, in the total order of versions (vector_clock.py), and sends it along with each operation. The server must
+hold this version or a larger one. Otherwise it does not answer a get, and the session tries the next server; if none
+can answer, that is ERR_DEP. Keys are independent of each other.
+
+In this version, the past is that of all versions of the key that the session has seen: their merged vector clocks. They
+are the causal past of its next write to that key. The session never looks into any of it: the server that carries an
+operation out says what the session has seen afterwards.
 """
 
 from __future__ import annotations
@@ -48,8 +61,7 @@ import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Missing, Operation, Write, check_bytes, check_versions, checker
-from session_guarantees import readable, seen_after
-from vector_clock import Context, Dot, Replica, Version, dot_of, past_of
+from vector_clock import Context, Dot, Replica, Version, clock_of, dot_of, flat_past, past_of
 
 CHUNK_BYTES = 1 << 20
 """The approximate size of one answer, in bytes of writes: it ends with the write that exceeds this size."""
@@ -333,3 +345,21 @@ class Pull:
             self._whole = False
         self.done = self._cursor is None and self._whole
         return bytes(delta)
+
+
+def readable(standing: Write | None, seen: Version | None) -> Write | Missing:
+    """What a session that has *seen* this of a key may read at a server where this write is standing."""
+    if standing is None:
+        return Missing.KEY if seen is None else Missing.DEPENDENCY
+    # Only timestamps are compared: two dots with the same timestamp are the same write, so neither is older.
+    if seen is not None and standing.timestamp < seen[0]:
+        return Missing.DEPENDENCY
+    return standing
+
+
+def seen_after(seen: Version | None, version: Version) -> Version:
+    """What a session has seen of a key once it has read *version* as well."""
+    if seen is None or seen == version:
+        return version
+    largest = max(seen, version)
+    return *largest[:4], flat_past(clock_of(seen).merge(clock_of(version)), dot_of(largest))

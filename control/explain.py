@@ -2,7 +2,7 @@
 
 May live here: the sentences, which reports use as well; what each session has put and read, and where; finding the
 reasons of an ERR_DEP; what the prompt's `why` remembers and says. May not: when a get is ERR_DEP
-(session_guarantees.py); calls; what is written where.
+(model.py); calls; what is written where.
 
 A report takes its facts from the traces of all processes (tools/report/explanations.py). A running master knows only what
 it has seen itself, and what the servers say when it asks them right after the answer. If gossip has moved a write in

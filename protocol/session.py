@@ -1,7 +1,7 @@
 """Which of its servers a client asks, and which one next.
 
 May live here: a client's session: its connections in order, which of them are usable, and what it has seen of each key.
-May not: what a server may answer (session_guarantees.py); sockets, threads, files or the time of day. The function that
+May not: what a server may answer (model.py); sockets, threads, files or the time of day. The function that
 asks a server is handed in by client.py.
 
 Every put and get starts at the first connection. It goes on to the next one if the server is down, or can't answer

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from support.versions import version_of
 
-from session_guarantees import seen_after
+from model import seen_after
 from vector_clock import (
     MAX_ENTRIES,
     RESERVE_AHEAD,

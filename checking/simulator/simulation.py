@@ -57,9 +57,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import log_compaction
 import model
 import router
+import storage
 from checking.simulator.cluster import CLIENTS, FIRST_CLIENT, GOSSIP_INTERVAL, SERVERS, SHAPES, World
 from checking.simulator.master_calls import GroupCalls, Interruptions, Stabilizing
 from checking.simulator.nodes import Client, Crash, Server, Violation
@@ -399,7 +399,7 @@ def small_limits() -> Iterator[None]:
     """Within this block, exchanges come in several parts and logs are compacted after a few writes."""
     limits: dict[Any, dict[str, int]] = {
         model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "MANY_WRITES": 2},
-        log_compaction: {"SLACK_BYTES": 700},
+        storage: {"SLACK_BYTES": 700},
     }
     usual = {room: {name: getattr(room, name) for name in names} for room, names in limits.items()}
     try:

@@ -21,7 +21,7 @@ from support.lives import (
     small_history,
 )
 
-import log_compaction
+import storage
 from control.data_directory import DataDirectory
 from formats.messages import Write
 
@@ -174,7 +174,7 @@ def test_a_flipped_byte_in_a_log_before_the_last_one_is_reported(eager: None, fo
 def test_what_the_disk_cannot_read_is_damage_and_the_rest_is_kept(
     eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(log_compaction, "SLACK_BYTES", 1 << 20)
+    monkeypatch.setattr(storage, "SLACK_BYTES", 1 << 20)
     life, made = folders.live(), []
     for number in range(40):
         made += life.put((b"key%02d" % number, b"v" * 500))

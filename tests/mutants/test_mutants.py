@@ -172,13 +172,13 @@ MUTANTS = [
     ),
     Mutant(
         "a missing value is no older than what the session has seen",
-        "session_guarantees.py",
+        "model.py",
         "return Missing.KEY if seen is None else Missing.DEPENDENCY",
         "return Missing.KEY",
     ),
     Mutant(
         "a session does not read its own write",
-        "session_guarantees.py",
+        "model.py",
         "standing.timestamp < seen[0]",
         "standing.timestamp <= seen[0]",
     ),
@@ -216,20 +216,20 @@ MUTANTS = [
     ),
     Mutant(
         "the old log is deleted before the snapshot is complete",
-        "log_compaction.py",
+        "storage.py",
         "            self._switch_to(self._new_log())",
         "            new = self._new_log()\n            self.log.discard()\n            self._switch_to(new)",
     ),
     Mutant(
         "a snapshot gets its name before it is on the disk itself",
-        "log_compaction.py",
+        "storage.py",
         "                if self._syncs_snapshots:\n                    file.sync()\n            part.rename(path)",
         "            part.rename(path)",
         pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),
     ),
     Mutant(
         "an append waits until a snapshot is on the disk itself",
-        "log_compaction.py",
+        "storage.py",
         "executor = self._start_executor() if self._start_executor is not None else None",
         "executor = None",
         pytest_run("tests/storage/test_compaction.py", "-k", "no_append"),
@@ -257,7 +257,7 @@ MUTANTS = [
     ),
     Mutant(
         "what is older than a snapshot is removed before that is on the disk itself",
-        "log_compaction.py",
+        "storage.py",
         "self._syncs_snapshots = syncs or kept",
         "self._syncs_snapshots = syncs",
         pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),

@@ -12,10 +12,9 @@ from hypothesis.stateful import RuleBasedStateMachine, rule
 from support.versions import version_of
 
 from formats.messages import Missing, Operation, Refusal, UncertainPut, Unusable, Write, pack_columns
-from model import Decision, Model, Pull, unpack_delta
+from model import Decision, Model, Pull, seen_after, unpack_delta
 from protocol.batch import Part, answer_to_one, pack_answers
 from protocol.session import Refused, ServerLost, Session
-from session_guarantees import seen_after
 from vector_clock import Dot, Replica, VectorClock, Version, clock_of
 
 KEYS = [b"a", b"b"]

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from support.lives import TIME, Folders, Life, assert_heals, files, run_python, some_puts
 
-import log_compaction
+import storage
 from checking.simulator.nodes import Background
 from formats import wal
 from formats.messages import Operation, pack_columns
@@ -87,7 +87,7 @@ def test_files_stay_in_proportion_to_the_live_data(eager: None, folders: Folders
         life.put((b"key%d" % chance.randrange(20), chance.randbytes(50)))
         size = sum(map(len, files(life.folder).values()))
         # Half more than live, the slack, and while a snapshot is written the same once more and the new log.
-        assert size < 4 * life.model.live_bytes + 4 * log_compaction.SLACK_BYTES, number
+        assert size < 4 * life.model.live_bytes + 4 * storage.SLACK_BYTES, number
     assert len(life.model.writes()) == 20
 
 
@@ -238,10 +238,10 @@ NO_NAME = """
 import sys
 from pathlib import Path
 
-import log_compaction
+import storage
 from support.lives import Life
 
-log_compaction.SLACK_BYTES = 500
+storage.SLACK_BYTES = 500
 folder = Path(sys.argv[1])
 life = Life(folder)
 names = [folder / f"snapshot.{generation}" for generation in range(1, 9)]

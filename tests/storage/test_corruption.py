@@ -22,7 +22,7 @@ from support.lives import (
     small_history,
 )
 
-import log_compaction
+import storage
 from checking.simulator.nodes import Background
 from formats import wal
 from formats.messages import Write
@@ -38,7 +38,7 @@ def test_a_torn_tail_is_no_damage_once_the_next_log_has_begun(eager: None, folde
     life = folders.live()
     for number in range(8):
         life.put((b"key%d" % number, b"v"))
-    while life.storage._generations.total_bytes() < life.model.live_bytes * 3 // 2 + log_compaction.SLACK_BYTES:
+    while life.storage._generations.total_bytes() < life.model.live_bytes * 3 // 2 + storage.SLACK_BYTES:
         life.put((b"hot", b"v" * 50))
     life.close()
     torn = (life.folder / "log.0").read_bytes() + b"\x9bDkr\x05"

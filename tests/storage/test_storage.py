@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 from support.lives import OPEN, TIME, Folders, Life, files, flip, run_python, some_puts
 
-import log_compaction
 import model as model_room
+import storage
 from checking.simulator.nodes import Background
 from formats import wal
 from model import Model, unpack_delta
@@ -168,7 +168,7 @@ def test_whatever_a_start_does_with_much_data_shows_progress(
     """Reading, checking, searching for records behind damage, applying, and writing and syncing a new generation."""
     monkeypatch.setattr(wal, "LOAD_BYTES", 4096)
     monkeypatch.setattr(model_room, "SNAPSHOT_CHUNK_BYTES", 4096)
-    monkeypatch.setattr(log_compaction, "SYNC_BYTES", 8192)
+    monkeypatch.setattr(storage, "SYNC_BYTES", 8192)
     life = folders.live()
     for number in range(100):
         life.put((b"key%d" % number, b"v" * 2000))

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-import log_compaction
 import model
+import storage
 from support.lives import Folders
 
 
@@ -26,6 +26,6 @@ def folders(tmp_path: Path) -> Iterator[Folders]:
 @pytest.fixture
 def eager(monkeypatch: pytest.MonkeyPatch) -> None:
     """Compact early, and a few keys in each record."""
-    monkeypatch.setattr(log_compaction, "SLACK_BYTES", 500)
-    monkeypatch.setattr(log_compaction, "SYNC_BYTES", 250)
+    monkeypatch.setattr(storage, "SLACK_BYTES", 500)
+    monkeypatch.setattr(storage, "SYNC_BYTES", 250)
     monkeypatch.setattr(model, "SNAPSHOT_CHUNK_BYTES", 300)

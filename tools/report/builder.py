@@ -28,9 +28,8 @@ import msgpack
 import router
 from control.explain import shown
 from formats.messages import Operation, Stored, Value, Write, outcome_from_flat
-from model import unpack_delta
+from model import seen_after, unpack_delta
 from rpc.tracing import Event, with_vector_clocks
-from session_guarantees import seen_after
 from tools.report.explanations import Reasons, say
 from tools.report.story import (
     MASTER,
