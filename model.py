@@ -60,7 +60,8 @@ from typing import Any, NamedTuple
 import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.messages import Missing, Operation, Write, check_bytes, check_versions, checker
+from formats.messages import Missing, Operation, Write
+from formats.validation import check_bytes, check_versions, checker
 from vector_clock import Context, Dot, Replica, Version, clock_of, dot_of, flat_past, past_of
 
 CHUNK_BYTES = 1 << 20

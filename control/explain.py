@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import router
 from formats.messages import Command, Outcome, Stored, Value
-from formats.text import visible
+from formats.text import capital, listed, shown
 
 if TYPE_CHECKING:
     from control.membership import Overview
@@ -27,10 +27,6 @@ if TYPE_CHECKING:
 NOBODY_COULD = "At that moment, no running server could have answered."
 
 PARTITIONED = "No path of links led from there to the servers that were asked: they were in different partitions."
-
-
-SHOWN_BYTES = 200
-"""How many bytes of a key or a value are shown."""
 
 
 class Seen(NamedTuple):
@@ -115,12 +111,6 @@ def are_silent(servers: list[str]) -> str:
     return f"{capital(listed(servers))} {are} silent, so what {they} {have} is unknown."
 
 
-def shown(data: bytes, most: int = SHOWN_BYTES) -> str:
-    """Return a key, a value or a line as text: what is no UTF-8 or acts on a terminal is escaped; it may be cut."""
-    text = visible(data[:most].decode("utf-8", "backslashreplace"))
-    return text if len(data) <= most else f"{text}… ({len(data)} bytes)"
-
-
 def place(where: str) -> str:
     """Return the place of a command in its script, as a part of a sentence."""
     return f" in {line_of(where)}" if where else ""
@@ -129,17 +119,6 @@ def place(where: str) -> str:
 def line_of(where: str) -> str:
     """Return "line 12" for the place of a command, which is "line 12" or "file: line 12"."""
     return where.rpartition(": ")[2]
-
-
-def listed(names: Iterable[str]) -> str:
-    """List names in a sentence."""
-    names = list(names)
-    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
-
-
-def capital(name: str) -> str:
-    """Return a text as the beginning of a sentence."""
-    return name[:1].upper() + name[1:]
 
 
 # -- the facts, while a run goes on ----------------------------------------------------------------------

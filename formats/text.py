@@ -11,7 +11,7 @@ from __future__ import annotations
 import codecs
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import BinaryIO
 
 MARK = codecs.BOM_UTF8
@@ -128,3 +128,24 @@ def unseen(data: bytes) -> str:
             character = found[0].decode()
             return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
     return ""
+
+
+SHOWN_BYTES = 200
+"""How many bytes of a key or a value are shown."""
+
+
+def shown(data: bytes, most: int = SHOWN_BYTES) -> str:
+    """Return a key, a value or a line as text: what is no UTF-8 or acts on a terminal is escaped; it may be cut."""
+    text = visible(data[:most].decode("utf-8", "backslashreplace"))
+    return text if len(data) <= most else f"{text}… ({len(data)} bytes)"
+
+
+def listed(names: Iterable[str]) -> str:
+    """List names in a sentence."""
+    names = list(names)
+    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
+
+
+def capital(name: str) -> str:
+    """Return a text as the beginning of a sentence."""
+    return name[:1].upper() + name[1:]

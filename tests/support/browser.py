@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tools.dev.driver import NoBrowser, launched, started_playwright
+from tools.dev.browser import NoBrowser, launched, started_playwright
 
 
 @pytest.fixture(scope="session")

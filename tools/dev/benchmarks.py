@@ -18,7 +18,8 @@ from pathlib import Path
 
 import daadkvs
 from rpc.tracing import read_run
-from tools.dev.driver import ROOT, NoBrowser, launched, opened, started_playwright
+from tools.dev.browser import NoBrowser, launched, opened, started_playwright
+from tools.dev.driver import ROOT
 from tools.dev.measure import (
     Row,
     bare_cpu_seconds,

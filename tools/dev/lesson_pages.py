@@ -24,7 +24,7 @@ from typing import NamedTuple
 from checking.outcomes.analysis import Outcomes, outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
-from control.explain import capital, listed
+from formats.text import capital, listed
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT
 from tools.play.lessons import exercises

@@ -22,7 +22,8 @@ from dataclasses import replace
 from html import escape
 from pathlib import Path
 
-from control.explain import shown, unbound
+from control.explain import unbound
+from formats.text import shown
 from rpc.tracing import NoTrace, read_run
 from tools.grading.case import Case, from_text
 from tools.grading.reporters import printable, summary

@@ -15,8 +15,7 @@ from typing import Any
 from checking.history.verdict import check
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import answers_text, heading
-from control.explain import shown
-from formats.text import clean
+from formats.text import clean, shown
 from tools.report.story import ScriptLine, Story
 
 MOST_COMMANDS = 400

@@ -26,8 +26,8 @@ from typing import Any
 import msgpack
 
 import router
-from control.explain import shown
 from formats.messages import Operation, Stored, Value, Write, outcome_from_flat
+from formats.text import shown
 from model import seen_after, unpack_delta
 from rpc.tracing import Event, with_vector_clocks
 from tools.report.explanations import Reasons, say

@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 
 from control import explain
-from control.explain import capital, line_of, listed, place
+from control.explain import line_of, place
 from formats.messages import Write
+from formats.text import capital, listed
 from tools.report.story import ServerAnswer, Story, StoryEvent, StoryOperation, StoryWrite
 
 MOST_WRITES = 3

@@ -36,7 +36,8 @@ from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import Any
 
-from control.explain import capital, line_of
+from control.explain import line_of
+from formats.text import capital
 from rpc.tracing import Event, with_vector_clocks
 from tools.report.story import ScriptLine, Story
 

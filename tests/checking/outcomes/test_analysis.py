@@ -23,7 +23,8 @@ from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import page, schedule_of, text
 from checking.outcomes.schedules import play
 from scripts.workload import TOPOLOGIES, Plan, Sizes, Workload
-from tools.dev.driver import ROOT, Conversation, opened, run
+from tools.dev.browser import opened
+from tools.dev.driver import ROOT, Conversation, run
 
 RUNS_OF_A_SEED = 5
 TINY_OF_A_SEED = 25

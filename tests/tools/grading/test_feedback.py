@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 import pytest
 from support.grades import grade, hand_in
 
-from tools.dev.driver import opened
+from tools.dev.browser import opened
 
 SCRIPT = """\
 joinServer 0

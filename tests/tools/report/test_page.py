@@ -18,7 +18,8 @@ import pytest
 from support.pages import axe, report, use
 from support.scripts import FAULTS, generated
 
-from tools.dev.driver import ROOT, Conversation, opened, run
+from tools.dev.browser import opened
+from tools.dev.driver import ROOT, Conversation, run
 
 SCRIPT = ROOT / "examples" / "2-sessions.txt"
 SIZES = {"laptop": (1280, 800), "monitor": (1920, 1080), "telephone": (390, 844)}

@@ -15,7 +15,8 @@ import pytest
 from support.pages import report, use
 from support.scripts import FAULTS, SESSIONS, generated
 
-from tools.dev.driver import ROOT, opened, run
+from tools.dev.browser import opened
+from tools.dev.driver import ROOT, run
 from tools.report.html_page import EXPORT, IMPORT, MODULES, OWNED, PARTS
 
 MOST_ELEMENTS = 6_000

@@ -16,7 +16,7 @@ import pytest
 from support.scripts import FAULTS, SESSIONS, generated
 from support.terminal import Terminal
 
-from control.explain import shown
+from formats.text import shown
 from rpc import tracing
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT, Conversation, run
