@@ -17,10 +17,10 @@ from typing import Any
 
 import msgpack
 
-from formats.messages import Operation, Stored, flat_outcome, outcome_of, pack_columns
-from protocol.batch import Part, answer_to_one
-from protocol.session import Refused, ServerLost, Session
-from protocol.shaping import Fate, Lane, Lanes, Shape
+from formats.messages import Operation, Stored, outcome_of, outcome_to_wire, pack_columns
+from protocol.batch import SubBatch, answer_to_one
+from protocol.session import RefusedError, ServerLostError, Session
+from protocol.shaping import Delivery, LinkChannel, LinkChannels, Shape
 from rpc import delayed_calls, tracing, transport
 from vector_clock import Version
 
@@ -38,10 +38,10 @@ class _Client(transport.Service):
         self._ident = ident
         self._master = master
         self._session = Session()
-        self._part = Part(self._session, EMPTY_COLUMN, EMPTY_COLUMN)
+        self._part = SubBatch(self._session, EMPTY_COLUMN, EMPTY_COLUMN)
         self._addresses: dict[int, str] = {}
         self._remotes: dict[int, transport.Remote] = {}
-        self._lanes: dict[int, Lanes] = {}
+        self._lanes: dict[int, LinkChannels] = {}
         self._lost: dict[int, str] = {}
         """Servers that this client has lost, and how. Each answer repeats them until the master calls this client about
         the server, since the master may have missed an earlier answer."""
@@ -76,7 +76,7 @@ class _Client(transport.Service):
     def exposed_shape(self, server: int, delay: float, jitter: float, loss: float, seed: int) -> None:
         """Give the link to a server a shape, whether it is connected or not. *seed*: that of the run."""
         shape = Shape(delay, jitter, loss)
-        lanes = Lanes.changed(self._lanes.pop(server, None), shape, seed, self._ident, server)
+        lanes = LinkChannels.changed(self._lanes.pop(server, None), shape, seed, self._ident, server)
         if lanes is not None:
             self._lanes[server] = lanes
 
@@ -92,39 +92,39 @@ class _Client(transport.Service):
     # -- puts and gets -------------------------------------------------------------------------------------
 
     def exposed_execute(self, key: bytes, value: bytes | None, timestamp: int) -> tuple[tuple[Any, ...], Losses]:
-        """Carry out a put, or a get where there is no value; returns the outcome (`messages.flat_outcome`)."""
-        outcome = flat_outcome(self._session.execute(key, value, timestamp, self._ask))
+        """Carry out a put, or a get where there is no value; returns the outcome (`messages.outcome_to_wire`)."""
+        outcome = outcome_to_wire(self._session.execute(key, value, timestamp, self._ask))
         if tracing.on:
             self._trace([key], [value], [timestamp], [outcome])
         return outcome, tuple(self._lost.items())
 
-    def exposed_execute_group(self, group: int, members: int, keys: bytes, rest: bytes) -> tuple[bytes | None, Losses]:
+    def exposed_execute_batch(self, group: int, members: int, keys: bytes, rest: bytes) -> tuple[bytes | None, Losses]:
         """Carry out this client's part of a group of commands, all at its only server.
 
         *members*: how many clients have a part there. *keys* and *rest*: see `messages.Columns`. Returns the answers to
         the gets as they come from the server, or None if nothing was carried out or the server was lost.
         """
         (server,) = self._session.connections
-        self._part = Part(self._session, keys, rest)
+        self._part = SubBatch(self._session, keys, rest)
         gets = None
         try:
-            answers = self._remote(server).call("execute_group", group, self._ident, members, tuple(self._part.columns))
+            answers = self._remote(server).call("execute_batch", group, self._ident, members, tuple(self._part.columns))
             if answers is not None:
                 gets, seen = answers
                 self._part.conclude(seen)
                 if tracing.on:
-                    self._trace_group(server, gets)
-        except transport.NoRoom:
+                    self._trace_batch(server, gets)
+        except transport.ResourceLimitError:
             pass  # the group is given up; when each command is carried out alone, its error gives the reason
-        except transport.Failure as failure:
+        except transport.CallError as failure:
             self._lose(server, _how(failure))
         return gets, tuple(self._lost.items())
 
-    def _trace_group(self, server: int, gets: bytes) -> None:
+    def _trace_batch(self, server: int, gets: bytes) -> None:
         values, timestamps = msgpack.unpackb(self._part.columns.rest)
         answers = iter(msgpack.unpackb(gets))
         outcomes = [
-            flat_outcome(Stored(server, timestamp) if value is not None else outcome_of(next(answers), server))
+            outcome_to_wire(Stored(server, timestamp) if value is not None else outcome_of(next(answers), server))
             for value, timestamp in zip(values, timestamps, strict=True)
         ]
         self._trace(msgpack.unpackb(self._part.columns.keys), values, timestamps, outcomes)
@@ -135,7 +135,7 @@ class _Client(transport.Service):
         packed = msgpack.packb(list(zip(*operations, strict=True)))
         tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes))
 
-    def exposed_undo_group(self) -> None:
+    def exposed_undo_batch(self) -> None:
         """Forget what the last group has brought, since its server was lost before all clients had an answer."""
         self._part.undo()
         if tracing.on:
@@ -145,15 +145,15 @@ class _Client(transport.Service):
         """Have a server carry out an operation (`client_connections.Ask`)."""
         try:
             answered = self._call(server, "execute", tuple(pack_columns([operation])))
-        except transport.NoRoom as no_room:
-            raise Refused(str(no_room)) from no_room
-        except delayed_calls.Displaced as displaced:  # nobody waits for the outcome any more
-            raise Refused("gave up waiting") from displaced
-        except transport.Failure as failure:
+        except transport.ResourceLimitError as no_room:
+            raise RefusedError(str(no_room)) from no_room
+        except delayed_calls.DisplacedError as displaced:  # nobody waits for the outcome any more
+            raise RefusedError("gave up waiting") from displaced
+        except transport.CallError as failure:
             self._lose(server, _how(failure))
-            raise ServerLost(cut_short=not isinstance(failure, transport.Unreachable)) from failure
+            raise ServerLostError(cut_short=not isinstance(failure, transport.UnreachableError)) from failure
         if isinstance(answered, str):
-            raise Refused(answered)
+            raise RefusedError(answered)
         return answer_to_one(answered)
 
     def _call(self, server: int, name: str, *args: Any) -> Any:
@@ -167,7 +167,7 @@ class _Client(transport.Service):
 
     def _remote(self, server: int) -> transport.Remote:
         if server not in self._addresses:
-            raise transport.Unreachable("the server is down")
+            raise transport.UnreachableError("the server is down")
         remote = self._remotes.get(server)
         if remote is None or not remote.alive:
             remote = self._remotes[server] = transport.Remote(self._addresses[server], self._timeout)
@@ -179,16 +179,16 @@ class _Client(transport.Service):
         self._take_down(server)
 
 
-def _send(lane: Lane, losses: int) -> Fate:
+def _send(lane: LinkChannel, losses: int) -> Delivery:
     """Send a message over a link with a shape (`delayed_calls.Send`)."""
     return lane.send(time.monotonic(), losses)
 
 
-def _how(failure: transport.Failure) -> str:
+def _how(failure: transport.CallError) -> str:
     """How a server was lost, as `_lose` takes it."""
     if isinstance(failure, transport.RemoteError):
         return str(failure)
-    return "silent" if isinstance(failure, transport.Silent) else "died"
+    return "silent" if isinstance(failure, transport.UnresponsiveError) else "died"
 
 
 def main(listener: transport.Listener, ident: int, run_directory: str) -> None:

@@ -6,7 +6,7 @@ May not: what a command means (control/grammar.py) or does (control/cluster.py);
 
 Each command goes one way: `Script` reads its line and has it parsed (control/script_reader.py), `Cluster.execute`
 carries it out (control/cluster.py), and `TextOutput` prints what it answers (console/text_output.py). Puts and gets
-that are waiting already are carried out together, as a `Group` (protocol/batch.py); what they print is the same.
+that are waiting already are carried out together, as a `Batch` (protocol/batch.py); what they print is the same.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from console.signals import SIGNALS, Stop, ignore_signals, install_signals, restore_signals, stop, unraisable
 from console.text_output import (
-    OutputGone,
+    OutputClosedError,
     TextOutput,
     fill_closed_streams,
     hidden_when_writing,
@@ -45,15 +45,15 @@ from control import grammar
 from control.script_reader import Lines, Script, Step, step_of
 from control.settings import (
     Arguments,
-    CannotBegin,
     Settings,
+    StartupError,
     begin_trace,
     check_files,
     enable_trace,
     settings_of,
 )
 from formats.messages import Command, Outcome
-from protocol.batch import GROUP_BYTES, GROUP_STEPS, Group, Undone
+from protocol.batch import BATCH_BYTES, BATCH_STEPS, Batch, Undone
 from rpc import tracing
 
 if TYPE_CHECKING:
@@ -67,14 +67,14 @@ __version__ = "0.1.0"
 NO_MEMORY = "could not be started: no memory is left"
 
 
-class Batch(NamedTuple):
+class PendingBatch(NamedTuple):
     """Puts and gets that can be under way at once, and the lines that they come from."""
 
-    group: Group
+    group: Batch
     lines: Lines
 
 
-NOTHING = Batch(Group(), Lines(0, []))
+NOTHING = PendingBatch(Batch(), Lines(0, []))
 
 
 class Master:
@@ -143,7 +143,7 @@ class Master:
                 batch = self._gather(script)
             count = batch.group.size or 1
             if batch.group.size > 1:
-                batch = self._run_group(batch, script)
+                batch = self._run_batch(batch, script)
             elif batch.lines.taken:
                 self._run_steps(script, batch.lines)
                 batch = NOTHING
@@ -212,7 +212,7 @@ class Master:
     def _tell_failure(self, command: Command, error: Exception) -> None:
         is_known = isinstance(error, grammar.CommandError)
         text = str(error) if is_known else interrupted_or_internal(command.name, error)
-        uncertain = None if is_known and not isinstance(error, grammar.Uncertain) else error
+        uncertain = None if is_known and not isinstance(error, grammar.UncertainPutError) else error
         if self.history is not None:
             self.history.fail(command, text, uncertain)
         self._fail(text, f"{self._where}{command.name}: {text}", uncertain)
@@ -222,7 +222,7 @@ class Master:
             if command.name == grammar.STATUS:
                 self.output.status(step, self.cluster.status())
             else:
-                self.carrying_out("")  # no line has noticed what is found dead now
+                self.executing("")  # no line has noticed what is found dead now
                 self.output.snapshot(self.cluster, *command.ids)
         except Exception as error:  # a mistake of ours: that is no reason to end somebody's run
             self.internal_error(command.name, error)
@@ -235,11 +235,11 @@ class Master:
 
     # -- several puts and gets at once ---------------------------------------------------------------------
 
-    def _gather(self, script: Script) -> Batch:
+    def _gather(self, script: Script) -> PendingBatch:
         """Take the puts and gets that are waiting already, and can be under way at once; never blocks."""
         if not self.pipeline:
             return NOTHING
-        group = Group()
+        group = Batch()
         clients: dict[bytes, int] = {}  # those that may take part, by their ids as the script has them
 
         def accept(line: bytes) -> bool:
@@ -250,19 +250,19 @@ class Master:
             if ident is None:
                 ident, key = reader, read
             if ident not in clients:
-                if not self.cluster.may_take_part(int(ident)):
+                if not self.cluster.can_batch(int(ident)):
                     return False
                 clients[ident] = int(ident)
-            if group.size >= GROUP_STEPS or group.bytes >= GROUP_BYTES or len(line) > grammar.MAX_KEY:
+            if group.size >= BATCH_STEPS or group.bytes >= BATCH_BYTES or len(line) > grammar.MAX_KEY:
                 return False
-            if self.for_programs and not self.output.may_group(clients[ident], key, value):
+            if self.for_programs and not self.output.may_batch(clients[ident], key, value):
                 return False
             group.add(clients[ident], key, value)
             return True
 
-        return Batch(group, script.take(accept))
+        return PendingBatch(group, script.take(accept))
 
-    def _run_group(self, batch: Batch, script: Script) -> Batch:
+    def _run_batch(self, batch: PendingBatch, script: Script) -> PendingBatch:
         """Carry out puts and gets at once; returns the next ones, which were gathered meanwhile."""
         group, lines = batch
         self._go_on_with(next(script.steps(lines)))
@@ -274,12 +274,12 @@ class Master:
             self.history.invoke([step.command for step in steps if step.command])
         if tracing.on:
             tracing.event("group", commands=[[step.where, step.command.line] for step in steps if step.command])
-        if not self.cluster.start_group(group):
+        if not self.cluster.start_batch(group):
             self._run_steps(script, lines)
             return NOTHING
         following = self._gather(script)
         try:
-            answered = self.cluster.finish_group(group)
+            answered = self.cluster.finish_batch(group)
             if not steps and len(answered) == len(group.parts):
                 self.output.show(group.printed(answered))
             else:
@@ -291,7 +291,7 @@ class Master:
                         assert step.command is not None
                         self._answer(step, step.command, outcome)
         finally:
-            self.cluster.release_group(group)
+            self.cluster.release_batch(group)
         self._flush()
         return following
 
@@ -331,7 +331,7 @@ class Master:
         """Warn of what is about no command, and stands in no history."""
         self.output.warn(text, text)
 
-    def carrying_out(self, name: str) -> None:
+    def executing(self, name: str) -> None:
         """Errors are about this command of the prompt from now on."""
         self._where, self._command = "", name
 
@@ -346,7 +346,7 @@ def main() -> int:
     try:
         check_files(arguments.scripts)
         return _run(arguments)
-    except CannotBegin as error:
+    except StartupError as error:
         say(f"error: {error}")
     except ImportError as error:
         say(f"error: {environment.culprit(error)}")
@@ -363,7 +363,7 @@ def _arguments() -> Arguments:
 
 
 def _run(arguments: Arguments) -> int:
-    """One run, from its start to its end; returns the exit status. Raises CannotBegin."""
+    """One run, from its start to its end; returns the exit status. Raises StartupError."""
     script = _begun_script()
     if script is not None and script.is_over:
         return 0  # nothing has to be started for this
@@ -409,38 +409,38 @@ def _prompt(arguments: Arguments, master: Master) -> Prompt | None:
 
 
 def _start_cluster(arguments: Arguments, settings: Settings, master: Master) -> Cluster:
-    """Raises CannotBegin.
+    """Raises StartupError.
 
     The import waits until there is a command: RPyC takes longer to import than an empty script takes.
     """
     try:
         from control.cluster import Cluster
         from control.hosts import EngineError
-        from storage import StorageError
+        from formats.wal import StorageError
     except MemoryError as error:
-        raise CannotBegin(NO_MEMORY) from error
+        raise StartupError(NO_MEMORY) from error
     if arguments.trace:
         enable_trace(arguments.trace)
     try:
         return Cluster(settings, master.death, master.warning)
     except (StorageError, EngineError) as error:
-        raise CannotBegin(str(error)) from error
+        raise StartupError(str(error)) from error
     except OSError as error:
-        raise CannotBegin(f"{error.filename or 'could not be started'}: {error.strerror}") from error
+        raise StartupError(f"{error.filename or 'could not be started'}: {error.strerror}") from error
     except MemoryError as error:
-        raise CannotBegin(NO_MEMORY) from error
+        raise StartupError(NO_MEMORY) from error
 
 
 def _run_commands(arguments: Arguments, master: Master, script: Script | None, prompt: Prompt | None) -> int:
-    """Carry out all commands; returns the exit status. Raises CannotBegin."""
+    """Carry out all commands; returns the exit status. Raises StartupError."""
     try:
         # Not before the cluster has forked, so that no other process holds these files, that a run that can't begin
         # leaves an older history as it is, and that the spawner loads its part at the same time.
         if arguments.json:
             from console.json_output import JsonOutput  # not at the top: it needs RPyC
-            from control.explain import Witness
+            from control.explain import SessionTracker
 
-            master.output, master.for_programs = JsonOutput(Witness(lambda: master.cluster)), True
+            master.output, master.for_programs = JsonOutput(SessionTracker(lambda: master.cluster)), True
         history = arguments.history or (master.cluster.record / "history" if arguments.record else None)
         if history or tracing.on:
             begin_trace()
@@ -454,9 +454,9 @@ def _run_commands(arguments: Arguments, master: Master, script: Script | None, p
         return 1 if master.failed else 0
     except Stop as end:
         return 128 + end.signum
-    except OutputGone as gone:
+    except OutputClosedError as gone:
         return output_gone(gone)
-    except CannotBegin:
+    except StartupError:
         raise
     except Exception as error:  # a mistake of ours between two commands: the run ends, but in good order
         master.error(internal(error))

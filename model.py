@@ -62,7 +62,7 @@ import msgpack
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Missing, Operation, Write
 from formats.validation import check_bytes, check_versions, checker
-from vector_clock import Context, Dot, Replica, Version, clock_of, dot_of, flat_past, past_of
+from vector_clock import Context, Dot, Replica, Version, clock_of, dot_of, past_of, past_to_wire
 
 CHUNK_BYTES = 1 << 20
 """The approximate size of one answer, in bytes of writes: it ends with the write that exceeds this size."""
@@ -80,7 +80,7 @@ is faster to make a list of all writes of that replica, and to search it."""
 
 def pack_delta(writes: Iterable[Write], context: Context | None = None) -> bytes:
     """A delta as bytes: the content of a log record, and of an answer."""
-    packed: bytes = msgpack.packb((list(writes), context.flat() if context else None))
+    packed: bytes = msgpack.packb((list(writes), context.to_wire() if context else None))
     return packed
 
 
@@ -97,7 +97,7 @@ def unpack_delta(delta: bytes, from_disk: bool = False) -> tuple[list[Write], Co
         check_versions([write.version for write in writes])
         if not _is_context(context):
             raise ValueError("not a context")
-    return writes, Context.from_flat(context) if context else None
+    return writes, Context.from_wire(context) if context else None
 
 
 def largest_number_in(delta: bytes) -> int:
@@ -281,7 +281,7 @@ class Model:
     def answer(self, request: list[Any]) -> list[Any]:
         """The answer to a peer's request `[context, cursor]`: `[delta, cursor to continue from, or nil]`."""
         theirs, cursor = request
-        wanted = self.missing_in(Context.from_flat(theirs), Dot.from_flat(cursor) if cursor else None)
+        wanted = self.missing_in(Context.from_wire(theirs), Dot.from_wire(cursor) if cursor else None)
         chunk: list[Write] = []
         size = 0
         for write in wanted:
@@ -327,7 +327,7 @@ class Pull:
 
     def __init__(self, model: Model) -> None:
         self._model = model
-        self._context = model.context.flat()
+        self._context = model.context.to_wire()
         self._cursor: list[int] | None = None
         self._whole = True  # whether one answer has had all that was missing, since the context was last taken
         self.done = False
@@ -336,7 +336,7 @@ class Pull:
     def request(self) -> list[Any]:
         """The next request."""
         if self._cursor is None and not self._whole:
-            self._context, self._whole = self._model.context.flat(), True
+            self._context, self._whole = self._model.context.to_wire(), True
         return [self._context, self._cursor]
 
     def receive(self, answer: list[Any]) -> bytes:
@@ -363,4 +363,4 @@ def seen_after(seen: Version | None, version: Version) -> Version:
     if seen is None or seen == version:
         return version
     largest = max(seen, version)
-    return *largest[:4], flat_past(clock_of(seen).merge(clock_of(version)), dot_of(largest))
+    return *largest[:4], past_to_wire(clock_of(seen).merge(clock_of(version)), dot_of(largest))

@@ -172,7 +172,7 @@ class Entry(NamedTuple):
 
 
 ENTRIES = list[tuple[int, int, int, str, list[int]]]
-"""The hint for `messages.checker` by which entries are checked that another process has sent."""
+"""The hint for `validation.checker` by which entries are checked that another process has sent."""
 
 
 class Links(Mapping[int, Set[int]]):

@@ -36,7 +36,7 @@ from formats import messages, output
 from formats.messages import Columns, Operation, Write
 from formats.wal import Progress, StorageError
 from model import Decision, Model, pack_delta
-from protocol.batch import Answers, ServerGroup, pack_answers
+from protocol.batch import Answers, ServerBatch, pack_answers
 from protocol.peer import Peer, unpack_entries, unpack_request
 from protocol.shaping import Shape
 from rpc import tracing, transport
@@ -82,7 +82,7 @@ class Server:
         self._peer = Peer(
             Replica(options.server, options.incarnation),
             options.gossip_interval,
-            options.group_limit,
+            options.batch_limit,
             Shape(*options.shape),
             options.seed,
         )
@@ -98,7 +98,7 @@ class Server:
         )
         self._to_sync = threading.Event()
         self._sync_failure: str | None = None  # why the last sync failed, until a put has been refused with it
-        self._group_closed = threading.Condition(self._lock)
+        self._batch_closed = threading.Condition(self._lock)
         self._released = threading.Condition(self._lock)
 
     # -- start ---------------------------------------------------------------------------------------------
@@ -132,7 +132,7 @@ class Server:
             if tracing.on:
                 writes = pack_delta(self._peer.model.writes())
                 tracing.event("started", incarnation=self._options.incarnation, delta=writes, damages=recovery.damages)
-        except (StorageError, transport.NoRoom, MemoryError) as error:
+        except (StorageError, transport.ResourceLimitError, MemoryError) as error:
             self.fail(transport.why(error))
         except Exception as error:  # a record is complete and its checksum is right, but its content is not valid
             self.fail(f"its store can't be read: {type(error).__name__}: {error}")
@@ -177,7 +177,7 @@ class Server:
                 tracing.event("executed", parts=[tracing.operations(operations, decision.answers)])
         return pack_answers(operations, decision)[0]
 
-    def execute_group(self, number: int, session: int, members: int, part: Columns) -> Answers | None:
+    def execute_batch(self, number: int, session: int, members: int, part: Columns) -> Answers | None:
         """Carry out a session's part of a group, together with the parts of the other members.
 
         *members*: how many sessions have a part at this server. Blocks until all parts have arrived, but for at most
@@ -190,13 +190,13 @@ class Server:
                 return None
             if group.add(session, operations):
                 self._carry_out(group)
-                self._group_closed.notify_all()
-            elif not self._group_closed.wait_for(lambda: group.closed, self._options.timeout / 2):
+                self._batch_closed.notify_all()
+            elif not self._batch_closed.wait_for(lambda: group.closed, self._options.timeout / 2):
                 group.give_up()
-                self._group_closed.notify_all()
+                self._batch_closed.notify_all()
             return group.answers(session)
 
-    def _carry_out(self, group: ServerGroup) -> None:
+    def _carry_out(self, group: ServerBatch) -> None:
         """Carry out a group of which all parts have arrived. The caller holds the lock."""
 
         def execute(operations: list[Operation], number: int) -> Decision | None:
@@ -222,17 +222,17 @@ class Server:
         self._after_append()
         return decision
 
-    def group_answers(self, number: int, session: int) -> Answers | None:
-        """What `execute_group` has returned to a session, or will return. An incomplete group is given up."""
+    def batch_answers(self, number: int, session: int) -> Answers | None:
+        """What `execute_batch` has returned to a session, or will return. An incomplete group is given up."""
         with self._lock:
             answers = self._peer.groups.answers(number, session)
-            self._group_closed.notify_all()
+            self._batch_closed.notify_all()
             return answers
 
-    def release_group(self) -> None:
+    def release_batch(self) -> None:
         """Let exchanges go on, since the group is complete at all servers."""
         with self._lock:
-            self._peer.release_group()
+            self._peer.release_batch()
             self._released.notify_all()
 
     def _wait_for_release(self) -> None:
@@ -248,7 +248,7 @@ class Server:
         """The replica's context, packed, and its standing writes that another packed context doesn't cover."""
         with self._lock:
             model = self._peer.model
-            return _pack(model.context.flat()), list(model.missing_in(Context.from_flat(msgpack.unpackb(context))))
+            return _pack(model.context.to_wire()), list(model.missing_in(Context.from_wire(msgpack.unpackb(context))))
 
     # -- links ---------------------------------------------------------------------------------------------
 
@@ -314,7 +314,7 @@ class Server:
         """The replica's context, packed. Equal contexts give equal bytes. *entries*: as for `learn_links`."""
         with self._lock:
             self.learn_links(entries)
-            return _pack(self._peer.model.context.flat())
+            return _pack(self._peer.model.context.to_wire())
 
     def answer_pull(self, request: bytes) -> bytes | None:
         """The answer to a packed `gossip.Exchange.request`; None if the server that asks is not a neighbour."""
@@ -433,38 +433,38 @@ class _Service(transport.Service):
 
     def exposed_print_versions(self) -> bytes:
         """The first piece of the store at this instant, with timestamps; `exposed_print_more` returns the others."""
-        self._pieces = messages.dated_pieces(self._server.writes())
+        self._pieces = messages.dated_chunks(self._server.writes())
         return self.exposed_print_more()
 
     def exposed_print_version(self, key: bytes) -> bytes:
         """What stands under one key, as a piece of the same; empty where nothing does."""
-        return next(messages.dated_pieces(self._server.writes(key)), b"")
+        return next(messages.dated_chunks(self._server.writes(key)), b"")
 
     def exposed_news(self, context: bytes, longest: int) -> tuple[bytes, bytes]:
         """The context, and the first piece of what another one lacks; `exposed_print_more` returns the others."""
         known, writes = self._server.news(context)
-        self._pieces = messages.brief_pieces(writes, longest)
+        self._pieces = messages.brief_chunks(writes, longest)
         return known, self.exposed_print_more()
 
     def exposed_print_more(self) -> bytes:
         """The next piece of the store; empty after the last one."""
         return next(self._pieces, b"")
 
-    def exposed_group_answers(self, number: int, session: int) -> Answers | None:
-        return self._server.group_answers(number, session)
+    def exposed_batch_answers(self, number: int, session: int) -> Answers | None:
+        return self._server.batch_answers(number, session)
 
-    def exposed_release_group(self) -> None:
-        self._server.release_group()
+    def exposed_release_batch(self) -> None:
+        self._server.release_batch()
 
     # for clients
 
     def exposed_execute(self, columns: tuple[bytes, bytes, bytes]) -> Answers | str:
         return self._server.execute(Columns(*columns))
 
-    def exposed_execute_group(
+    def exposed_execute_batch(
         self, number: int, session: int, members: int, part: tuple[bytes, bytes, bytes]
     ) -> Answers | None:
-        return self._server.execute_group(number, session, members, Columns(*part))
+        return self._server.execute_batch(number, session, members, Columns(*part))
 
     # for neighbours
 
@@ -484,7 +484,7 @@ def main(listener: transport.Listener, tether: socket.socket, options: Options) 
     transport.start_thread(transport.accept_forever, listener, lambda: _Service(server))
     try:
         transport.start_thread(server.recover)
-    except transport.NoRoom as error:
+    except transport.ResourceLimitError as error:
         server.fail(str(error))
     tether.recv(1)
     os._exit(0)

@@ -21,7 +21,7 @@ to snapshot.G+1, while appends go on. The snapshot needs no lock, since the writ
 a list of them is a copy of the store. Once the snapshot is complete, it gets its final name, and the older generation
 is deleted. (Compare Bitcask's merge, and Redis's rewrite of its log, which gets its copy by a fork.)
 
-The list is made before an append, so it never has the last record of the log, which `storage.cut_group` may take back.
+The list is made before an append, so it never has the last record of the log, which `storage.cut_batch` may take back.
 
 The loss of the machine
 -----------------------
@@ -81,9 +81,9 @@ from formats.wal import (
     RecordFile,
     Scan,
     StorageError,
+    batch_body,
     begin_file,
     file_header,
-    group_body,
     link_target,
     open_file,
     printable,
@@ -246,13 +246,13 @@ class Storage:
         """Add a delta to the log; when this returns, the delta survives the end of this process.
 
         With fsync "always", it survives the loss of the machine as well. *source* must not have the delta yet: a
-        snapshot of it is taken if one is due. With *group*, `cut_group` can take the delta back once this process has
+        snapshot of it is taken if one is due. With *group*, `cut_batch` can take the delta back once this process has
         ended. Raises StorageError; then nothing was added.
         """
         if self._generations.log.failure is not None:
             self.renew(source)
         self._generations.compact(source)  # before the delta, which must follow any snapshot that is begun here
-        kind, body = (b"D", delta) if group is None else (b"G", group_body(group, delta))
+        kind, body = (b"D", delta) if group is None else (b"G", batch_body(group, delta))
         self._generations.log.append(kind, body, self._fsync == "always")
 
     def renew(self, source: Source) -> None:
@@ -277,7 +277,7 @@ class Storage:
         self._lock.release()
 
 
-def cut_group(folder: Path, group: int, fsync: str = "never") -> None:
+def cut_batch(folder: Path, group: int, fsync: str = "never") -> None:
     """Take the delta of *group* back if it is the last in the log of a server that has ended. Raises StorageError.
 
     It must never have been acknowledged. No snapshot has it, since compaction runs before an append. *fsync* is the
@@ -290,7 +290,7 @@ def cut_group(folder: Path, group: int, fsync: str = "never") -> None:
                 raise StorageError(f"{folder}: in use by another process")
             logs = [path for path in folder.iterdir() if re.fullmatch(r"log\.\d+", path.name)]
             newest = max(logs, key=lambda path: int(path.suffix[1:]), default=None)
-            last = Scan(newest, 0).last_group() if newest else None
+            last = Scan(newest, 0).last_batch() if newest else None
             if newest and last and last[0] == group:
                 os.truncate(newest, last[1])
                 if fsync != "never":

@@ -94,7 +94,7 @@ class Dot(NamedTuple):
     counter: int
 
     @classmethod
-    def from_flat(cls, flat: list[int]) -> Dot:
+    def from_wire(cls, flat: list[int]) -> Dot:
         """A dot from plain numbers: server, incarnation, counter."""
         server, incarnation, counter = flat
         return cls(Replica(server, incarnation), counter)
@@ -136,12 +136,12 @@ class VectorClock:
         return clock
 
     @classmethod
-    def from_flat(cls, numbers: Sequence[int]) -> VectorClock:
+    def from_wire(cls, numbers: Sequence[int]) -> VectorClock:
         """The inverse of `flat`."""
         entries = zip(numbers[0::3], numbers[1::3], numbers[2::3], strict=True)
         return cls._of_sorted(tuple([Dot(Replica(server, stamp), counter) for server, stamp, counter in entries]))
 
-    def flat(self) -> tuple[int, ...]:
+    def to_wire(self) -> tuple[int, ...]:
         """The clock as plain numbers, for messages and the log: server, incarnation, counter, server, …"""
         return tuple([number for (server, stamp), counter in self.entries for number in (server, stamp, counter)])
 
@@ -224,7 +224,7 @@ def dot_of(version: Version) -> Dot:
 def clock_of(version: Version) -> VectorClock:
     """What is covered by a version, or by what a session has seen."""
     past = version[4]
-    return VectorClock.from_flat(past) if past else VectorClock([dot_of(version)])
+    return VectorClock.from_wire(past) if past else VectorClock([dot_of(version)])
 
 
 def past_of(seen: Version | None, server: int, incarnation: int, counter: int) -> tuple[int, ...]:
@@ -232,12 +232,12 @@ def past_of(seen: Version | None, server: int, incarnation: int, counter: int) -
     if seen is None or (seen[1] == server and seen[2] == incarnation and not seen[4]):
         return ()  # nothing but earlier writes of the same replica, which the dot covers
     dot = Dot(Replica(server, incarnation), counter)
-    return flat_past(clock_of(seen).with_dot(dot), dot)
+    return past_to_wire(clock_of(seen).with_dot(dot), dot)
 
 
-def flat_past(clock: VectorClock, dot: Dot) -> tuple[int, ...]:
+def past_to_wire(clock: VectorClock, dot: Dot) -> tuple[int, ...]:
     """A clock as the past of the write with this dot."""
-    return () if clock.entries == (dot,) else clock.flat()
+    return () if clock.entries == (dot,) else clock.to_wire()
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------
@@ -301,7 +301,7 @@ class Context:
         else:
             del self.cloud[replica]
 
-    def flat(self) -> list[Any]:
+    def to_wire(self) -> list[Any]:
         """The context as plain lists, for messages and the log; equal contexts give equal lists.
 
         The lists are `[[server, incarnation, counter], …]` and `[[server, incarnation, [counter, …]], …]`, all sorted.
@@ -311,7 +311,7 @@ class Context:
         return [vector, cloud]
 
     @classmethod
-    def from_flat(cls, flat: list[Any]) -> Context:
+    def from_wire(cls, flat: list[Any]) -> Context:
         """The inverse of `flat`."""
         context = cls()
         vector, cloud = flat
@@ -332,7 +332,7 @@ class Context:
     __hash__ = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
-        return f"Context({self.flat()})"
+        return f"Context({self.to_wire()})"
 
 
 # -- the master's clock ------------------------------------------------------------------------------------

@@ -14,11 +14,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
-from console.text_output import OutputGone, output_gone, say, write_all
+from console.text_output import OutputClosedError, output_gone, say, write_all
 from control import grammar
 from control.script_reader import script_path
 from control.settings import ENGINE, Arguments
-from formats.limits import SHORTEST_HOST_SILENT_SECONDS, SHORTEST_SILENT_SECONDS, STABILIZE_SILENT_SECONDS
+from formats.limits import SHORTEST_HOST_TIMEOUT_SECONDS, SHORTEST_TIMEOUT_SECONDS, STABILIZE_TIMEOUT_SECONDS
 from protocol.shaping import Shape, loss_of, time_of
 
 Value = TypeVar("Value")
@@ -97,7 +97,7 @@ class _Show(argparse.Action):
     def __call__(self, *_: Any) -> NoReturn:
         try:
             write_all(1, self._text().encode())
-        except OutputGone as gone:
+        except OutputClosedError as gone:
             sys.exit(output_gone(gone))
         sys.exit(0)
 
@@ -109,8 +109,8 @@ def parse(version: str) -> Arguments:
         if word[:1] in LONG_DASHES and not os.path.lexists(word):
             options.error(f"{word} begins with a long dash, as editors make them; options begin with -- or -")
     arguments = options.parse_args(namespace=Arguments())
-    if arguments.timeout < SHORTEST_SILENT_SECONDS:
-        options.error(f"argument --timeout: must be at least {SHORTEST_SILENT_SECONDS:g}")
+    if arguments.timeout < SHORTEST_TIMEOUT_SECONDS:
+        options.error(f"argument --timeout: must be at least {SHORTEST_TIMEOUT_SECONDS:g}")
     try:
         Shape.checked(arguments.delay, arguments.jitter, arguments.loss)
     except ValueError as error:
@@ -144,8 +144,8 @@ def _check_engine(options: argparse.ArgumentParser, arguments: Arguments) -> Non
         )
     elif given:
         options.error(f"argument {given[0]}: this --engine has a scheduler without TLS")
-    if arguments.host_timeout < SHORTEST_HOST_SILENT_SECONDS:
-        options.error(f"argument --host-timeout: must be at least {SHORTEST_HOST_SILENT_SECONDS:g}")
+    if arguments.host_timeout < SHORTEST_HOST_TIMEOUT_SECONDS:
+        options.error(f"argument --host-timeout: must be at least {SHORTEST_HOST_TIMEOUT_SECONDS:g}")
 
 
 def _parser(version: str) -> argparse.ArgumentParser:
@@ -227,7 +227,7 @@ def _add_options_of_servers(parser: argparse.ArgumentParser) -> None:
         metavar="SECONDS",
         type=seconds,
         help="after how long without progress a server counts as dead, and is killed "
-        f"(default: {Arguments.timeout:g}; at most {STABILIZE_SILENT_SECONDS[0]:g} s within stabilize)",
+        f"(default: {Arguments.timeout:g}; at most {STABILIZE_TIMEOUT_SECONDS[0]:g} s within stabilize)",
     )
 
 

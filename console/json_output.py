@@ -20,10 +20,10 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from console.text_output import WitnessedOutput, write_all
+from console.text_output import TrackedOutput, write_all
 from control.cluster import Cluster
-from control.explain import Witness
-from control.grammar import Uncertain
+from control.explain import SessionTracker
+from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import Step
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
@@ -37,10 +37,10 @@ FORMAT = 1
 """The version of this format, in the first object of each run."""
 
 
-class JsonOutput(WitnessedOutput):
+class JsonOutput(TrackedOutput):
     """Writes one JSON object for each line and each event."""
 
-    def __init__(self, witness: Witness) -> None:
+    def __init__(self, witness: SessionTracker) -> None:
         super().__init__(witness)
         self._lines: list[str] = []
         self._file: str | None = None
@@ -73,7 +73,7 @@ class JsonOutput(WitnessedOutput):
         if begins:
             self._since = time.monotonic_ns()
 
-    def may_group(self, client: int, key: bytes, value: bytes | None) -> bool:
+    def may_batch(self, client: int, key: bytes, value: bytes | None) -> bool:
         """A get that may be ERR_DEP is under way alone, so that its reasons can be found."""
         return value is not None or self.witness.is_sure(client, key)
 
@@ -142,7 +142,7 @@ class JsonOutput(WitnessedOutput):
         if uncertain is not None:
             self._writers = None
         found = self._about(self._step, "error" if uncertain is None else "uncertain")
-        if isinstance(uncertain, Uncertain):
+        if isinstance(uncertain, UncertainPutError):
             found["timestamp"] = uncertain.timestamp
         self._add_timed({**found, "error": text})
 
@@ -262,7 +262,7 @@ BRIEF_VALUE = 100
 MOVING = ("stabilize", "joinServer")
 """The commands that may change any store."""
 
-NOTHING: bytes = msgpack.packb(Context().flat())
+NOTHING: bytes = msgpack.packb(Context().to_wire())
 """The context of who knows nothing."""
 
 
@@ -280,7 +280,7 @@ class Change(NamedTuple):
     """What has changed since the last snapshot."""
 
     stores: dict[int, tuple[bool, list[Any]]]
-    """By server: whether that is the whole store, and its entries (`messages.brief_pieces`)."""
+    """By server: whether that is the whole store, and its entries (`messages.brief_chunks`)."""
     told: list[Told]
 
 

@@ -18,7 +18,7 @@ from console.text_output import REMOVE, ROOM
 # -- a long script -----------------------------------------------------------------------------------------
 
 
-SILENT_SECONDS = 1.0
+TIMEOUT_SECONDS = 1.0
 """A script that takes less time than this shows no progress."""
 
 DRAW_SECONDS = 0.1
@@ -51,7 +51,7 @@ class Progress:
         self._size = size
         self._commands = 0
         self._started = time.monotonic()
-        self._due = self._started + SILENT_SECONDS
+        self._due = self._started + TIMEOUT_SECONDS
         self._drawn = False
 
     def done(self, commands: int, position: int) -> None:
@@ -107,7 +107,7 @@ def _line(commands: int, position: int, size: int, seconds: float) -> str:
 # -- a command of the prompt -------------------------------------------------------------------------------
 
 
-WAITING_SILENT_SECONDS = 0.5
+WAITING_TIMEOUT_SECONDS = 0.5
 """A command that takes less time than this shows no line."""
 
 AGAIN_SECONDS = 0.5
@@ -118,7 +118,7 @@ class Waiting:
     """The line that says whom a command is waiting for. Its methods block only while they write to the terminal.
 
     It is drawn by a thread, since the one that carries out the command is waiting then. That thread sleeps until a
-    command begins; commands that are done within `WAITING_SILENT_SECONDS` don't wake it again.
+    command begins; commands that are done within `WAITING_TIMEOUT_SECONDS` don't wake it again.
     """
 
     def __init__(
@@ -184,7 +184,7 @@ class Waiting:
                 if self._since is None:
                     self._condition.wait()
                     continue
-                left = self._since + WAITING_SILENT_SECONDS - time.monotonic()
+                left = self._since + WAITING_TIMEOUT_SECONDS - time.monotonic()
                 if left <= 0:
                     self._draw()
                 self._condition.wait(left if left > 0 else AGAIN_SECONDS)

@@ -42,7 +42,7 @@ from console.progress import Waiting
 from console.text_output import PromptOutput, TextOutput, coloured, hidden_when_writing
 from control import grammar
 from control.cluster import Cluster
-from control.explain import Explanations, Witness
+from control.explain import Explanations, SessionTracker
 from control.membership import Overview
 from control.script_reader import Step
 from rpc import tracing, transport
@@ -79,7 +79,7 @@ class Run(Protocol):
     def run_step(self, step: Step) -> None:
         """Carry out one step of a script, and print its answer or error."""
 
-    def carrying_out(self, name: str) -> None:
+    def executing(self, name: str) -> None:
         """From now on, errors are those of this command, which stands in no script."""
 
     def error(self, text: str) -> None:
@@ -130,7 +130,7 @@ class Prompt:
 
     def _begin(self) -> None:
         """Forget what belongs to an earlier run."""
-        self._output = PromptOutput(Witness(lambda: self._master.cluster), Explanations())
+        self._output = PromptOutput(SessionTracker(lambda: self._master.cluster), Explanations())
         if self.capable and os.isatty(2) and not os.environ.get("NO_COLOR"):
             self._output.dress = coloured
         self._master.output = self._output
@@ -315,7 +315,7 @@ class Prompt:
             self._master.error(f"help: {grammar.unknown(data, (*grammar.ALL_WORDS, *TOPICS))}")
 
     def _status(self) -> None:
-        self._master.carrying_out("status")
+        self._master.executing("status")
         width, rows = _size(self.terminal)
         before, self._before = self._before, self._master.cluster.status()
         self._tell("\n".join(status.draw(self._before, width, rows - 1, before)))
@@ -337,7 +337,7 @@ class Prompt:
 
     def _play(self, name: str = "", stepping: bool = False) -> None:
         word = "step" if stepping else "run"
-        self._master.carrying_out(word)
+        self._master.executing(word)
         if not name and self._player is None:
             self._master.error(f"{word}: no script is paused; usage: {word} FILE")
             return
@@ -355,7 +355,7 @@ class Prompt:
             if choice != "keep":
                 return
         self._player = player if player.play(stepping) else None
-        self._master.carrying_out(word)
+        self._master.executing(word)
         if player.failure:
             self._master.error(f"{word}: {player.name}: {player.failure}")
 

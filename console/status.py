@@ -37,7 +37,7 @@ CHANGED = "* has changed since the last status"
 class _Row(NamedTuple):
     """What is said of a server or a client: its *cells* without its id and its process."""
 
-    ident: int
+    id: int
     process: str
     state: str
     cells: tuple[str, ...]
@@ -80,9 +80,9 @@ def _folded(rows: Iterable[_Row], folds: bool) -> Iterator[tuple[str, ...]]:
     """The cells of these rows; where it *folds*, rows that say the same are one."""
     groups: dict[tuple[object, ...], list[_Row]] = {}
     for row in rows:
-        groups.setdefault((row.state, row.cells, row.changed, None if folds else row.ident), []).append(row)
+        groups.setdefault((row.state, row.cells, row.changed, None if folds else row.id), []).append(row)
     for first, *others in groups.values():
-        for ids in _chunks([first.ident, *(row.ident for row in others)]):
+        for ids in _chunks([first.id, *(row.id for row in others)]):
             yield "*" * first.changed + ids, first.state, "" if others else first.process, *first.cells
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Protocol
 
-from control.grammar import Uncertain
+from control.grammar import UncertainPutError
 from control.script_reader import Step, wait_for
 from formats.messages import Command, Outcome, Unsatisfied
 from formats.output import printed
@@ -25,7 +25,7 @@ from rpc import tracing
 
 if TYPE_CHECKING:  # these need RPyC, which takes longer to import than a script without commands takes
     from control.cluster import Cluster
-    from control.explain import Explanations, Witness
+    from control.explain import Explanations, SessionTracker
     from control.membership import Overview
 
 
@@ -99,7 +99,7 @@ class TextOutput:
     def under_way(self, step: Step, begins: bool) -> None:
         """What is told next is about this step. *begins*: whether it was not under way already, in a group."""
 
-    def may_group(self, client: int, key: bytes, value: bytes | None) -> bool:
+    def may_batch(self, client: int, key: bytes, value: bytes | None) -> bool:
         """Whether a put, or a get without a value, may be under way with others, as far as this is concerned."""
         return True
 
@@ -116,12 +116,12 @@ class TextOutput:
 # -- why a get is ERR_DEP ----------------------------------------------------------------------------------
 
 
-class WitnessedOutput(TextOutput):
+class TrackedOutput(TextOutput):
     """Tells a witness of everything, in order, so that it can say why a get is ERR_DEP."""
 
     hears_all = True
 
-    def __init__(self, witness: Witness) -> None:
+    def __init__(self, witness: SessionTracker) -> None:
         super().__init__()
         self.witness = witness
         self._step: Step | None = None
@@ -139,7 +139,7 @@ class WitnessedOutput(TextOutput):
 
     def note_failure(self, uncertain: Exception | None) -> None:
         """Remember a put that may stand all the same."""
-        if isinstance(uncertain, Uncertain) and self._step is not None and self._step.command is not None:
+        if isinstance(uncertain, UncertainPutError) and self._step is not None and self._step.command is not None:
             self.witness.uncertain(self._step.command, uncertain.timestamp, self._step.where)
 
     def died(self, ident: int, text: str, placed: str) -> None:
@@ -147,14 +147,14 @@ class WitnessedOutput(TextOutput):
         super().died(ident, text, placed)
 
 
-class PromptOutput(WitnessedOutput):
+class PromptOutput(TrackedOutput):
     """Finds the reasons of an ERR_DEP as soon as it is shown, for the prompt's word `why`.
 
     It finds them then, and not when somebody asks for them, since servers may have learnt more meanwhile. While a
     server is silent, this takes up to half a second (`Cluster.standing`).
     """
 
-    def __init__(self, witness: Witness, explanations: Explanations) -> None:
+    def __init__(self, witness: SessionTracker, explanations: Explanations) -> None:
         super().__init__(witness)
         self.explanations = explanations
         self._unexplained: tuple[str, Command] | None = None
@@ -193,7 +193,7 @@ def interrupted_or_internal(name: str, error: Exception) -> str:
     """What to say of a command that has ended with this error: nobody waits for it any more, or a mistake of ours."""
     from rpc import transport  # not at the top: it needs RPyC, and a script without commands does not
 
-    if not isinstance(error, transport.Interrupted):
+    if not isinstance(error, transport.CallInterruptedError):
         return internal(error)
     transport.interrupt_taken()
     return "gave up waiting" + ("" if name in ("get", "printStore") else "; it may still be carried out")
@@ -202,7 +202,7 @@ def interrupted_or_internal(name: str, error: Exception) -> str:
 # -- the standard streams ----------------------------------------------------------------------------------
 
 
-class OutputGone(Exception):
+class OutputClosedError(Exception):
     """Standard output can't be written to. The text says why; it is empty if the reader has closed it."""
 
 
@@ -246,12 +246,12 @@ def say(text: str, dress: Callable[[str], str] = str) -> None:
     line = "".join(f"\\x{ord(c):02x}" if c < " " or "\x7f" <= c <= "\x9f" else c for c in text)
     try:
         write_all(2, (dress(line) + "\n").encode("utf-8", "surrogateescape"))
-    except OutputGone:
+    except OutputClosedError:
         pass
 
 
 def write_all(fd: int, data: bytes) -> None:
-    """Write all of *data*, and block until that is done. Raises OutputGone."""
+    """Write all of *data*, and block until that is done. Raises OutputClosedError."""
     if _progress is not None and data:
         _progress.hide()
     with memoryview(data) as view:
@@ -262,10 +262,10 @@ def write_all(fd: int, data: bytes) -> None:
             except BlockingIOError:
                 wait_for(fd, select.POLLOUT)
             except OSError as error:
-                raise OutputGone("" if error.errno == errno.EPIPE else error.strerror) from error
+                raise OutputClosedError("" if error.errno == errno.EPIPE else error.strerror) from error
 
 
-def output_gone(gone: OutputGone) -> int:
+def output_gone(gone: OutputClosedError) -> int:
     """Report why nothing can be printed any more; returns the exit status for that."""
     if not str(gone):
         return 128 + signal.SIGPIPE

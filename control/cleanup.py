@@ -41,7 +41,7 @@ MASTER = Path(__file__).resolve().parent.parent / "master.py"
 BEGINNING_SECONDS = 60.0
 """How old a run directory without a note must be for its run to count as one that will never begin."""
 
-KILL_PATIENCE_SECONDS = 10.0
+KILL_TIMEOUT_SECONDS = 10.0
 """How long a killed process may take to end; one that waits for a broken disk may never end."""
 
 
@@ -133,7 +133,7 @@ class Cleanup:
         for pid, words in _ours().items():
             if not (is_meant(pid, words) and is_still_meant(pid)):
                 continue  # it may have ended with one that was killed before
-            if process_table.kill(pid, KILL_PATIENCE_SECONDS, is_still_meant):
+            if process_table.kill(pid, KILL_TIMEOUT_SECONDS, is_still_meant):
                 _write(1, _line(f"ended {what} {pid}"))
                 ended += 1
             else:

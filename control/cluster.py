@@ -8,7 +8,7 @@ Every method that carries out a command blocks until the command is done. It rai
 carried out, and the state is then the same as before. No method waits for a process without limit
 (control/supervisor.py).
 
-At the prompt, Ctrl-C makes every wait raise transport.Interrupted until the command has ended. A start is then undone,
+At the prompt, Ctrl-C makes every wait raise transport.CallInterruptedError until the command has ended. A start is then undone,
 and a kill is carried out by force. Every other command first changes the master's state, then sends all its calls, and
 only then waits for answers. Each process carries these calls out before any later ones. Therefore an interruption saves
 only the waiting, and Interrupted is passed on.
@@ -25,14 +25,14 @@ from typing import Any
 import msgpack
 
 from control.data_directory import DataDirectory
-from control.grammar import CommandError, Uncertain
-from control.hosts import EngineError, Hosts, ThisMachine
-from control.launcher import Starter
-from control.membership import Client, Members, Overview, Server
+from control.grammar import CommandError, UncertainPutError
+from control.hosts import EngineError, Hosts, LocalHost
+from control.launcher import Launcher
+from control.membership import ClientEntry, Membership, Overview, ServerEntry
 from control.run_directory import RunDirectory
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
-from control.supervisor import GroupCalls, Supervisor
+from control.supervisor import BatchCalls, Supervisor
 from formats.limits import client_silent_seconds
 from formats.messages import (
     Command,
@@ -44,13 +44,13 @@ from formats.messages import (
     Store,
     UncertainPut,
     Unusable,
-    outcome_from_flat,
+    outcome_from_wire,
 )
+from formats.wal import StorageError
 from protocol import batch
-from protocol.batch import Group
+from protocol.batch import Batch
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
-from storage import StorageError
 from vector_clock import Context, HybridClock
 
 
@@ -82,8 +82,8 @@ class Cluster:
         data = DataDirectory(settings.data_directory) if settings.data_directory else None
         bound, reserve = (data.recover_clock(_microseconds, self.found.append), data.write_clock) if data else (0, None)
         self._clock = HybridClock(_microseconds, bound, reserve)
-        self._group_calls: GroupCalls
-        self._members = Members()
+        self._batch_calls: BatchCalls
+        self._members = Membership()
         self._supervisor = Supervisor(self._members, settings.timeout, report)
         self._is_closed = False
         if any(settings.shape):
@@ -100,13 +100,13 @@ class Cluster:
         except BaseException:
             self._run.remove()
             raise
-        self._starter = Starter(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
+        self._starter = Launcher(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
 
     def _open_hosts(self, data: DataDirectory | None) -> Hosts:
         """Raises EngineError, OSError, StorageError."""
         engine = self._settings.engine
         if engine is None:
-            return ThisMachine(
+            return LocalHost(
                 self._settings.data_directory, self._settings.timeout, self._run, data.read_hosts() if data else {}
             )
         if sys.platform != "linux":
@@ -151,7 +151,7 @@ class Cluster:
     def _join_server(self, command: Command) -> None:
         (ident,) = command.ids
         self._members.check_server_may_join(ident)
-        server = self._members.servers.get(ident) or Server(ident)
+        server = self._members.servers.get(ident) or ServerEntry(ident)
         self._starter.start_server(server)
         self._members.servers[ident] = server
         # This comes first, since the server is running from here on, whatever happens next.
@@ -178,43 +178,43 @@ class Cluster:
 
     def _break_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
-        if isinstance(first, Client):
-            self._disconnect(first, second.ident)
-        elif isinstance(second, Client):
-            self._disconnect(second, first.ident)
-        elif self._members.links.are_linked(first.ident, second.ident):
-            self._members.links.cut(first.ident, second.ident)
-            self._tell_ends("unlink", first.ident, second.ident)
+        if isinstance(first, ClientEntry):
+            self._disconnect(first, second.id)
+        elif isinstance(second, ClientEntry):
+            self._disconnect(second, first.id)
+        elif self._members.links.are_linked(first.id, second.id):
+            self._members.links.cut(first.id, second.id)
+            self._tell_ends("unlink", first.id, second.id)
 
     def _create_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
         for end in (first, second):
-            if isinstance(end, Server):
-                self._members.running_server(end.ident)
+            if isinstance(end, ServerEntry):
+                self._members.running_server(end.id)
         for end in (first, second):
-            if isinstance(end, Client):
-                self._members.running_client(end.ident)
-        if isinstance(first, Client):
-            self._connect(first, second.ident)
-        elif isinstance(second, Client):
-            self._connect(second, first.ident)
-        elif not self._members.links.are_linked(first.ident, second.ident):
-            self._members.links.restore(first.ident, second.ident)
-            self._tell_ends("link", first.ident, second.ident)
-            self._members.running_server(first.ident)
-            self._members.running_server(second.ident)
+            if isinstance(end, ClientEntry):
+                self._members.running_client(end.id)
+        if isinstance(first, ClientEntry):
+            self._connect(first, second.id)
+        elif isinstance(second, ClientEntry):
+            self._connect(second, first.id)
+        elif not self._members.links.are_linked(first.id, second.id):
+            self._members.links.restore(first.id, second.id)
+            self._tell_ends("link", first.id, second.id)
+            self._members.running_server(first.id)
+            self._members.running_server(second.id)
 
     def _shape_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
         shape, shapes = Shape.parse(command.key.decode()), self._have_shapes()
-        if isinstance(first, Server) and isinstance(second, Server):
-            shapes.set_servers(first.ident, second.ident, shape)
-            self._tell_shapes(first.ident, second.ident)
+        if isinstance(first, ServerEntry) and isinstance(second, ServerEntry):
+            shapes.set_servers(first.id, second.id, shape)
+            self._tell_shapes(first.id, second.id)
         else:
-            client, server = (first, second) if isinstance(first, Client) else (second, first)
-            assert isinstance(client, Client)
-            shapes.set_client(client.ident, server.ident, shape)
-            self._supervisor.ask_client(client, *shapes.client_call(client.ident, server.ident))
+            client, server = (first, second) if isinstance(first, ClientEntry) else (second, first)
+            assert isinstance(client, ClientEntry)
+            shapes.set_client(client.id, server.id, shape)
+            self._supervisor.ask_client(client, *shapes.client_call(client.id, server.id))
 
     def _print_store(self, command: Command) -> PrintedStore | Store:
         (ident,) = command.ids
@@ -230,7 +230,7 @@ class Cluster:
                 else:
                     pieces.append(piece)
                 piece = server.remote.call("print_more")
-        except transport.Failure as failure:
+        except transport.CallError as failure:
             self._supervisor.lose({ident: failure})
             self._members.running_server(ident)
         return Store(ident, versions) if self._settings.history else PrintedStore(pieces)
@@ -248,19 +248,19 @@ class Cluster:
             limit += self._members.shapes.extra_time(ident, client.connections)
         try:
             outcome, losses = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
-        except transport.Failure as failure:
+        except transport.CallError as failure:
             self._supervisor.lose_client(client, failure, limit)
             text = f"client {ident} is not running"
             if command.name == "put":
-                raise Uncertain(f"{text}; uncertain: the value may stand later", timestamp) from failure
+                raise UncertainPutError(f"{text}; uncertain: the value may stand later", timestamp) from failure
             raise CommandError(text) from failure
         self._supervisor.lose_as_told(dict(losses))
-        match outcome_from_flat(outcome):
+        match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
             case UncertainPut():
                 why = "uncertain: the server was lost before it answered; the value may stand later"
-                raise Uncertain(why, timestamp)
+                raise UncertainPutError(why, timestamp)
             case Unusable():
                 raise CommandError(self._why_unusable(client))
             case answer:
@@ -272,32 +272,32 @@ class Cluster:
         except StorageError as error:
             raise CommandError(str(error)) from error
 
-    def _why_unusable(self, client: Client) -> str:
+    def _why_unusable(self, client: ClientEntry) -> str:
         if not client.connections:
-            return f"client {client.ident} has no connection"
+            return f"client {client.id} has no connection"
         if len(client.connections) == 1:
-            return f"client {client.ident} has only server {client.connections[0]}, which is not running"
+            return f"client {client.id} has only server {client.connections[0]}, which is not running"
         listed = ", ".join(map(str, client.connections))
-        return f"none of the servers of client {client.ident} is running: {listed}"
+        return f"none of the servers of client {client.id} is running: {listed}"
 
     # -- groups --------------------------------------------------------------------------------------------
 
-    def may_take_part(self, ident: int) -> bool:
-        """Whether a client's puts and gets may be under way with others (`batch.may_take_part`)."""
+    def can_batch(self, ident: int) -> bool:
+        """Whether a client's puts and gets may be under way with others (`batch.can_batch`)."""
         client = self._members.clients.get(ident)
         if client is None or client.remote is None:
             return False
         shapes = self._members.shapes
         if shapes is not None and shapes.has_shape(ident, client.connections):
             return False  # one slow client would keep all others waiting
-        return batch.may_take_part(client.connections, lambda server: self._members.servers[server].running)
+        return batch.can_batch(client.connections, lambda server: self._members.servers[server].running)
 
-    def start_group(self, group: Group) -> bool:
-        """Start a group of clients that may all take part. Does not wait; `finish_group` does.
+    def start_batch(self, group: Batch) -> bool:
+        """Start a group of clients that may all take part. Does not wait; `finish_batch` does.
 
         Returns False if that can't be done, since a client or a server has died; then nothing has been started.
         """
-        if not all(map(self.may_take_part, group.parts)):
+        if not all(map(self.can_batch, group.parts)):
             return False
         try:
             first = self._clock.next(group.size)
@@ -305,23 +305,23 @@ class Cluster:
         except StorageError:
             return False
         tracing.event("issued", timestamps=list(range(first, first + group.size)))
-        self._group_calls = GroupCalls(self._settings, self._members, self._supervisor, self._warn)
+        self._batch_calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
         server_of = {ident: self._members.clients[ident].connections[0] for ident in group.parts}
-        group.start(self._group_calls, number, first, server_of)
+        group.start(self._batch_calls, number, first, server_of)
         return True
 
-    def finish_group(self, group: Group) -> dict[int, list[Any]]:
-        """Wait until a group has ended; returns the answers to the gets of each client (`Group.finish`).
+    def finish_batch(self, group: Batch) -> dict[int, list[Any]]:
+        """Wait until a group has ended; returns the answers to the gets of each client (`Batch.finish`).
 
         The caller must `execute` the commands that are undone, one by one, which also reports the processes that have
-        died. Then it must call `release_group`.
+        died. Then it must call `release_batch`.
         """
-        return group.finish(self._group_calls)
+        return group.finish(self._batch_calls)
 
-    def release_group(self, group: Group) -> None:
+    def release_batch(self, group: Batch) -> None:
         """Let the servers of a group exchange updates and replace their logs again, since all its commands are done."""
         if self._settings.gossip_interval > 0 or self._settings.fsync == "interval":
-            self._supervisor.ask_servers(dict.fromkeys(group.members, ("release_group",)))
+            self._supervisor.ask_servers(dict.fromkeys(group.members, ("release_batch",)))
 
     # -- stabilize -----------------------------------------------------------------------------------------
 
@@ -348,19 +348,19 @@ class Cluster:
         ends = ((one, other), (other, one))
         self._supervisor.ask_servers({end: (what, (far,), self._members.news_of_links(end)) for end, far in ends})
 
-    def _connect(self, client: Client, server: int) -> None:
+    def _connect(self, client: ClientEntry, server: int) -> None:
         if server in client.connections:
             return
         client.connections.append(server)
         shapes = self._members.shapes
-        if shapes is not None and shapes.has_shape(client.ident, [server]):
-            self._supervisor.ask_client(client, *shapes.client_call(client.ident, server))
+        if shapes is not None and shapes.has_shape(client.id, [server]):
+            self._supervisor.ask_client(client, *shapes.client_call(client.id, server))
         self._supervisor.ask_client(
             client, "connect", server, self._members.servers[server].address, self._settings.timeout
         )
-        self._members.running_client(client.ident)
+        self._members.running_client(client.id)
 
-    def _disconnect(self, client: Client, server: int) -> None:
+    def _disconnect(self, client: ClientEntry, server: int) -> None:
         if server in client.connections:
             client.connections.remove(server)
             self._supervisor.ask_client(client, "disconnect", server)
@@ -394,7 +394,7 @@ class Cluster:
         packed, reachable = self._supervisor.ask_without_killing(("context", b""), ("reachable",))
         links = self._members.links
         return self.overview()._replace(
-            contexts={ident: Context.from_flat(msgpack.unpackb(flat)) for ident, flat in packed.items()},
+            contexts={ident: Context.from_wire(msgpack.unpackb(flat)) for ident, flat in packed.items()},
             # A server does not know those that were started later until they ask it; but it reaches them then.
             reachable={ident: frozenset(others).union(links.get(ident, ())) for ident, others in reachable.items()},
         )
@@ -406,7 +406,7 @@ class Cluster:
         """
         try:
             (packed,) = self._supervisor.ask_without_killing(("print_version", key))
-        except transport.Failure:
+        except transport.CallError:
             return None
         found: dict[int, tuple[bytes, int] | None] = {}
         for ident, piece in packed.items():
@@ -422,7 +422,7 @@ class Cluster:
     def news(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:
         """What stands in running servers beyond what is *known* of each, which is a packed context.
 
-        Returns the context of each server that answers, and its writes (`messages.brief_pieces`, with *longest*).
+        Returns the context of each server that answers, and its writes (`messages.brief_chunks`, with *longest*).
         """
         calls = {ident: ("news", flat, longest) for ident, flat in known.items()}
         (answers,) = self._supervisor.ask_without_killing(calls)

@@ -33,7 +33,7 @@ LARGEST_CLOCK = 1 << 60
 """A larger bound is not valid: microseconds since 1970 reach this one in the year 38,500."""
 
 
-class DamagedClock(StorageError):
+class CorruptClockError(StorageError):
     """DIR/clock should hold a bound, but doesn't."""
 
 
@@ -58,7 +58,7 @@ class DataDirectory:
         """
         try:
             return self.read_clock()
-        except DamagedClock as damage:
+        except CorruptClockError as damage:
             bound, unread = self.find_bound(largest_number_in)
             kept = "the file is set aside, and " if self.set_clock_aside(max(now(), bound + 1)) else ""
             missed = f" (except {', '.join(unread)}, which can't be read)" if unread else ""
@@ -66,7 +66,7 @@ class DataDirectory:
             return bound
 
     def read_clock(self) -> int:
-        """The reserved bound, or 0 if there is none yet. Raises DamagedClock, or StorageError if reading is refused."""
+        """The reserved bound, or 0 if there is none yet. Raises CorruptClockError, or StorageError if reading is refused."""
         file = self.path / "clock"
         try:
             with open(open_file(file, os.O_RDONLY), encoding="ascii") as opened:
@@ -76,12 +76,12 @@ class DataDirectory:
             return int(text)
         except FileNotFoundError:
             if any(self._store_files()):
-                raise DamagedClock(f"{file}: missing, although there are stores") from None
+                raise CorruptClockError(f"{file}: missing, although there are stores") from None
             return 0
         except ValueError:
-            raise DamagedClock(f"{file}: not a clock's bound") from None
+            raise CorruptClockError(f"{file}: not a clock's bound") from None
         except OSError as error:
-            kind = DamagedClock if error.errno == errno.EIO else StorageError
+            kind = CorruptClockError if error.errno == errno.EIO else StorageError
             raise kind(f"{file}: {error.strerror}") from error
 
     def find_bound(self, largest_in: Callable[[bytes], int]) -> tuple[int, list[str]]:

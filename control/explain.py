@@ -127,8 +127,8 @@ PUTS = 100_000
 """Of how many puts it is remembered who made them: the last ones."""
 
 
-class Cluster(Protocol):
-    """What is asked of a cluster (`control.cluster.Cluster`)."""
+class ClusterView(Protocol):
+    """What is asked of a cluster (`control.cluster.SimulatedCluster`)."""
 
     def overview(self) -> Overview:
         """What there is, as far as the master knows."""
@@ -153,10 +153,10 @@ class _Seen(NamedTuple):
     """In which of that server's lives it did so."""
 
 
-class Witness:
+class SessionTracker:
     """Remembers what each session has put and read. It must be told of all outcomes, in the order of their effects."""
 
-    def __init__(self, cluster: Callable[[], Cluster]) -> None:
+    def __init__(self, cluster: Callable[[], ClusterView]) -> None:
         self._cluster = cluster
         self._sessions: dict[int, dict[bytes, _Seen]] = {}
         self._lives: dict[int, int] = {}

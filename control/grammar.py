@@ -36,7 +36,7 @@ class CommandError(Exception):
     """A command can't be carried out. The text says why, and the state is the same as before."""
 
 
-class Uncertain(CommandError):
+class UncertainPutError(CommandError):
     """A put may have been carried out, and its value, which has this *timestamp*, may appear later."""
 
     def __init__(self, text: str, timestamp: int) -> None:

@@ -22,8 +22,8 @@ from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any
 
-from control.grammar import Uncertain
-from control.settings import Arguments, CannotBegin
+from control.grammar import UncertainPutError
+from control.settings import Arguments, StartupError
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
@@ -85,7 +85,7 @@ class History:
         *uncertain*: where it may have been carried out all the same, or still will be, why that is so.
         """
         kind = "fail" if uncertain is None else "info"
-        more = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, Uncertain) else ""
+        more = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
         self.under_way -= 1
         self._add(
             kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{more}, "error": {quoted(text)}'
@@ -134,12 +134,12 @@ class History:
 def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
     """Begin a history. *facts*: what is to stand in it about the run, besides its options. *warn*: as for `History`.
 
-    Raises CannotBegin where the file can't be written, or is one of the scripts.
+    Raises StartupError where the file can't be written, or is one of the scripts.
     """
     try:
         scripts = [name for name in arguments.scripts if name != "-"]
         if any(os.path.exists(path) and os.path.samefile(path, name) for name in scripts):
-            raise CannotBegin(f"{path}: this is a script to run; its history would overwrite it")
+            raise StartupError(f"{path}: this is a script to run; its history would overwrite it")
         options = {
             "gossip_interval": arguments.gossip_interval,
             "fsync": arguments.fsync,
@@ -149,7 +149,7 @@ def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], wa
         }
         return History(path, {**facts, **options}, warn)
     except OSError as error:
-        raise CannotBegin(f"{path}: {error.strerror}") from error
+        raise StartupError(f"{path}: {error.strerror}") from error
 
 
 def _invoked(command: Command) -> str:

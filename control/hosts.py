@@ -15,10 +15,10 @@ from typing import Protocol
 
 from control.grammar import CommandError
 from control.run_directory import RunDirectory, check_length
-from formats.limits import EXIT_PATIENCE_SECONDS
+from formats.limits import EXIT_TIMEOUT_SECONDS
 from rpc import process_table, transport
 from rpc.spawner import Roles, Spawner
-from storage import cut_group, folder_of, holds_store
+from storage import cut_batch, folder_of, holds_store
 
 
 class EngineError(Exception):
@@ -66,8 +66,8 @@ class Host(Protocol):
     def has_store(self, server: int) -> bool:
         """Whether there is anything in that folder. Raises OSError, Failure."""
 
-    def cut_group(self, server: int, group: int, fsync: str) -> None:
-        """Take a group back from the log of a server that has ended (`storage.cut_group`).
+    def cut_batch(self, server: int, group: int, fsync: str) -> None:
+        """Take a group back from the log of a server that has ended (`storage.cut_batch`).
 
         Raises StorageError, and Failure if the host can't be asked.
         """
@@ -103,7 +103,7 @@ def load_roles() -> Roles:
     return {"watchdog": watchdog.main, "client": client.main}
 
 
-class ThisMachine:
+class LocalHost:
     """The one host of a run without an engine. It is `Host` and `Hosts`."""
 
     name = ""
@@ -149,8 +149,8 @@ class ThisMachine:
     def has_store(self, server: int) -> bool:
         return holds_store(folder_of(self._stores, server))
 
-    def cut_group(self, server: int, group: int, fsync: str) -> None:
-        cut_group(folder_of(self._stores, server), group, fsync)
+    def cut_batch(self, server: int, group: int, fsync: str) -> None:
+        cut_batch(folder_of(self._stores, server), group, fsync)
 
     def of_server(self, ident: int) -> Host:
         if ident in self._elsewhere:
@@ -167,4 +167,4 @@ class ThisMachine:
         pass
 
     def end(self) -> None:
-        self._spawner.end(EXIT_PATIENCE_SECONDS)
+        self._spawner.end(EXIT_TIMEOUT_SECONDS)

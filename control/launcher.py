@@ -14,23 +14,23 @@ import msgpack
 
 from control.grammar import CommandError
 from control.hosts import Host, Hosts
-from control.membership import Client, Members, Server
+from control.membership import ClientEntry, Membership, ServerEntry
 from control.settings import Settings
 from control.supervisor import Supervisor
 from formats.limits import RECOVERY_TIMEOUTS
+from formats.wal import StorageError
 from rpc import transport
 from rpc.spawner import Options
-from storage import StorageError
 from vector_clock import HybridClock
 
 
-class Starter:
+class Launcher:
     """Starts the processes of servers and clients."""
 
     def __init__(
         self,
         settings: Settings,
-        members: Members,
+        members: Membership,
         supervisor: Supervisor,
         hosts: Hosts,
         clock: HybridClock,
@@ -44,45 +44,43 @@ class Starter:
         self._clock = clock
         self._warn = warn
 
-    def start_server(self, server: Server) -> None:
+    def start_server(self, server: ServerEntry) -> None:
         """Start or revive a server, and wait until it is ready. Raises CommandError; then the start is undone."""
-        ident = server.ident
+        ident = server.id
         try:
             server.host = self._hosts.of_server(ident)
             lost = ident in self._members.servers and not server.host.has_store(ident)
             self._clock.observe(self._start_on_host(server))
             self._hosts.keep_place(ident)
-        except (transport.Failure, StorageError, OSError, MemoryError, CommandError) as error:
+        except (transport.CallError, StorageError, OSError, MemoryError, CommandError) as error:
             self._discard(server)
             raise CommandError(f"server {ident} could not be started: {transport.why(error)}") from error
-        except transport.Interrupted:
+        except transport.CallInterruptedError:
             self._discard(server)
             raise CommandError(f"gave up waiting; server {ident} was not started") from None
         if lost:
             folder = server.host.folder(ident)
             self._warn(f"{folder}: missing or empty; what server {ident} had will be fetched from servers that have it")
 
-    def _start_on_host(self, server: Server) -> int:
+    def _start_on_host(self, server: ServerEntry) -> int:
         """Start a server on its host, and wait until it is ready; returns the largest timestamp in its store.
 
         Raises Failure, StorageError, OSError, CommandError, MemoryError or Interrupted; then call `_discard`.
         """
         host = server.host
         assert host is not None
-        if server.uncut is not None and host.has_store(server.ident):
-            host.cut_group(server.ident, server.uncut, self._settings.fsync)
+        if server.uncut is not None and host.has_store(server.id):
+            host.cut_batch(server.id, server.uncut, self._settings.fsync)
         server.uncut = None
         incarnation = self._clock.next()
         if server.watchdog is None:
-            server.watchdog_pid, address = host.start(
-                "watchdog", server.ident, f"watchdog-{server.ident}-{incarnation}"
-            )
+            server.watchdog_pid, address = host.start("watchdog", server.id, f"watchdog-{server.id}-{incarnation}")
             server.watchdog = host.connect(address, self._supervisor.limit)
             self._supervisor.watch(server.watchdog, server)
-        address = host.new_address(f"server-{server.ident}-{incarnation}")
-        started = server.watchdog.call("start", address, self._options(server.ident, host, incarnation))
+        address = host.new_address(f"server-{server.id}-{incarnation}")
+        started = server.watchdog.call("start", address, self._options(server.id, host, incarnation))
         if isinstance(started, str):
-            raise transport.NoRoom(started)
+            raise transport.ResourceLimitError(started)
         server.pid, server.address = started
         server.remote = host.connect(server.address, self._supervisor.limit)
         self._supervisor.watch(server.remote, server)
@@ -98,7 +96,7 @@ class Starter:
             fsync=self._settings.fsync,
             timeout=self._settings.timeout,
             kept=self._settings.data_directory is not None,
-            group_limit=self._settings.group_limit,
+            batch_limit=self._settings.batch_limit,
             shape=self._settings.shape,
             seed=self._settings.seed,
         )
@@ -125,24 +123,24 @@ class Starter:
             elif time.monotonic() - since > patience:
                 raise CommandError("no progress in reading its store")
 
-    def _discard(self, server: Server) -> None:
+    def _discard(self, server: ServerEntry) -> None:
         """Undo a start that has failed. A server that is known from before keeps its watchdog."""
         self._supervisor.kill([server])
         self._supervisor.forget_process(server)
-        if server.ident not in self._members.servers:
+        if server.id not in self._members.servers:
             self._supervisor.drop_watchdog(server)
 
-    def start_client(self, ident: int) -> Client:
+    def start_client(self, ident: int) -> ClientEntry:
         """Start a client. Raises CommandError; then no process of it remains."""
-        client = Client(ident)
+        client = ClientEntry(ident)
         try:
             client.host = host = self._hosts.of_client(ident)
             client.pid, address = host.start("client", ident, f"client-{ident}-{self._clock.next()}")
             client.remote = host.connect(address, self._settings.timeout)
             self._supervisor.watch(client.remote, client)
-        except (transport.Failure, StorageError, MemoryError, CommandError) as error:
+        except (transport.CallError, StorageError, MemoryError, CommandError) as error:
             self._supervisor.kill_client(client)
             raise CommandError(f"client {ident} could not be started: {transport.why(error)}") from error
-        except transport.Interrupted:
+        except transport.CallInterruptedError:
             raise CommandError(f"gave up waiting; client {ident} was not started") from None
         return client

@@ -21,13 +21,13 @@ from rpc import transport
 from vector_clock import Context
 
 
-class Server:
+class ServerEntry:
     """A server id, with its watchdog and its server process, as long as these exist."""
 
     kind = "server"
 
     def __init__(self, ident: int) -> None:
-        self.ident = ident
+        self.id = ident
         self.host: Host | None = None
         """Where its processes are, or were last."""
         self.watchdog: transport.Remote | None = None
@@ -38,7 +38,7 @@ class Server:
         self.told = 0
         """The number up to which its process was told the book of links."""
         self.remote: transport.Remote | None = None
-        self.loss: transport.Failure | None = None
+        self.loss: transport.CallError | None = None
         """How it was lost within a group, until this has been reported. None also if it died by itself."""
         self.uncut: int | None = None
         """The group that must be taken back from its log before it is started again, where its host was lost."""
@@ -48,18 +48,18 @@ class Server:
         return self.remote is not None
 
 
-class Client:
+class ClientEntry:
     """A client id, with its process, as long as that exists, and its connections in order."""
 
     kind = "client"
 
     def __init__(self, ident: int) -> None:
-        self.ident = ident
+        self.id = ident
         self.host: Host | None = None
         """Where its process is, or was last."""
         self.pid = 0
         self.remote: transport.Remote | None = None
-        self.loss: transport.Failure | None = None
+        self.loss: transport.CallError | None = None
         """How it was lost within a group, until this has been reported. None also if it died by itself."""
         self.connections: list[int] = []
 
@@ -68,14 +68,14 @@ class Client:
         return self.remote is not None
 
 
-class Members:
+class Membership:
     """All servers and clients that have been started in this run, including those that are dead."""
 
     def __init__(self) -> None:
         self.shapes: Shapes | None = None
         """The shapes of links; None as long as none has one."""
-        self.servers: dict[int, Server] = {}
-        self.clients: dict[int, Client] = {}
+        self.servers: dict[int, ServerEntry] = {}
+        self.clients: dict[int, ClientEntry] = {}
         self.links = Links()
         """The book of links: each running server's neighbours."""
 
@@ -93,7 +93,7 @@ class Members:
         if ident in self.servers:
             raise CommandError(f"id {ident} is taken by a server")
 
-    def running_server(self, ident: int) -> Server:
+    def running_server(self, ident: int) -> ServerEntry:
         """The server with this id. Raises CommandError if it is not running."""
         if ident in self.clients:
             raise CommandError(f"id {ident} is a client's, not a server's")
@@ -102,7 +102,7 @@ class Members:
             raise CommandError(f"server {ident} is not running")
         return server
 
-    def running_client(self, ident: int) -> Client:
+    def running_client(self, ident: int) -> ClientEntry:
         """The client with this id. Raises CommandError if it is not running."""
         if ident in self.servers:
             raise CommandError(f"id {ident} is a server's, not a client's")
@@ -111,9 +111,9 @@ class Members:
             raise CommandError(f"client {ident} is not running")
         return client
 
-    def ends_of_connection(self, idents: Sequence[int]) -> tuple[Server | Client, Server | Client]:
+    def ends_of_connection(self, idents: Sequence[int]) -> tuple[ServerEntry | ClientEntry, ServerEntry | ClientEntry]:
         """The members with these two ids, running or not. Raises CommandError if they can't be connected."""
-        ends: list[Server | Client] = []
+        ends: list[ServerEntry | ClientEntry] = []
         for ident in idents:
             end = self.servers.get(ident) or self.clients.get(ident)
             if end is None:
@@ -121,11 +121,9 @@ class Members:
             ends.append(end)
         first, second = ends
         if first is second:
-            raise CommandError(f"{first.kind} {first.ident} has no connection to itself")
-        if isinstance(first, Client) and isinstance(second, Client):
-            raise CommandError(
-                f"client {first.ident} and client {second.ident} are both clients; one end must be a server"
-            )
+            raise CommandError(f"{first.kind} {first.id} has no connection to itself")
+        if isinstance(first, ClientEntry) and isinstance(second, ClientEntry):
+            raise CommandError(f"client {first.id} and client {second.id} are both clients; one end must be a server")
         return first, second
 
     def news_of_links(self, ident: int) -> bytes:
@@ -154,17 +152,17 @@ class Members:
         """Whose answer is waited for, as text; empty where that is nobody's here. May be called by any thread."""
         for server in [*self.servers.values()]:
             if server.remote is not None and server.remote.waiting:
-                return f"server {server.ident}"
+                return f"server {server.id}"
             if server.watchdog is not None and server.watchdog.waiting:
-                return f"the watchdog of server {server.ident}"
+                return f"the watchdog of server {server.id}"
         for client in [*self.clients.values()]:
             if client.remote is not None and client.remote.waiting:
                 asked = [str(server) for server in [*client.connections] if self.servers[server].running]
-                return f"client {client.ident}" + (f", which asks server {' or '.join(asked)}" if asked else "")
+                return f"client {client.id}" + (f", which asks server {' or '.join(asked)}" if asked else "")
         return ""
 
     def _hosts(self) -> dict[int, str]:
-        members: dict[int, Server | Client] = {**self.servers, **self.clients}
+        members: dict[int, ServerEntry | ClientEntry] = {**self.servers, **self.clients}
         hosts = {ident: member.host for ident, member in members.items()}
         return {ident: host.name for ident, host in hosts.items() if host is not None and host.name}
 

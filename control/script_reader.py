@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from control import grammar
-from formats.text import MARK, Decoder, NotText, may_hide, unseen
+from formats.text import MARK, Decoder, NotTextError, may_hide, unseen
 
 READ_BYTES = 64 << 10  # larger buffers are handed out page by page, which takes 40 µs for each read
 READY_READS = 64
@@ -207,7 +207,7 @@ class LineReader:
         self._ended = not data
         try:
             data = self._decoder.decode(data, self._ended)
-        except NotText as error:
+        except NotTextError as error:
             self.failure, self._ended = str(error), True
             return
         self.may_hide = self.may_hide or may_hide(data)

@@ -12,7 +12,7 @@ import stat
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.limits import HOST_SILENT_SECONDS, SILENT_SECONDS
+from formats.limits import HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
 from protocol.batch import ANSWER_BYTES
 from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc import tracing
@@ -21,7 +21,7 @@ ENGINE = "dask:"
 """How an --engine begins."""
 
 
-class CannotBegin(Exception):
+class StartupError(Exception):
     """The run can't begin. The text says why."""
 
 
@@ -31,7 +31,7 @@ class Arguments:
     data_dir: Path | None = None
     gossip_interval = INTERVAL_SECONDS
     fsync = "never"
-    timeout = SILENT_SECONDS
+    timeout = TIMEOUT_SECONDS
     json = False
     record = False
     show = False
@@ -43,7 +43,7 @@ class Arguments:
     jitter = 0.0
     loss = 0.0
     seed: int | None = None
-    group_limit = ANSWER_BYTES
+    batch_limit = ANSWER_BYTES
     engine: str | None = None
     hosts: str | None = None
     tls_ca: Path | None = None
@@ -51,7 +51,7 @@ class Arguments:
     tls_key: Path | None = None
     insecure_engine = False
     place: Path | None = None
-    host_timeout = HOST_SILENT_SECONDS
+    host_timeout = HOST_TIMEOUT_SECONDS
 
     def __init__(self) -> None:
         self.scripts: list[str] = []
@@ -90,14 +90,14 @@ class Settings(NamedTuple):
     """The delay, jitter and loss of links between servers (`delay_and_loss.Shape`)."""
     seed: int
     """What delays and losses are drawn from."""
-    group_limit: int
+    batch_limit: int
     """See `rpc.spawner.Options`."""
     engine: Engine | None
     """None for a run on this machine alone."""
 
 
 def _engine_of(arguments: Arguments) -> Engine | None:
-    """Raises CannotBegin if a file can't be read."""
+    """Raises StartupError if a file can't be read."""
     if arguments.engine is None and arguments.hosts is None:
         return None
     files = [path and absolute(path) for path in (arguments.tls_ca, arguments.tls_cert, arguments.tls_key)]
@@ -109,17 +109,17 @@ def _engine_of(arguments: Arguments) -> Engine | None:
 
 
 def _hosts_of(text: str) -> tuple[str, ...]:
-    """The hosts that are listed here, or in the file with this name. Raises CannotBegin."""
+    """The hosts that are listed here, or in the file with this name. Raises StartupError."""
     from control.remote.ssh_hosts import listed_hosts  # not at the top: few runs have hosts
 
     try:
         return tuple(listed_hosts(text))
     except ValueError as error:
-        raise CannotBegin(str(error)) from error
+        raise StartupError(str(error)) from error
 
 
 def settings_of(arguments: Arguments) -> Settings:
-    """The settings that follow from the options. If no seed is given, one is chosen. Raises CannotBegin."""
+    """The settings that follow from the options. If no seed is given, one is chosen. Raises StartupError."""
     if arguments.seed is None:
         arguments.seed = int.from_bytes(os.urandom(4))
     return Settings(
@@ -131,7 +131,7 @@ def settings_of(arguments: Arguments) -> Settings:
         record=arguments.record,
         shape=(arguments.delay, arguments.jitter, arguments.loss),
         seed=arguments.seed,
-        group_limit=arguments.group_limit,
+        batch_limit=arguments.batch_limit,
         engine=_engine_of(arguments),
     )
 
@@ -148,32 +148,32 @@ def check_files(names: list[str]) -> None:
             finally:
                 os.close(fd)
         except OSError as error:
-            raise CannotBegin(f"{name}: {error.strerror}") from error
+            raise StartupError(f"{name}: {error.strerror}") from error
 
 
 def absolute(path: Path) -> Path:
-    """The absolute path. Raises CannotBegin if the current folder does not exist any more."""
+    """The absolute path. Raises StartupError if the current folder does not exist any more."""
     try:
         return path.absolute()
     except OSError as error:
-        raise CannotBegin(f"{path}: {error.strerror}") from error
+        raise StartupError(f"{path}: {error.strerror}") from error
 
 
 # -- the trace ---------------------------------------------------------------------------------------------
 
 
 def enable_trace(folder: Path) -> None:
-    """Have all processes of the run traced. Raises CannotBegin."""
+    """Have all processes of the run traced. Raises StartupError."""
     try:
         tracing.enable(absolute(folder))
     except OSError as error:
-        raise CannotBegin(f"{folder}: {error.strerror}") from error
+        raise StartupError(f"{folder}: {error.strerror}") from error
 
 
 def begin_trace() -> None:
-    """Begin the trace of this process, if the run is traced. Raises CannotBegin where the file can't be written."""
+    """Begin the trace of this process, if the run is traced. Raises StartupError where the file can't be written."""
     try:
         tracing.clear()
         tracing.begin("master")
     except OSError as error:
-        raise CannotBegin(f"{error.filename}: {error.strerror}") from error
+        raise StartupError(f"{error.filename}: {error.strerror}") from error

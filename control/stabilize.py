@@ -19,11 +19,11 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Protocol
 
 from control.grammar import CommandError
-from formats.limits import STABILIZE_SILENT_SECONDS
+from formats.limits import STABILIZE_TIMEOUT_SECONDS
 from router import Graph, centre, components, spanning_tree
 
 if TYPE_CHECKING:
-    from control.membership import Members
+    from control.membership import Membership
     from control.supervisor import Supervisor
 
 
@@ -85,7 +85,7 @@ def gather_and_scatter(graph: Graph, parts: Iterable[set[int]]) -> list[dict[int
 class RunningServers:
     """The servers of a run, within one stabilize (`Servers`)."""
 
-    def __init__(self, members: Members, supervisor: Supervisor, timeout: float) -> None:
+    def __init__(self, members: Membership, supervisor: Supervisor, timeout: float) -> None:
         self._members = members
         self._supervisor = supervisor
         self._timeout = timeout
@@ -99,7 +99,7 @@ class RunningServers:
     def contexts(self) -> dict[int, bytes] | None:
         running = len(self._members.links)
         lost = self._running_at_first - running
-        limit = STABILIZE_SILENT_SECONDS[min(lost, len(STABILIZE_SILENT_SECONDS) - 1)]
+        limit = STABILIZE_TIMEOUT_SECONDS[min(lost, len(STABILIZE_TIMEOUT_SECONDS) - 1)]
         self._patience = self._timeout if self._busy else limit
         with self._supervisor.patience(self._patience):
             calls = {ident: ("context", self._members.news_of_links(ident)) for ident in self._members.links}

@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from control.membership import Client, Members, Server
+from control.membership import ClientEntry, Membership, ServerEntry
 from control.settings import Settings
-from formats.limits import EXIT_PATIENCE_SECONDS, GROUP_TIMEOUTS, PROBE_SECONDS
+from formats.limits import BATCH_TIMEOUTS, EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
+from formats.wal import StorageError
 from protocol.batch import MemberAnswer
 from rpc import tracing, transport
-from storage import StorageError
 
 FEW_SERVERS = 20
 """How many servers answer a probe in time if nothing is wrong with them, however few processors they share."""
@@ -34,7 +34,7 @@ FEW_SERVERS = 20
 Call = tuple[transport.Remote, str, *tuple[Any, ...]]
 """A call that is to be made: the process, the name of its method, and the arguments."""
 
-Sent = Mapping[int, transport.Pending | transport.Failure]
+Sent = Mapping[int, transport.Pending | transport.CallError]
 """Server id -> its call, which is under way, or the reason why it could not be sent."""
 
 
@@ -44,18 +44,18 @@ class Gathered(NamedTuple):
     answers: dict[int, Any]
     silent: set[int]
     """Servers that have not answered by the deadline. Their calls may be gathered again."""
-    failures: dict[int, transport.Failure]
+    failures: dict[int, transport.CallError]
     interrupted: set[int]
-    """Servers for which waiting was interrupted (`transport.Interrupted`). The calls have been sent."""
+    """Servers for which waiting was interrupted (`transport.CallInterruptedError`). The calls have been sent."""
 
 
 def send(calls: Mapping[int, Call]) -> Sent:
     """Send all these calls, without waiting for answers."""
-    sent: dict[int, transport.Pending | transport.Failure] = {}
+    sent: dict[int, transport.Pending | transport.CallError] = {}
     for ident, (remote, name, *args) in calls.items():
         try:
             sent[ident] = remote.send(name, *args)
-        except transport.Failure as failure:
+        except transport.CallError as failure:
             sent[ident] = failure
     return sent
 
@@ -64,16 +64,16 @@ def gather(calls: Sent, deadline: float) -> Gathered:
     """Wait for all these calls until *deadline* (in seconds of `time.monotonic`). Raises nothing."""
     gathered = Gathered({}, set(), {}, set())
     for ident, call in calls.items():
-        if isinstance(call, transport.Failure):
+        if isinstance(call, transport.CallError):
             gathered.failures[ident] = call
             continue
         try:
             gathered.answers[ident] = call.wait(max(0.0, deadline - time.monotonic()))
-        except transport.Silent:
+        except transport.UnresponsiveError:
             gathered.silent.add(ident)
-        except transport.Failure as failure:
+        except transport.CallError as failure:
             gathered.failures[ident] = failure
-        except transport.Interrupted:
+        except transport.CallInterruptedError:
             gathered.interrupted.add(ident)
     return gathered
 
@@ -84,7 +84,7 @@ def gather(calls: Sent, deadline: float) -> Gathered:
 class Supervisor:
     """Calls members, and makes sure that those that fail in a call are dead."""
 
-    def __init__(self, members: Members, timeout: float, report: Callable[[int, str], None]) -> None:
+    def __init__(self, members: Membership, timeout: float, report: Callable[[int, str], None]) -> None:
         """*timeout*: how long a member may be silent, in seconds.
 
         *report* is called with the id of each member that has died, and a description.
@@ -95,7 +95,9 @@ class Supervisor:
         self._timeout = timeout
         self._report = report
         self._open = selectors.DefaultSelector()  # it needs no more time for a thousand connections than for ten
-        self._closed: dict[transport.Remote, Server | Client] = {}  # those that a failed call has closed at this end
+        self._closed: dict[
+            transport.Remote, ServerEntry | ClientEntry
+        ] = {}  # those that a failed call has closed at this end
 
     @contextmanager
     def patience(self, seconds: float) -> Iterator[None]:
@@ -116,7 +118,7 @@ class Supervisor:
         have been sent; then only servers that are known to be dead have been reported.
         """
         answers: dict[int, Any] = {}
-        lost: dict[int, transport.Failure] = {}
+        lost: dict[int, transport.CallError] = {}
         sent = send(self._to_running(calls))
         patient_until = time.monotonic() + self._timeout
         try:
@@ -125,9 +127,9 @@ class Supervisor:
                 answers |= gathered.answers
                 lost |= gathered.failures
                 if gathered.interrupted:
-                    raise transport.Interrupted
+                    raise transport.CallInterruptedError
                 busy = self.probe(gathered.silent) if time.monotonic() < patient_until else set()
-                lost |= dict.fromkeys(gathered.silent - busy, transport.Silent())
+                lost |= dict.fromkeys(gathered.silent - busy, transport.UnresponsiveError())
                 sent = {ident: sent[ident] for ident in busy}
         finally:
             self.lose(lost)
@@ -169,9 +171,9 @@ class Supervisor:
                 server = self._members.servers[ident]
                 assert server.host is not None
                 remotes[ident] = server.host.connect(server.address, limit)
-            except transport.NoRoom:
+            except transport.ResourceLimitError:
                 alive.add(ident)
-            except transport.Failure:
+            except transport.CallError:
                 pass
         try:
             answers = self._ask_probes(remotes, limit, "ping")
@@ -206,20 +208,20 @@ class Supervisor:
         sent = send({ident: (remote, name, *args) for ident, remote in remotes.items()})
         gathered = gather(sent, time.monotonic() + limit)
         if gathered.interrupted:
-            raise transport.Interrupted
+            raise transport.CallInterruptedError
         failures = gathered.failures
-        full = {ident for ident, failure in failures.items() if isinstance(failure, transport.NoRoom)}
+        full = {ident for ident, failure in failures.items() if isinstance(failure, transport.ResourceLimitError)}
         self.lose({ident: how for ident, how in failures.items() if isinstance(how, transport.RemoteError)})
         return gathered.answers | dict.fromkeys(full)
 
     # -- clients -------------------------------------------------------------------------------------------
 
-    def ask_client(self, client: Client, name: str, *args: Any) -> None:
+    def ask_client(self, client: ClientEntry, name: str, *args: Any) -> None:
         """Call a client, if it is running, and wait for the answer. A client that does not answer is killed."""
         if client.remote is not None:
             try:
                 client.remote.call(name, *args)
-            except transport.Failure as failure:
+            except transport.CallError as failure:
                 self.lose_client(client, failure)
 
     def tell_clients(self, server: int, name: str, *args: Any) -> None:
@@ -231,12 +233,12 @@ class Supervisor:
             if server in client.connections and client.remote is not None:
                 try:
                     client.remote.tell(name, *args)
-                except transport.Failure as failure:
+                except transport.CallError as failure:
                     self.lose_client(client, failure)
 
     # -- connections that end ------------------------------------------------------------------------------
 
-    def watch(self, remote: transport.Remote, end: Server | Client) -> None:
+    def watch(self, remote: transport.Remote, end: ServerEntry | ClientEntry) -> None:
         """Have `notice_deaths` report *end* once this connection to it, or to its watchdog, has ended."""
 
         def closing() -> None:  # a selector says nothing of a descriptor that is closed
@@ -251,11 +253,11 @@ class Supervisor:
         remote.close()
         self._closed.pop(remote, None)
 
-    def _ended(self) -> list[Server | Client]:
+    def _ended(self) -> list[ServerEntry | ClientEntry]:
         """The members to which a connection has ended, by id. Never blocks."""
         readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
         ended = [end for remote, end in readable if not remote.alive]
-        return sorted([*ended, *self._closed.values()], key=lambda end: end.ident)
+        return sorted([*ended, *self._closed.values()], key=lambda end: end.id)
 
     def close(self) -> None:
         """Close all connections, which makes their processes end."""
@@ -270,15 +272,15 @@ class Supervisor:
     def notice_deaths(self) -> None:
         """Report the servers and clients that have died by themselves. From then on they count as killed."""
         for end in self._ended():
-            if isinstance(end, Client):
+            if isinstance(end, ClientEntry):
                 self.lose_client(end, _ending(end))
             else:
-                self.lose({end.ident: _ending(end)})
+                self.lose({end.id: _ending(end)})
                 end.loss = None
                 if end.watchdog is not None and not end.watchdog.alive:
                     self.drop_watchdog(end)
 
-    def lose(self, failures: Mapping[int, transport.Failure]) -> None:
+    def lose(self, failures: Mapping[int, transport.CallError]) -> None:
         """Report servers that have died, are silent or have failed in a call, and make sure that they are dead."""
         lost = [ident for ident in failures if self._members.servers[ident].running]
         for ident in lost:
@@ -301,28 +303,28 @@ class Supervisor:
             was_running = server.running
             self.forget_process(server)
             if was_running:
-                tracing.event("killed", server=server.ident)
-            for other in links.get(server.ident, ()):
-                lost.setdefault(other, []).append(server.ident)
-            if server.ident in links:
-                links.kill(server.ident)
+                tracing.event("killed", server=server.id)
+            for other in links.get(server.id, ()):
+                lost.setdefault(other, []).append(server.id)
+            if server.id in links:
+                links.kill(server.id)
         told = sorted(ident for ident in lost if servers[ident].running)
         try:
             self.ask_servers(
                 {ident: ("unlink", tuple(lost[ident]), self._members.news_of_links(ident)) for ident in told}
             )
-        except transport.Interrupted:
+        except transport.CallInterruptedError:
             pass  # all of them have been called
         for server in gone:
-            self.tell_clients(server.ident, "server_down", server.ident)
+            self.tell_clients(server.id, "server_down", server.id)
 
-    def kill(self, servers: Iterable[Server]) -> None:
+    def kill(self, servers: Iterable[ServerEntry]) -> None:
         """Have the watchdogs kill their servers, all at the same time.
 
         A watchdog that does not do so is killed together with its server. If waiting is interrupted, the servers are
         killed from here, and their watchdogs reap them later.
         """
-        by_ident = {server.ident: server for server in servers}
+        by_ident = {server.id: server for server in servers}
         watchdogs = {ident: server.watchdog for ident, server in by_ident.items()}
         sent = send({ident: (watchdog, "kill") for ident, watchdog in watchdogs.items() if watchdog is not None})
         gathered = gather(sent, time.monotonic() + self.limit / 2)
@@ -334,7 +336,7 @@ class Supervisor:
             if ident not in gathered.answers:
                 self.drop_watchdog(server)  # the call that it may still be carrying out ends as well
 
-    def drop_watchdog(self, server: Server) -> None:
+    def drop_watchdog(self, server: ServerEntry) -> None:
         """Kill a watchdog, together with its server. The next joinServer starts another watchdog."""
         if server.watchdog is None:
             return
@@ -344,72 +346,72 @@ class Supervisor:
             _kill(server, server.pid)
         _kill(server, server.watchdog_pid)
 
-    def forget_process(self, server: Server) -> None:
+    def forget_process(self, server: ServerEntry) -> None:
         """Note that a server's process has ended."""
         server.pid = 0
         if server.remote is not None:
             self._unwatch(server.remote)
             server.remote = None
 
-    def lose_client(self, client: Client, failure: transport.Failure, limit: float | None = None) -> None:
+    def lose_client(self, client: ClientEntry, failure: transport.CallError, limit: float | None = None) -> None:
         """Report a client that has died, is silent or has failed in a call, and make sure that it is dead.
 
         *limit*: how long it was allowed to be silent, in seconds (default: the time-out).
         """
         if client.remote is None:
             return
-        self._report(client.ident, _how_lost(client, client.loss or failure, limit or self._timeout))
+        self._report(client.id, _how_lost(client, client.loss or failure, limit or self._timeout))
         self._unwatch(client.remote)
         client.remote = None
         client.connections = []
         self.kill_client(client)
 
-    def kill_client(self, client: Client) -> None:
+    def kill_client(self, client: ClientEntry) -> None:
         """Kill a client's process, if there is one."""
         pid, client.pid = client.pid, 0  # only once, since the system may soon give the id to another process
         if pid:
             _kill(client, pid)
 
 
-def _failure_of(how: str) -> transport.Failure:
+def _failure_of(how: str) -> transport.CallError:
     """The failure by which a server was lost, as in `Supervisor.lose_as_told`."""
     if how == "died":
-        return transport.Failure()
-    return transport.Silent() if how == "silent" else transport.RemoteError(how)
+        return transport.CallError()
+    return transport.UnresponsiveError() if how == "silent" else transport.RemoteError(how)
 
 
-def _kill(end: Server | Client, pid: int) -> bool:
+def _kill(end: ServerEntry | ClientEntry, pid: int) -> bool:
     """Kill a process of a member; returns whether it is gone, as far as it can be known."""
     assert end.host is not None
-    return end.host.kill(pid, EXIT_PATIENCE_SECONDS)
+    return end.host.kill(pid, EXIT_TIMEOUT_SECONDS)
 
 
-def _ending(end: Server | Client) -> transport.Failure:
+def _ending(end: ServerEntry | ClientEntry) -> transport.CallError:
     """How a member whose connection has ended was lost."""
     if end.loss is not None:
         return end.loss
-    return transport.Failure() if end.remote is None or end.remote.alive else end.remote.ended()
+    return transport.CallError() if end.remote is None or end.remote.alive else end.remote.ended()
 
 
-def _how_lost(end: Server | Client, failure: transport.Failure, limit: float) -> str:
+def _how_lost(end: ServerEntry | ClientEntry, failure: transport.CallError, limit: float) -> str:
     """The description of a loss, for the user. *limit*: how long the member was allowed to be silent, in seconds."""
     if end.host is not None and end.host.is_lost:
-        return f"{end.kind} {end.ident} died with its host, {end.host.name}"
-    if isinstance(failure, transport.Silent):
-        return f"{end.kind} {end.ident} made no progress for {limit:g} s, and was killed"
+        return f"{end.kind} {end.id} died with its host, {end.host.name}"
+    if isinstance(failure, transport.UnresponsiveError):
+        return f"{end.kind} {end.id} made no progress for {limit:g} s, and was killed"
     if isinstance(failure, transport.RemoteError):
-        return f"{end.kind} {end.ident} failed, and was killed: {failure}"
-    return f"{end.kind} {end.ident} died"
+        return f"{end.kind} {end.id} failed, and was killed: {failure}"
+    return f"{end.kind} {end.id} died"
 
 
 # -- calls for a group -------------------------------------------------------------------------------------
 
 
-class GroupCalls:
+class BatchCalls:
     """The calls to other processes that one group needs (`protocol.batch.Calls`)."""
 
     def __init__(
-        self, settings: Settings, members: Members, supervisor: Supervisor, warn: Callable[[str], None]
+        self, settings: Settings, members: Membership, supervisor: Supervisor, warn: Callable[[str], None]
     ) -> None:
         """*warn* is called if a group can't be cut off a server's log."""
         self._settings = settings
@@ -417,22 +419,22 @@ class GroupCalls:
         self._supervisor = supervisor
         self._warn = warn
         self._pending: dict[int, transport.Pending] = {}
-        self._deadline = time.monotonic() + GROUP_TIMEOUTS * settings.timeout
+        self._deadline = time.monotonic() + BATCH_TIMEOUTS * settings.timeout
 
     def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
         remote = self._members.clients[client].remote
         assert remote is not None
         try:
-            self._pending[client] = remote.send("execute_group", number, members, keys, rest)
-        except transport.Failure:
+            self._pending[client] = remote.send("execute_batch", number, members, keys, rest)
+        except transport.CallError:
             pass  # the client has died, and `wait` will return None
 
     def wait(self, client: int) -> MemberAnswer | None:
         end = self._members.clients[client]
         try:
             answers, losses = self._pending[client].wait(max(0.0, self._deadline - time.monotonic()))
-        except (KeyError, transport.Failure) as failure:
-            end.loss = failure if isinstance(failure, transport.Failure) else None
+        except (KeyError, transport.CallError) as failure:
+            end.loss = failure if isinstance(failure, transport.CallError) else None
             return None
         return MemberAnswer(None if answers is None else msgpack.unpackb(answers), losses[-1][1] if losses else None)
 
@@ -440,24 +442,24 @@ class GroupCalls:
         self._supervisor.kill_client(self._members.clients[client])
 
     def answers_of(self, server: int, number: int, client: int) -> list[Any] | None:
-        answers = self._supervisor.ask_servers({server: ("group_answers", number, client)}).get(server)
+        answers = self._supervisor.ask_servers({server: ("batch_answers", number, client)}).get(server)
         return None if answers is None else msgpack.unpackb(answers[0])
 
     def is_running(self, server: int) -> bool:
         return self._members.servers[server].running
 
-    def take_back(self, server: int, loss: str, number: int) -> None:
+    def roll_back(self, server: int, loss: str, number: int) -> None:
         lost = self._members.servers[server]
         if lost.running:
             lost.loss = None if loss == "died" else _failure_of(loss)
             self._supervisor.kill([lost])
         try:
             assert lost.host is not None
-            lost.host.cut_group(server, number, self._settings.fsync)
-        except transport.Failure:
+            lost.host.cut_batch(server, number, self._settings.fsync)
+        except transport.CallError:
             lost.uncut = number  # its host is lost as well; what is there can wait until the server is to be revived
         except StorageError as error:
             self._warn(f"{error}; server {server} may keep the last puts of its clients")
 
     def undo(self, client: int) -> None:
-        self._supervisor.ask_client(self._members.clients[client], "undo_group")
+        self._supervisor.ask_client(self._members.clients[client], "undo_batch")

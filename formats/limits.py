@@ -17,13 +17,13 @@ MAX_LINE = MAX_VALUE + MAX_KEY + (64 << 10)
 
 # -- times, in seconds -------------------------------------------------------------------------------------
 
-SILENT_SECONDS = 10.0
+TIMEOUT_SECONDS = 10.0
 """How long a server or a client may be silent until it is killed, unless --timeout says otherwise."""
 
-SHORTEST_SILENT_SECONDS = 0.1
+SHORTEST_TIMEOUT_SECONDS = 0.1
 """The smallest --timeout. An ordinary call may take nearly as long on a busy machine."""
 
-STABILIZE_SILENT_SECONDS = (2.0, 0.8, 0.5)
+STABILIZE_TIMEOUT_SECONDS = (2.0, 0.8, 0.5)
 """How long a server may be silent within stabilize, unless it answers a probe: before any server has been lost, after
 one has been lost, and after several. With these limits stabilize ends within 5 s even if five servers freeze, one after
 another."""
@@ -31,16 +31,16 @@ another."""
 PROBE_SECONDS = 0.5
 """How long a probe may take at most. (It never takes more than half of the limit of silence.)"""
 
-HOST_SILENT_SECONDS = 5.0
+HOST_TIMEOUT_SECONDS = 5.0
 """After how long without a sign of it another machine counts as lost, unless --host-timeout says otherwise."""
 
-SHORTEST_HOST_SILENT_SECONDS = 1.0
+SHORTEST_HOST_TIMEOUT_SECONDS = 1.0
 """The smallest --host-timeout: the system looks for signs of another machine once a second."""
 
-END_PATIENCE_SECONDS = 1.0
+END_TIMEOUT_SECONDS = 1.0
 """How long clients, servers and watchdogs may take to end at the end of a run, before they are killed."""
 
-EXIT_PATIENCE_SECONDS = 2.0
+EXIT_TIMEOUT_SECONDS = 2.0
 """How long the process that sees to that may take itself."""
 
 
@@ -50,7 +50,7 @@ RECOVERY_TIMEOUTS = 2
 """For how many time-outs a server that starts may make no progress in reading its store. It waits for up to one if
 another process still holds its folder."""
 
-GROUP_TIMEOUTS = 2
+BATCH_TIMEOUTS = 2
 """For how many time-outs a client may be silent while several puts and gets are under way at once."""
 
 SLOWEST_BYTES_PER_SECOND = 8 << 20

@@ -49,7 +49,7 @@ from vector_clock import Version
 WRITE_OVERHEAD_BYTES = 64
 """About what a write takes in the log in addition to its key and value."""
 
-PIECE_BYTES = 4 << 20
+STORE_CHUNK_BYTES = 4 << 20
 """About how many bytes of keys and values one piece holds."""
 
 
@@ -243,41 +243,41 @@ def outcome_of(answer: Any, server: int) -> OperationOutcome:
     return Value(value, server, timestamp)
 
 
-def flat_outcome(outcome: OperationOutcome) -> tuple[Any, ...]:
+def outcome_to_wire(outcome: OperationOutcome) -> tuple[Any, ...]:
     """An outcome as plain values: its name and its fields, for instance `("stored", server, timestamp)`."""
     if type(outcome) is Unsatisfied and outcome.server is None:
         return (Missing.DEPENDENCY.value,)
     return (_NAMES[type(outcome)], *outcome)
 
 
-def outcome_from_flat(flat: list[Any]) -> OperationOutcome:
-    """The inverse of `flat_outcome`."""
+def outcome_from_wire(flat: list[Any]) -> OperationOutcome:
+    """The inverse of `outcome_to_wire`."""
     return _TYPES[flat[0]](*flat[1:])
 
 
 # -- a store in pieces -------------------------------------------------------------------------------------
 
 
-def dated_pieces(writes: Iterable[Write]) -> Iterator[bytes]:
+def dated_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
     """These writes with their timestamps, in pieces. Each piece is a packed list `[[key, value, timestamp], …]`."""
-    for piece in in_pieces(writes):
+    for piece in in_chunks(writes):
         yield msgpack.packb([write[:3] for write in piece])
 
 
-def brief_pieces(writes: Iterable[Write], longest: int) -> Iterator[bytes]:
+def brief_chunks(writes: Iterable[Write], longest: int) -> Iterator[bytes]:
     """These writes with values cut to *longest* bytes: packed lists `[[key, value, timestamp, whole size], …]`."""
-    for piece in in_pieces(writes):
+    for piece in in_chunks(writes):
         yield msgpack.packb([[key, value[:longest], stamp, len(value)] for key, value, stamp, *_ in piece])
 
 
-def in_pieces(writes: Iterable[Write]) -> Iterator[list[Write]]:
-    """These writes in lists, none of which is much larger than `PIECE_BYTES`, but for a large value."""
+def in_chunks(writes: Iterable[Write]) -> Iterator[list[Write]]:
+    """These writes in lists, none of which is much larger than `STORE_CHUNK_BYTES`, but for a large value."""
     piece: list[Write] = []
     size = 0
     for write in writes:
         piece.append(write)
         size += write.size
-        if size >= PIECE_BYTES:
+        if size >= STORE_CHUNK_BYTES:
             yield piece
             piece, size = [], 0
     if piece:

@@ -18,7 +18,7 @@ from formats.messages import (
     Unsatisfied,
     Value,
     Write,
-    in_pieces,
+    in_chunks,
 )
 
 
@@ -34,7 +34,7 @@ def answer_line(key: bytes, answer: Any) -> tuple[bytes, ...]:
 
 def store_lines(writes: Iterable[Write]) -> Iterator[bytes]:
     """The lines that printStore prints for these writes, in pieces."""
-    for piece in in_pieces(writes):
+    for piece in in_chunks(writes):
         yield b"".join([part for write in piece for part in line(write.key, write.value)])
 
 

@@ -58,7 +58,7 @@ def visible(text: str) -> str:
     return _ACTING.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
 
 
-class NotText(Exception):
+class NotTextError(Exception):
     """What should be text is something else, which the message names."""
 
 
@@ -71,7 +71,7 @@ class Decoder:
         self._is_known = False
 
     def decode(self, data: bytes, final: bool = False) -> bytes:
-        """The next bytes in UTF-8. Raises NotText.
+        """The next bytes in UTF-8. Raises NotTextError.
 
         The first few may be held back until there are enough to tell what they are, but never a whole line.
         """
@@ -89,7 +89,7 @@ class Decoder:
     def _begin(self, data: bytes) -> bytes:
         for pattern, what in _NO_TEXT:
             if re.match(pattern, data):
-                raise NotText(f"this is {what}, and no plain text; save it as plain text")
+                raise NotTextError(f"this is {what}, and no plain text; save it as plain text")
         for mark, encoding in _ENCODINGS:
             if data.startswith(mark):
                 self._decoder = codecs.getincrementaldecoder(encoding)("replace")
@@ -98,7 +98,7 @@ class Decoder:
 
 
 def lines_of(file: BinaryIO) -> Iterator[bytes]:
-    """The lines of a text with their ends, in its clean form; the last may have none. Raises NotText, OSError."""
+    """The lines of a text with their ends, in its clean form; the last may have none. Raises NotTextError, OSError."""
     decoder, rest = Decoder(), b""
     while True:
         data = file.read(1 << 20)
@@ -112,7 +112,7 @@ def lines_of(file: BinaryIO) -> Iterator[bytes]:
 
 
 def clean(data: bytes) -> bytes:
-    """The clean form of a whole text: UTF-8 without marks, in which each line ends in LF. Raises NotText."""
+    """The clean form of a whole text: UTF-8 without marks, in which each line ends in LF. Raises NotTextError."""
     data = Decoder().decode(data, final=True).removesuffix(b"\x1a")  # Ctrl-Z, with which DOS ended files
     data = data.replace(b"\r\n", b"\n") if b"\n" in data else data.replace(b"\r", b"\n")
     data = data.removeprefix(MARK).replace(b"\n" + MARK, b"\n")

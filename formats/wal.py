@@ -104,7 +104,7 @@ def file_header(what: str, generation: int, lineage: int, before: int = 0) -> by
     return packed
 
 
-def group_body(group: int, delta: bytes) -> bytes:
+def batch_body(group: int, delta: bytes) -> bytes:
     """The body of a record of kind 'G'."""
     return _GROUP.pack(group) + delta
 
@@ -282,7 +282,7 @@ class Scan:
         numbers = (_GROUP.unpack(group)[0] for group in groups)
         return max(self.lineage or 0, max(numbers, default=0), max(map(largest_in, self.deltas()), default=0))
 
-    def last_group(self) -> tuple[int, int] | None:
+    def last_batch(self) -> tuple[int, int] | None:
         """The number and the offset of the group whose record is the last of the file; None if another one is."""
         if not self.records or self.records[-1][0] != b"G":
             return None

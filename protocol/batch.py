@@ -58,15 +58,15 @@ from model import Decision, Model
 from protocol.session import Session
 from vector_clock import Version
 
-GROUP_STEPS = 5000
-GROUP_BYTES = 1 << 20
+BATCH_STEPS = 5000
+BATCH_BYTES = 1 << 20
 """How many commands, and about how many bytes of keys and values, are under way at once at most."""
 
 ANSWER_BYTES = 16 << 20
 """About how many bytes of values a server may answer to one group. A larger group is given up."""
 
 
-def may_take_part(connections: Sequence[int], is_running: Callable[[int], bool]) -> bool:
+def can_batch(connections: Sequence[int], is_running: Callable[[int], bool]) -> bool:
     """Whether the puts and gets of a client with these connections may be in a group.
 
     The client must have exactly one connection, to a running server. A client with several connections may fail over in
@@ -100,7 +100,7 @@ def answer_to_one(answers: Answers) -> tuple[Any, Version | None]:
     return next(iter(gets), None), seen
 
 
-class ServerGroup:
+class ServerBatch:
     """The parts of one group that fall to one server."""
 
     def __init__(self, number: int, members: int, answer_bytes: int) -> None:
@@ -144,7 +144,7 @@ class ServerGroup:
         return self._answers.get(session)
 
 
-class ServerGroups:
+class ServerBatches:
     """A server's side of all groups: the latest one, and whether exchanges are held because of it."""
 
     def __init__(self, holds: bool, answer_bytes: int = ANSWER_BYTES) -> None:
@@ -156,26 +156,26 @@ class ServerGroups:
         """Whether exchanges have to wait until `release` is called."""
         self._holds = holds
         self._answer_bytes = answer_bytes
-        self._latest = ServerGroup(0, 0, 0)  # there is none yet: numbers are above 0
+        self._latest = ServerBatch(0, 0, 0)  # there is none yet: numbers are above 0
 
-    def of(self, number: int, members: int) -> ServerGroup | None:
+    def of(self, number: int, members: int) -> ServerBatch | None:
         """The group with this *number*, for a part of it; None if that group is closed or is older than the latest.
 
         A number that is larger than that of the latest group begins a new group, with this many *members*.
         """
         if number > self._latest.number:
-            self._latest = ServerGroup(number, members, self._answer_bytes)
+            self._latest = ServerBatch(number, members, self._answer_bytes)
             self.held = self._holds
         group = self._latest
         return group if group.number == number and not group.closed else None
 
     def answers(self, number: int, session: int) -> Answers | None:
-        """The answers to a session in the group *number*, as `ServerGroup.answers` returns them.
+        """The answers to a session in the group *number*, as `ServerBatch.answers` returns them.
 
         A group that has not been carried out is given up, also if none of its parts has arrived.
         """
         if number > self._latest.number:
-            self._latest = ServerGroup(number, 0, 0)
+            self._latest = ServerBatch(number, 0, 0)
         if number != self._latest.number:
             return None
         self._latest.give_up()
@@ -189,7 +189,7 @@ class ServerGroups:
 # -- the client's side -------------------------------------------------------------------------------------
 
 
-class Part:
+class SubBatch:
     """The part of a group that belongs to one session."""
 
     def __init__(self, session: Session, keys: bytes, rest: bytes) -> None:
@@ -243,19 +243,19 @@ class Calls(Protocol):
         """Make sure that a client is dead."""
 
     def answers_of(self, server: int, number: int, client: int) -> list[Any] | None:
-        """The answers to a client's gets, as its server has them (`ServerGroups.answers`). None also if it is lost."""
+        """The answers to a client's gets, as its server has them (`ServerBatches.answers`). None also if it is lost."""
 
     def is_running(self, server: int) -> bool:
         """Whether a server has not been lost."""
 
-    def take_back(self, server: int, loss: str, number: int) -> None:
+    def roll_back(self, server: int, loss: str, number: int) -> None:
         """Make sure that a server is dead and that its log does not end with the record of the group *number*."""
 
     def undo(self, client: int) -> None:
-        """Have a client forget its part (`Part.undo`)."""
+        """Have a client forget its part (`SubBatch.undo`)."""
 
 
-class GatheredPart(NamedTuple):
+class GatheredSubBatch(NamedTuple):
     """A client's part of a group, as the master gathers it: in columns, one entry for each command."""
 
     keys: list[bytes]
@@ -265,14 +265,14 @@ class GatheredPart(NamedTuple):
     """The position of each command in the group."""
 
 
-class Group:
+class Batch:
     """The master's side of a group. `add` gathers its commands; then it is started, and finished.
 
     Its methods block as long as those of the `Calls` that they are given.
     """
 
     def __init__(self) -> None:
-        self.parts: dict[int, GatheredPart] = {}
+        self.parts: dict[int, GatheredSubBatch] = {}
         """By client."""
         self.size = 0
         """How many commands it has."""
@@ -289,7 +289,7 @@ class Group:
         """Add a put of a client, or a get where *value* is None."""
         part = self.parts.get(client)
         if part is None:
-            part = self.parts[client] = GatheredPart([], [], [])
+            part = self.parts[client] = GatheredSubBatch([], [], [])
         part.keys.append(key)
         part.values.append(value)
         part.places.append(self.size)
@@ -326,7 +326,7 @@ class Group:
             calls.kill_client(client)
             self._ask_server_of(client, calls, answered, lost)
         for server, loss in lost.items():
-            calls.take_back(server, loss, self._number)
+            calls.roll_back(server, loss, self._number)
             for client in self.members[server]:
                 if answered.pop(client, None) is not None and client not in dead:
                     calls.undo(client)

@@ -19,7 +19,7 @@ INTERVAL_SECONDS = 1.0
 PATIENCE_INTERVALS = 5
 """After how many intervals news is passed on, even if there is still more arriving."""
 
-GOSSIP_PATIENCE_SECONDS = 2.0
+GOSSIP_TIMEOUT_SECONDS = 2.0
 """How long a neighbour may be silent in gossip before it is the turn of the others. It is asked again later."""
 
 

@@ -62,12 +62,12 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Any, NamedTuple, Protocol
 
-from formats import messages
+from formats import validation
 from formats.messages import Operation, Write
 from model import Decision, Model, Pull, pack_delta, unpack_delta
-from protocol.batch import ANSWER_BYTES, ServerGroups
+from protocol.batch import ANSWER_BYTES, ServerBatches
 from protocol.gossip_timer import GossipTimer
-from protocol.shaping import NO_SHAPE, Lanes, Shape
+from protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import ENTRIES, Router
 from vector_clock import Context, Replica
 
@@ -93,30 +93,30 @@ class Link(NamedTuple):
     started: int
     """When the neighbour was started (`router.Links.started`)."""
     address: str
-    lanes: Lanes | None = None
+    lanes: LinkChannels | None = None
     """How messages cross the link, if it has a shape."""
 
 
-class NotLinked(Exception):
+class NotLinkedError(Exception):
     """The two servers are not neighbours, according to at least one of them."""
 
 
-class Knowledge(NamedTuple):
+class PeerKnowledge(NamedTuple):
     """What a server knows: the context of its replica, and the number of its copy of the book."""
 
     context: Context
     number: int
 
-    def includes(self, other: Knowledge) -> bool:
+    def includes(self, other: PeerKnowledge) -> bool:
         """Whether whoever knows this knows the other, too."""
         return self.number >= other.number and self.context.includes(other.context)
 
 
-class Held(Exception):
+class HeldError(Exception):
     """A step of an exchange was taken while a group holds exchanges. The caller should have waited."""
 
 
-class Answer(NamedTuple):
+class GossipAnswer(NamedTuple):
     """A neighbour's answer to a request of an exchange."""
 
     pull: list[Any] | None
@@ -129,26 +129,26 @@ class Answer(NamedTuple):
     """The entries of the book that the asking server lacks."""
 
     @classmethod
-    def from_bytes(cls, packed: bytes) -> Answer:
+    def from_bytes(cls, packed: bytes) -> GossipAnswer:
         """The answer in these bytes: the packed result of `Peer.answer_pull`. Raises ValueError or TypeError."""
-        pull, number, entries = messages.unpack(packed, _is_answer)
+        pull, number, entries = validation.unpack(packed, _is_answer)
         return cls(pull, *(unpack_delta(pull[0]) if pull else ([], None)), number, entries)
 
 
 def unpack_request(packed: bytes) -> list[Any]:
     """The request in these bytes: the packed result of `Exchange.request`. Raises ValueError for anything else."""
-    request: list[Any] = messages.unpack(packed, _is_request)
+    request: list[Any] = validation.unpack(packed, _is_request)
     return request
 
 
 def unpack_entries(packed: bytes) -> list[Any]:
     """Entries of the book in these bytes: the packed result of `Links.since`. Raises ValueError for anything else."""
-    entries: list[Any] = messages.unpack(packed, _are_entries)
+    entries: list[Any] = validation.unpack(packed, _are_entries)
     return entries
 
 
-_are_entries = messages.checker(ENTRIES)
-_is_request = messages.checker(
+_are_entries = validation.checker(ENTRIES)
+_is_request = validation.checker(
     tuple[
         int,
         int,
@@ -158,7 +158,7 @@ _is_request = messages.checker(
         tuple[tuple[list[tuple[int, int, int]], list[tuple[int, int, list[int]]]], tuple[int, int, int] | None],
     ]
 )
-_is_answer = messages.checker(tuple[tuple[bytes, tuple[int, int, int] | None] | None, int, ENTRIES])
+_is_answer = validation.checker(tuple[tuple[bytes, tuple[int, int, int] | None] | None, int, ENTRIES])
 
 
 # -- the server --------------------------------------------------------------------------------------------
@@ -174,30 +174,32 @@ class Peer:
         self,
         replica: Replica,
         gossip_interval: float,
-        group_limit: int = ANSWER_BYTES,
+        batch_limit: int = ANSWER_BYTES,
         shape: Shape = NO_SHAPE,
         seed: int = 0,
     ) -> None:
         """*gossip_interval*: in seconds; 0 for a server that never gossips.
 
-        *group_limit*: the *answer_bytes* of `protocol.batch.ServerGroups`. *shape*: that of links that get no other.
+        *batch_limit*: the *answer_bytes* of `protocol.batch.ServerBatches`. *shape*: that of links that get no other.
         *seed*: what the delays and losses of all links are drawn from.
         """
         self.model = Model(replica)
         self.router = Router(replica.server)
-        self.groups = ServerGroups(gossip_interval > 0, group_limit)
+        self.groups = ServerBatches(gossip_interval > 0, batch_limit)
         self._links: dict[int, Link] = {}  # those that have been needed so far
         self._shape = shape
         self._seed = seed
-        self._lanes: dict[int, Lanes | None] = {}  # neighbour -> how messages cross the link, also while there is none
+        self._lanes: dict[
+            int, LinkChannels | None
+        ] = {}  # neighbour -> how messages cross the link, also while there is none
         self._log: Log
-        self._ends_with_group = False  # whether the log ends with a group that the master may still take back
+        self._ends_with_batch = False  # whether the log ends with a group that the master may still take back
         self._gossips = gossip_interval > 0
         self._timer = GossipTimer(gossip_interval)
         self._ahead: set[int] = set()  # neighbours that have shown that they know something more than this server
         self._failed: set[int] = set()  # neighbours with which the last exchange has failed
         self._may_have_news: set[int] = set()  # neighbours of both kinds whose turn has come, but not yet the exchange
-        self._knowledge: dict[int, Knowledge] = {}  # neighbour -> what it knows, or will ask for
+        self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows, or will ask for
 
     # -- start ---------------------------------------------------------------------------------------------
 
@@ -227,13 +229,13 @@ class Peer:
             self._log.append(pack_delta(decision.writes), self.model, group)
             self.model.take(decision)
             self._note_news(now)
-        self._ends_with_group = group is not None and bool(decision.writes)
+        self._ends_with_batch = group is not None and bool(decision.writes)
         return decision
 
-    def release_group(self) -> None:
+    def release_batch(self) -> None:
         """Settle the latest group, which is complete at all servers: exchanges may go on."""
         self.groups.release()
-        self._ends_with_group = False
+        self._ends_with_batch = False
 
     def renew_log(self) -> bool:
         """Replace the log after a sync has failed. Returns False if this must wait until a group is settled.
@@ -241,7 +243,7 @@ class Peer:
         In the new log, the writes of the group would not be separate from the others, so the master could not take them
         back.
         """
-        if self._ends_with_group:
+        if self._ends_with_batch:
             return False
         self._log.renew(self.model)
         return True
@@ -282,9 +284,9 @@ class Peer:
             self._links[neighbour] = Link(links.started(neighbour), links.address(neighbour), lanes)
         return self._links.get(neighbour)
 
-    def _lanes_to(self, neighbour: int) -> Lanes | None:
+    def _lanes_to(self, neighbour: int) -> LinkChannels | None:
         if neighbour not in self._lanes:
-            self._lanes[neighbour] = Lanes.changed(None, self._shape, self._seed, self.router.server, neighbour)
+            self._lanes[neighbour] = LinkChannels.changed(None, self._shape, self._seed, self.router.server, neighbour)
         return self._lanes[neighbour]
 
     def shape(self, neighbour: int, shape: Shape) -> None:
@@ -293,7 +295,7 @@ class Peer:
         An exchange that is under way over a link whose shape changes has failed, as if its messages were lost.
         """
         known = self._lanes_to(neighbour)
-        lanes = self._lanes[neighbour] = Lanes.changed(known, shape, self._seed, self.router.server, neighbour)
+        lanes = self._lanes[neighbour] = LinkChannels.changed(known, shape, self._seed, self.router.server, neighbour)
         link = self._links.get(neighbour)
         if link is not None and lanes is not known:
             self._links[neighbour] = link._replace(lanes=lanes)
@@ -303,7 +305,7 @@ class Peer:
     def answer_pull(self, request: list[Any], now: float) -> list[Any] | None:
         """The answer to an `Exchange.request`: `[Model.answer or nil, the number of this copy of the book, entries]`.
 
-        None if the server that asks is not a neighbour. Raises Held.
+        None if the server that asks is not a neighbour. Raises HeldError.
         """
         self._check_not_held()
         neighbour, started, is_gossip, number, entries, pull_request = request
@@ -314,38 +316,38 @@ class Peer:
         if started != links.started(neighbour) or self.link(neighbour) is None:
             return None
         if is_gossip and self._gossips:
-            theirs = self._knowledge[neighbour] = Knowledge(Context.from_flat(pull_request[0]), number)
+            theirs = self._knowledge[neighbour] = PeerKnowledge(Context.from_wire(pull_request[0]), number)
             if not self._known().includes(theirs):
                 self._ahead.add(neighbour)
         return [self.model.answer(pull_request), links.number, links.since(number)]
 
-    def _known(self) -> Knowledge:
+    def _known(self) -> PeerKnowledge:
         """What this server knows. It changes with the server; `Exchange` has a copy."""
-        return Knowledge(self.model.context, self.router.links.number)
+        return PeerKnowledge(self.model.context, self.router.links.number)
 
     def exchange(self, neighbour: int, is_gossip: bool = False) -> Exchange:
-        """A new exchange, which fetches what a neighbour has and this server lacks. Raises NotLinked."""
+        """A new exchange, which fetches what a neighbour has and this server lacks. Raises NotLinkedError."""
         link = self.link(neighbour)
         if link is None:
-            raise NotLinked
+            raise NotLinkedError
         return Exchange(self, neighbour, link, is_gossip)
 
-    def take_in(self, answer: Answer, now: float) -> None:
+    def take_in(self, answer: GossipAnswer, now: float) -> None:
         """Log and apply a neighbour's answer. It does no harm to do this twice, or late.
 
-        Raises Held, and what the log raises; then nothing has changed.
+        Raises HeldError, and what the log raises; then nothing has changed.
         """
         self._check_not_held()
         if answer.pull is not None and self.model.is_news(answer.writes, answer.context):
             self._log.append(answer.pull[0], self.model)
             self.model.apply(answer.writes, answer.context)
-            self._ends_with_group = False
+            self._ends_with_batch = False
             self._note_news(now)
         self.learn_links(answer.entries, now)
 
     def _check_not_held(self) -> None:
         if self.groups.held:
-            raise Held
+            raise HeldError
 
     # -- gossip --------------------------------------------------------------------------------------------
 
@@ -376,7 +378,7 @@ class Peer:
         return [*sorted((found | ahead) - failed), *sorted(failed)]
 
     def gossip(self, neighbour: int) -> Exchange | None:
-        """A new exchange with a partner; None if it could bring nothing new to either side. Raises NotLinked."""
+        """A new exchange with a partner; None if it could bring nothing new to either side. Raises NotLinkedError."""
         if neighbour not in self._may_have_news and self._knows_all(neighbour):
             return None
         exchange = self.exchange(neighbour, is_gossip=True)
@@ -412,7 +414,7 @@ class Exchange:
     def __init__(self, peer: Peer, neighbour: int, link: Link, is_gossip: bool) -> None:
         self.neighbour = neighbour
         self.link = link
-        self.shown = Knowledge(peer.model.context.copy(), peer.router.links.number)
+        self.shown = PeerKnowledge(peer.model.context.copy(), peer.router.links.number)
         """What the neighbour learns of what this server knows."""
         self._peer = peer
         self._pull = Pull(peer.model)
@@ -425,7 +427,7 @@ class Exchange:
         return self._pull.done
 
     def request(self) -> list[Any]:
-        """The next request. Raises Held.
+        """The next request. Raises HeldError.
 
         It is `[who asks, when that was started, whether it is gossip, the number of its copy of the book, entries for a
         neighbour that does not know it, Pull.request]`.
@@ -436,20 +438,20 @@ class Exchange:
         entries = [] if self._number is None else links.since(self._number)
         return [server, links.started(server), self._is_gossip, links.number, entries, self._pull.request()]
 
-    def receive(self, answer: Answer | None, now: float) -> None:
+    def receive(self, answer: GossipAnswer | None, now: float) -> None:
         """Log and apply the answer to the last request; None is the answer of a server that is not a neighbour.
 
-        Raises NotLinked, Held, and what the log raises. The earlier answers of the exchange remain in effect.
+        Raises NotLinkedError, Held, and what the log raises. The earlier answers of the exchange remain in effect.
         """
         if answer is None or self._peer.link(self.neighbour) is not self.link:
-            raise NotLinked
+            raise NotLinkedError
         if answer.pull is not None:
             self._pull.receive(answer.pull)
             self._peer.take_in(answer, now)
         elif self._number is None:
             self._number = answer.number
         else:
-            raise NotLinked  # it was told already who asks
+            raise NotLinkedError  # it was told already who asks
 
 
 class GossipLoop:
@@ -479,7 +481,7 @@ class GossipLoop:
                 continue
             try:
                 exchange = self._peer.gossip(neighbour)
-            except NotLinked:
+            except NotLinkedError:
                 continue  # the link was broken meanwhile
             if exchange is not None:
                 self.under_way[neighbour] = exchange

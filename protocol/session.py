@@ -27,11 +27,11 @@ from formats.messages import (
 from vector_clock import Version
 
 
-class Refused(Exception):
+class RefusedError(Exception):
     """The server could not carry out the operation, for instance because its disk is full. The text says why."""
 
 
-class ServerLost(Exception):
+class ServerLostError(Exception):
     """The server gave no answer, and counts as down from now on.
 
     *cut_short*: whether it may have carried out the operation.
@@ -46,7 +46,7 @@ Ask = Callable[[int, Operation], tuple[Any, Version | None]]
 """A function that has a server carry out an operation; returns the answer to a get (`messages.answer_to_get`), and what
 the session has seen of the key afterwards.
 
-It may block. It raises Refused or ServerLost if there is no answer.
+It may block. It raises RefusedError or ServerLost if there is no answer.
 """
 
 
@@ -105,11 +105,11 @@ class Session:
         for server in self.usable:
             try:
                 answer, seen = ask(server, operation)
-            except Refused as refusal:
+            except RefusedError as refusal:
                 if cut_short and value is not None:  # a server that was lost may have stored it
                     return UncertainPut(timestamp)
                 return Refusal(f"server {server}: {refusal}")
-            except ServerLost as loss:
+            except ServerLostError as loss:
                 self.mark(server, False)
                 cut_short = cut_short or loss.cut_short
             else:

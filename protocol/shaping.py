@@ -114,7 +114,7 @@ def _written(seconds: float) -> str:
 # -- messages ----------------------------------------------------------------------------------------------
 
 
-class Fate(NamedTuple):
+class Delivery(NamedTuple):
     """What becomes of a message that is sent now."""
 
     lost: bool
@@ -122,7 +122,7 @@ class Fate(NamedTuple):
     """When it arrives; if it is lost, when it can be sent again."""
 
 
-class Lane:
+class LinkChannel:
     """The messages in one direction of a link, between a process that calls and one that answers."""
 
     def __init__(self, shape: Shape, seed: str) -> None:
@@ -131,31 +131,33 @@ class Lane:
         self._random = Random(seed)
         self._last = float("-inf")  # when the last of the messages that are under way arrives
 
-    def send(self, now: float, losses: int = 0) -> Fate:
+    def send(self, now: float, losses: int = 0) -> Delivery:
         """Send a message, which has been lost *losses* times before; returns its fate."""
         lost = self._random.random() < self.shape.loss
         delay = self.shape.delay + self.shape.jitter * self._random.uniform(-1.0, 1.0)
         if lost and losses < MOST_LOSSES:
-            return Fate(True, now + RETRANSMISSION_SECONDS)
+            return Delivery(True, now + RETRANSMISSION_SECONDS)
         self._last = max(self._last, now + delay)
-        return Fate(False, self._last)
+        return Delivery(False, self._last)
 
     def clear(self) -> None:
         """Forget the messages that are under way: the link has been broken, and nothing waits for them."""
         self._last = float("-inf")
 
 
-class Lanes:
+class LinkChannels:
     """The two directions of a link, for the calls that one of its ends makes."""
 
     def __init__(self, shape: Shape, seed: int, caller: int, called: int) -> None:
         """*seed*: that of the run. *caller*, *called*: the ids of the two ends."""
         self.shape = shape
-        self.calls = Lane(shape, f"{seed}: {caller} calls {called}")
-        self.answers = Lane(shape, f"{seed}: {called} answers {caller}")
+        self.calls = LinkChannel(shape, f"{seed}: {caller} calls {called}")
+        self.answers = LinkChannel(shape, f"{seed}: {called} answers {caller}")
 
     @classmethod
-    def changed(cls, known: Lanes | None, shape: Shape, seed: int, caller: int, called: int) -> Lanes | None:
+    def changed(
+        cls, known: LinkChannels | None, shape: Shape, seed: int, caller: int, called: int
+    ) -> LinkChannels | None:
         """The lanes of a link that gets a shape: those *known* from before, if the shape is the same; None for none."""
         if shape == NO_SHAPE:
             return None

@@ -36,7 +36,7 @@ from rpyc.core import brine, consts
 from rpyc.core.channel import Channel as RpycChannel
 from rpyc.core.stream import Stream
 
-from formats import messages
+from formats import validation
 from rpc import tracing
 
 MAX_MESSAGE = 80 << 20
@@ -57,26 +57,26 @@ NO_ROOM_SECONDS = 0.1
 # -- how a call can fail -----------------------------------------------------------------------------------
 
 
-class Failure(Exception):
+class CallError(Exception):
     """A call that has no answer: the connection ended while it was under way, so it may have been carried out."""
 
 
-class Unreachable(Failure):
+class UnreachableError(CallError):
     """No connection could be made, so the call was not carried out."""
 
 
-class Silent(Failure):
+class UnresponsiveError(CallError):
     """There was no answer in time, or the peer did not take the whole call; it may still carry the call out."""
 
 
-class NoRoom(Unreachable):
+class ResourceLimitError(UnreachableError):
     """No thread, process or descriptor was left for the call. It was not carried out; it may succeed later.
 
     The text says what there was no room for, and on which side.
     """
 
 
-class RemoteError(Failure):
+class RemoteError(CallError):
     """The other side failed as it never should, or its answer was not an answer to the call; the text says how."""
 
 
@@ -91,7 +91,7 @@ def why(error: BaseException) -> str:
 # -- interrupting a wait -----------------------------------------------------------------------------------
 
 
-class Interrupted(Exception):
+class CallInterruptedError(Exception):
     """Waiting was given up, by a byte on the descriptor given to `interrupt_by`."""
 
 
@@ -112,7 +112,7 @@ def interrupt_by(fd: int | None) -> None:
 def check_interrupt() -> None:
     """Raise Interrupted if waiting is to be given up, for whoever waits for something else than an answer."""
     if _interrupt_fd is not None and select.select([_interrupt_fd], [], [], 0)[0]:
-        raise Interrupted
+        raise CallInterruptedError
 
 
 def interrupt_taken() -> None:
@@ -129,7 +129,7 @@ def _milliseconds(seconds: float) -> float:
     return min(max(0.0, seconds), 1e6) * 1000
 
 
-class Stalled(EOFError):
+class StalledError(EOFError):
     """The peer has been silent for too long in the middle of a message; the connection is closed."""
 
 
@@ -185,7 +185,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         return self._sock is None or bool(self._ended.poll(0))
 
     def poll(self, timeout: Any) -> bool:
-        """Wait for data, and return whether there is some; *timeout* is a `rpyc.lib.Timeout`. Raises Interrupted.
+        """Wait for data, and return whether there is some; *timeout* is a `rpyc.lib.Timeout`. Raises CallInterruptedError.
 
         A look that waits for nothing is not interrupted.
         """
@@ -195,7 +195,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         seconds = timeout.timeleft()
         ready = {fd for fd, _ in self._readable.poll(None if seconds is None else _milliseconds(seconds))}
         if ready == {self._interrupt_fd} and seconds != 0:
-            raise Interrupted
+            raise CallInterruptedError
         return bool(ready - {self._interrupt_fd})
 
     def read(self, count: int) -> bytes:
@@ -259,7 +259,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         poller.register(self._open(), event)
         if not poller.poll(_milliseconds(self.patience)):
             self.close()
-            raise Stalled("silence in the middle of a message")
+            raise StalledError("silence in the middle of a message")
 
     def fail(self, why: str) -> NoReturn:
         """Close, and raise EOFError."""
@@ -389,12 +389,12 @@ class _Connection(rpyc.Connection):  # type: ignore[misc]
     def _box_exc(self, kind: type[BaseException], error: BaseException, _: object) -> tuple[Any, ...]:
         return _boxed_error(error)
 
-    def _unbox_exc(self, raw: Any) -> Failure:
+    def _unbox_exc(self, raw: Any) -> CallError:
         """The failure for an error of the other side. (RPyC would make a class for each name that a peer sends.)"""
         (_, name), args = raw[:2]
         text = " ".join(map(str, args)).partition("\n")[0][:MAX_ERROR_TEXT]
-        if name == NoRoom.__name__:
-            return NoRoom(text)
+        if name == ResourceLimitError.__name__:
+            return ResourceLimitError(text)
         return RemoteError(text if name == MemoryError.__name__ else f"{str(name)[:MAX_ERROR_TEXT]}: {text}")
 
 
@@ -402,10 +402,10 @@ def _boxed_error(error: BaseException) -> tuple[Any, ...]:
     return (type(error).__module__, type(error).__name__), (why(error)[:MAX_ERROR_TEXT],), (), ""
 
 
-class Farewell(EOFError):
+class ClosedByPeerError(EOFError):
     """The peer has said why it ends the connection."""
 
-    def __init__(self, reason: Failure) -> None:
+    def __init__(self, reason: CallError) -> None:
         super().__init__(str(reason))
         self.reason = reason
 
@@ -420,21 +420,21 @@ def farewell_message(error: BaseException) -> bytes:
     return Channel.FRAME_HEADER.pack(len(data), 0) + data + Channel.FLUSHER  # type: ignore[no-any-return]
 
 
-def _take_farewell(_: bool, reason: Failure) -> None:
-    raise Farewell(reason)
+def _take_farewell(_: bool, reason: CallError) -> None:
+    raise ClosedByPeerError(reason)
 
 
-_is_stamp = messages.checker(tracing.Stamp)
+_is_stamp = validation.checker(tracing.Stamp)
 
 
 class Service(rpyc.Service):  # type: ignore[misc]
     """What one side of a connection offers: its methods named exposed_…. This base class has none.
 
-    Their parameters are annotated with hints that `messages.checker` understands, and are checked before each call.
+    Their parameters are annotated with hints that `validation.checker` understands, and are checked before each call.
     """
 
     _protocol = _Connection
-    _parameters: dict[str, messages.Check] = {}  # noqa: RUF012 - each class makes its own
+    _parameters: dict[str, validation.Check] = {}  # noqa: RUF012 - each class makes its own
     """The checks of the arguments, by the name of the method."""
 
     def __init_subclass__(cls) -> None:
@@ -444,7 +444,7 @@ class Service(rpyc.Service):  # type: ignore[misc]
                 hints = get_type_hints(method)
                 hints.pop("return", None)
                 expected = GenericAlias(tuple, tuple(hints.values()))
-                cls._parameters[name.removeprefix("exposed_")] = messages.checker(expected)
+                cls._parameters[name.removeprefix("exposed_")] = validation.checker(expected)
 
     def called(self, name: str, args: tuple[Any, ...]) -> Any:
         """What the method *name* returns. Raises what it raises, and TypeError if it can't be called like this.

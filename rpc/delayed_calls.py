@@ -10,7 +10,7 @@ is due to arrive at the other side, and takes notice of the answer when that is 
 longer than without a delay, nothing of its own waits, and no time-out has to allow for the link.
 
 A call is a generator, which yields the time at which it goes on. So one thread can have many of them under way: a
-server's gossip (`Courier`), in which a slow link does not hold up the others. A client has one, for which it waits
+server's gossip (`CallScheduler`), in which a slow link does not hold up the others. A client has one, for which it waits
 (`wait_out`). No lock is held meanwhile.
 """
 
@@ -22,23 +22,23 @@ from collections.abc import Callable, Collection, Generator, Iterator
 from typing import Any
 
 from protocol.peer import Exchange
-from protocol.shaping import Fate, Lane, Lanes
+from protocol.shaping import Delivery, LinkChannel, LinkChannels
 from rpc import tracing, transport
 
-Send = Callable[[Lane, int], Fate]
-"""A function that sends a message over a lane now, which has been lost so many times before, as `Lane.send`."""
+Send = Callable[[LinkChannel, int], Delivery]
+"""A function that sends a message over a lane now, which has been lost so many times before, as `LinkChannel.send`."""
 
 AT_ONCE = float("-inf")
 """The time at which a step goes on that waits for nothing."""
 
 
-class Displaced(Exception):
+class DisplacedError(Exception):
     """Waiting for a call was given up, since somebody has asked for something else meanwhile."""
 
 
 def call(
     connect: Callable[[], transport.Remote],
-    lanes: Lanes,
+    lanes: LinkChannels,
     send: Send,
     patient: bool,
     called: str,
@@ -54,10 +54,10 @@ def call(
     stamp = tracing.stamp("call", name) if tracing.on else None
     try:
         yield from _cross(lanes.calls, send, patient, ["call", name, called, stamp])
-    except transport.Unreachable:
+    except transport.UnreachableError:
         raise
-    except transport.Failure as failure:
-        raise transport.Unreachable(str(failure)) from failure
+    except transport.CallError as failure:
+        raise transport.UnreachableError(str(failure)) from failure
     pending = connect().send(name, *args, stamp=stamp)
     answer = pending.receive()
     yield from _cross(lanes.answers, send, patient, ["answer", name, called, pending.stamp])
@@ -65,7 +65,7 @@ def call(
     return answer
 
 
-def _cross(lane: Lane, send: Send, patient: bool, told: list[Any]) -> Iterator[float]:
+def _cross(lane: LinkChannel, send: Send, patient: bool, told: list[Any]) -> Iterator[float]:
     losses = 0
     while True:
         fate = send(lane, losses)
@@ -75,11 +75,11 @@ def _cross(lane: Lane, send: Send, patient: bool, told: list[Any]) -> Iterator[f
         if not fate.lost:
             return
         if not patient:
-            raise transport.Failure("a message was lost")
+            raise transport.CallError("a message was lost")
         losses += 1
 
 
-def _trace(fate: Fate, way: str, name: str, called: str, stamp: tracing.Stamp) -> None:
+def _trace(fate: Delivery, way: str, name: str, called: str, stamp: tracing.Stamp) -> None:
     wait = max(0, round((fate.due - time.monotonic()) * 1e9))
     event = "lost" if fate.lost else "delayed"
     tracing.event(event, way=way, name=name, peer=called, number=stamp[1], wait=wait)
@@ -92,7 +92,7 @@ def wait_out(under_way: Generator[float, None, Any], connection: int, others: in
     """Carry out a call, and return its answer. Blocks as long as that takes.
 
     *connection*: the descriptor of the connection that it is made over; when this ends, the call fails. *others*: a
-    descriptor that is readable when there is something else to do; this raises Displaced.
+    descriptor that is readable when there is something else to do; this raises DisplacedError.
     """
     poller = select.poll()
     poller.register(connection, transport.ENDED)
@@ -104,9 +104,9 @@ def wait_out(under_way: Generator[float, None, Any], connection: int, others: in
             events = [descriptor for descriptor, _ in poller.poll(max(0, int(left * 1000)))]
             if others in events:
                 under_way.close()
-                raise Displaced
+                raise DisplacedError
             if connection in events:
-                due = under_way.throw(transport.Failure("the connection has ended"))
+                due = under_way.throw(transport.CallError("the connection has ended"))
             else:
                 time.sleep(max(0.0, due - time.monotonic()))  # less than a millisecond, the unit of poll
                 due = next(under_way)
@@ -117,7 +117,7 @@ def wait_out(under_way: Generator[float, None, Any], connection: int, others: in
 # -- many at a time ----------------------------------------------------------------------------------------
 
 
-class Courier:
+class CallScheduler:
     """The exchanges of one thread that are under way, at most one with each neighbour.
 
     The steps of an exchange are a generator, which yields the time at which to go on.

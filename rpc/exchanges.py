@@ -10,7 +10,7 @@ A link is logical. A connection for it is opened when it is first needed, and cl
 
 Two threads carry out exchanges: the one that gossips, and the one that serves the master. Over a link without a shape,
 an exchange goes on until it is done. Over one with a delay it has to wait, and its thread goes on with others meanwhile
-(`delayed_calls.Courier`). So each thread waits in one place only, which `end_waits` wakes up when a link has changed.
+(`delayed_calls.CallScheduler`). So each thread waits in one place only, which `end_waits` wakes up when a link has changed.
 
 An exchange of stabilize goes on only while the master asks for it. So nothing crosses a link after stabilize has ended.
 """
@@ -24,11 +24,11 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from protocol.gossip_timer import GOSSIP_PATIENCE_SECONDS
-from protocol.peer import Answer, Exchange, GossipLoop, Link, NotLinked, Peer
-from protocol.shaping import Fate, Lane
+from protocol.gossip_timer import GOSSIP_TIMEOUT_SECONDS
+from protocol.peer import Exchange, GossipAnswer, GossipLoop, Link, NotLinkedError, Peer
+from protocol.shaping import Delivery, LinkChannel
 from rpc import delayed_calls, tracing, transport
-from rpc.delayed_calls import AT_ONCE, Courier
+from rpc.delayed_calls import AT_ONCE, CallScheduler
 
 KEPT_CONNECTIONS = 8
 """How many connections at most a server keeps open between two rounds of gossip."""
@@ -62,7 +62,7 @@ class Neighbours:
 
             called = f"server {neighbour}"
             return (yield from delayed_calls.call(connect, link.lanes, self._send, patient, called, name, *args))
-        except transport.Failure:
+        except transport.CallError:
             known = self._remotes.get(neighbour)
             if known is not None and known[0] is link:
                 known[1].close()
@@ -138,11 +138,11 @@ class Exchanges:
         self._released = released
         self._appended = appended
         self._for_master = Neighbours(timeout, self._send)
-        self._pulls = Courier()
+        self._pulls = CallScheduler()
         self._pulls_changed = threading.Condition(lock)
-        self._for_gossip = Neighbours(min(timeout, GOSSIP_PATIENCE_SECONDS), self._send)
+        self._for_gossip = Neighbours(min(timeout, GOSSIP_TIMEOUT_SECONDS), self._send)
         self._gossip = GossipLoop(peer)
-        self._gossips = Courier()
+        self._gossips = CallScheduler()
         self._wake = threading.Condition(lock)
         self._wakes_at = float("-inf")  # when the thread that gossips will wake up by itself
 
@@ -181,7 +181,7 @@ class Exchanges:
             request = msgpack.packb(asked)
             packed = yield from neighbours.call(exchange.neighbour, exchange.link, patient, "pull", request)
             try:
-                answer = None if packed is None else Answer.from_bytes(packed)
+                answer = None if packed is None else GossipAnswer.from_bytes(packed)
             except (TypeError, ValueError) as error:
                 raise transport.RemoteError("a malformed answer") from error
             with self._lock:
@@ -192,7 +192,7 @@ class Exchanges:
                     tracing.event("learnt", neighbour=exchange.neighbour, delta=answer.pull[0])
             yield AT_ONCE
 
-    def _send(self, lane: Lane, losses: int) -> Fate:
+    def _send(self, lane: LinkChannel, losses: int) -> Delivery:
         """Send a message over a link with a shape (`delayed_calls.Send`)."""
         with self._lock:
             return lane.send(time.monotonic(), losses)
@@ -211,13 +211,13 @@ class Exchanges:
         refusal = None
         while refusal is None and self._await_pull(deadline):
             ended, failure = self._pulls.step() or (None, None)
-            if ended is None or failure is None or isinstance(failure, NotLinked):
+            if ended is None or failure is None or isinstance(failure, NotLinkedError):
                 continue
-            if isinstance(failure, transport.NoRoom):
+            if isinstance(failure, transport.ResourceLimitError):
                 refusal = f"no updates can be fetched from server {ended.neighbour}: {failure}"
             elif isinstance(failure, transport.RemoteError):
                 faulty.append((ended.neighbour, str(failure)))
-            elif isinstance(failure, transport.Failure):
+            elif isinstance(failure, transport.CallError):
                 lost.append(ended.neighbour)
             elif isinstance(failure, self._refused):
                 refusal = str(failure)
@@ -264,7 +264,7 @@ class Exchanges:
             with self._lock:
                 if failure is None:
                     self._gossip.done(ended)
-                elif isinstance(failure, (transport.Failure, NotLinked, self._refused)):
+                elif isinstance(failure, (transport.CallError, NotLinkedError, self._refused)):
                     self._gossip.failed(ended, time.monotonic())
                 else:
                     raise failure

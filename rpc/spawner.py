@@ -39,8 +39,8 @@ from typing import Any, Literal, NamedTuple, NoReturn, get_type_hints
 
 from setproctitle import setproctitle
 
-from formats import messages
-from formats.limits import END_PATIENCE_SECONDS
+from formats import validation
+from formats.limits import END_TIMEOUT_SECONDS
 from protocol.batch import ANSWER_BYTES
 from protocol.shaping import NO_SHAPE
 from rpc import process_table, transport
@@ -237,7 +237,7 @@ class SpawnerService(transport.Service):
                 self._children[name] = child  # behind all others
 
     def see_off(self, remove_folders: Callable[[], None]) -> NoReturn:
-        """Wait until all children have ended, `END_PATIENCE_SECONDS` at most, and remove the run's folders."""
+        """Wait until all children have ended, `END_TIMEOUT_SECONDS` at most, and remove the run's folders."""
 
         def finish(*_: object) -> NoReturn:
             remove_folders()
@@ -245,7 +245,7 @@ class SpawnerService(transport.Service):
             raise AssertionError("unreachable")
 
         signal.signal(signal.SIGALRM, finish)
-        signal.setitimer(signal.ITIMER_REAL, END_PATIENCE_SECONDS)
+        signal.setitimer(signal.ITIMER_REAL, END_TIMEOUT_SECONDS)
         for pid, _ in self._children.values():
             os.waitpid(pid, 0)
         signal.setitimer(signal.ITIMER_REAL, 0)
@@ -290,22 +290,22 @@ def start(
     """
     try:
         started = remote.call("start", role, ident, name)
-    except (transport.Interrupted, transport.Silent) as error:
+    except (transport.CallInterruptedError, transport.UnresponsiveError) as error:
         try:
             remote.tell("abandon", name)
-        except transport.Failure:
+        except transport.CallError:
             pass  # who should start it is gone, and every process with it
-        if isinstance(error, transport.Silent):
-            raise transport.Failure(f"{starter} does not answer") from error
+        if isinstance(error, transport.UnresponsiveError):
+            raise transport.CallError(f"{starter} does not answer") from error
         raise
     except transport.RemoteError as error:
-        raise transport.Failure(f"{starter} has failed: {error}{advice}") from error
-    except transport.NoRoom:
+        raise transport.CallError(f"{starter} has failed: {error}{advice}") from error
+    except transport.ResourceLimitError:
         raise
-    except transport.Failure as failure:
-        raise transport.Failure(f"{starter} is gone{advice}") from failure
+    except transport.CallError as failure:
+        raise transport.CallError(f"{starter} is gone{advice}") from failure
     if isinstance(started, str):
-        raise transport.NoRoom(started)
+        raise transport.ResourceLimitError(started)
     pid, address = started
     return pid, address
 
@@ -404,7 +404,7 @@ class Options(NamedTuple):
     timeout: float
     kept: bool
     """Whether the folder outlives the run."""
-    group_limit: int = ANSWER_BYTES
+    batch_limit: int = ANSWER_BYTES
     """A group whose answers contain more bytes than this is given up. Only tests set a lower limit."""
     shape: tuple[float, float, float] = NO_SHAPE
     """The delay, jitter and loss of links that get no other shape (`delay_and_loss.Shape`)."""
@@ -414,10 +414,10 @@ class Options(NamedTuple):
     @classmethod
     def from_bytes(cls, packed: bytes) -> Options:
         """The options in these bytes: a packed map from names to values. Raises ValueError for anything else."""
-        return cls(**messages.unpack(packed, _are_options, "surrogateescape"))
+        return cls(**validation.unpack(packed, _are_options, "surrogateescape"))
 
 
-_checks = {name: messages.checker(hint) for name, hint in get_type_hints(Options).items()}
+_checks = {name: validation.checker(hint) for name, hint in get_type_hints(Options).items()}
 
 
 def _are_options(value: Any) -> bool:

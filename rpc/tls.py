@@ -32,8 +32,8 @@ import time
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from formats.limits import HOST_SILENT_SECONDS
-from rpc.connection import Listener, NoRoom, Silent, Unreachable, why
+from formats.limits import HOST_TIMEOUT_SECONDS
+from rpc.connection import Listener, ResourceLimitError, UnreachableError, UnresponsiveError, why
 
 HANDSHAKE_SECONDS = 10.0
 """How long a peer may take from connecting until both sides know each other."""
@@ -85,10 +85,10 @@ class _Contexts(NamedTuple):
 
 
 _contexts: _Contexts | None = None
-_host_timeout = HOST_SILENT_SECONDS
+_host_timeout = HOST_TIMEOUT_SECONDS
 
 
-def use(credentials: Credentials, host_timeout: float = HOST_SILENT_SECONDS) -> None:
+def use(credentials: Credentials, host_timeout: float = HOST_TIMEOUT_SECONDS) -> None:
     """Show and accept these certificates from now on, also in processes that are forked later. Raises OSError.
 
     *host_timeout*: after how many seconds without a sign of it a machine is lost.
@@ -256,7 +256,7 @@ def listen(address: str) -> TlsListener:
 
 
 def connect(address: str, timeout: float) -> socket.socket:
-    """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises Unreachable, Silent.
+    """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises UnreachableError, Silent.
 
     Silent: somebody is there, but does not take part. A call to a process that is frozen ends in the same way where it
     needs no handshake.
@@ -267,9 +267,9 @@ def connect(address: str, timeout: float) -> socket.socket:
         contexts = _in_use()
         plain = _new_socket(socket.socket, ip)
     except ValueError as error:
-        raise Unreachable(why(error)) from error
+        raise UnreachableError(why(error)) from error
     except OSError as error:  # no descriptor is left
-        raise NoRoom(f"no connection can be opened: {why(error)}") from error
+        raise ResourceLimitError(f"no connection can be opened: {why(error)}") from error
     try:
         plain.settimeout(timeout)
         plain.connect((ip, port))
@@ -277,16 +277,16 @@ def connect(address: str, timeout: float) -> socket.socket:
         sock = contexts.connecting.wrap_socket(plain, do_handshake_on_connect=False)
     except OSError as error:
         plain.close()
-        raise Unreachable(why(error)) from error
+        raise UnreachableError(why(error)) from error
     try:
         sock.settimeout(max(0.001, until - time.monotonic()))
         sock.do_handshake()
     except TimeoutError as error:
         sock.close()
-        raise Silent("no answer in time") from error
+        raise UnresponsiveError("no answer in time") from error
     except (OSError, ValueError) as error:
         sock.close()
-        raise Unreachable(why(error)) from error
+        raise UnreachableError(why(error)) from error
     return sock
 
 

@@ -46,7 +46,7 @@ a machine. The number is that of the event among those of its process, from 1. T
 |          |        | value                                                                                      |
 | learnt   | server | a delta has been applied; neighbour: who has sent it; delta                                |
 | operated | client | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
-|          |        | of messages.flat_outcome                                                                   |
+|          |        | of messages.outcome_to_wire                                                                   |
 | undone   | client | the last operations are undone: their server was lost before all clients had an answer     |
 | call     | any    | this process makes a call; name: the method                                                |
 | called   | any    | a call has arrived; name; by: the calling process; number: its event                       |
@@ -105,7 +105,7 @@ Stamp = tuple[str, int]
 """Who sent a message, and the number of the event in which it was sent. A process that is not traced has no name."""
 
 
-class Event(NamedTuple):
+class TraceEvent(NamedTuple):
     """One event, as it is read from a file."""
 
     time: int
@@ -231,12 +231,12 @@ def called(name: str, message: str, stamp: Stamp) -> None:
     event(name, name=message, by=sender, number=number)
 
 
-def read(path: Path) -> Iterator[Event]:
+def read(path: Path) -> Iterator[TraceEvent]:
     """The events of one process, in order. Raises OSError, and ValueError or TypeError if the file is not a trace."""
     return (event for event, _ in read_on(path))
 
 
-def write(path: Path, events: Iterable[Event]) -> None:
+def write(path: Path, events: Iterable[TraceEvent]) -> None:
     """Replace a trace by these events, at once. Raises OSError."""
     part = path.with_suffix(".part")
     packer = _new_packer()
@@ -246,7 +246,7 @@ def write(path: Path, events: Iterable[Event]) -> None:
     part.rename(path)
 
 
-def read_on(path: Path, position: int = 0) -> Iterator[tuple[Event, int]]:
+def read_on(path: Path, position: int = 0) -> Iterator[tuple[TraceEvent, int]]:
     """The events of one process from a position on, in order, each with the position of its end. Raises as `read`."""
     with path.open("rb") as file:
         file.seek(position)
@@ -256,7 +256,7 @@ def read_on(path: Path, position: int = 0) -> Iterator[tuple[Event, int]]:
                 number = number.get(process_of(path))
             if type(number) is not int:
                 raise ValueError("an event without a number")
-            yield Event(time_, number, name, details), position + unpacker.tell()
+            yield TraceEvent(time_, number, name, details), position + unpacker.tell()
 
 
 # -- the traces of a run -----------------------------------------------------------------------------------
@@ -265,43 +265,43 @@ PROCESS = re.compile(r"master|client-\d+|server-\d+")
 """The names of the processes that leave a trace."""
 
 
-class NoTrace(Exception):
+class TraceError(Exception):
     """There are no traces, or none that can be read; the text says why."""
 
 
-def read_run(folder: Path) -> dict[str, list[Event]]:
-    """Read the events of each process. Raises NoTrace."""
+def read_run(folder: Path) -> dict[str, list[TraceEvent]]:
+    """Read the events of each process. Raises TraceError."""
     return {name: list(events) for name, events in stream_run(folder).items()}
 
 
-def stream_run(folder: Path) -> dict[str, Iterator[Event]]:
-    """The events of each process, which are read as they are asked for. Raises NoTrace, also while they are read."""
+def stream_run(folder: Path) -> dict[str, Iterator[TraceEvent]]:
+    """The events of each process, which are read as they are asked for. Raises TraceError, also while they are read."""
     if not folder.is_dir():
-        raise NoTrace(f"{folder}: no such folder")
-    traces: dict[str, Iterator[Event]] = {}
+        raise TraceError(f"{folder}: no such folder")
+    traces: dict[str, Iterator[TraceEvent]] = {}
     is_empty = True
     for path in sorted(folder.glob("*.trace")):
         if not PROCESS.fullmatch(path.stem):
-            raise NoTrace(f"{path}: this is not the trace of a process")
+            raise TraceError(f"{path}: this is not the trace of a process")
         events = _events(path)
         first = list(islice(events, 1))
         is_empty = is_empty and not first
         traces[process_of(path)] = chain(first, events)
     if is_empty:
-        raise NoTrace(f"{folder}: there are no traces in it; a run with --trace {folder} writes them")
+        raise TraceError(f"{folder}: there are no traces in it; a run with --trace {folder} writes them")
     return traces
 
 
-def _events(path: Path) -> Iterator[Event]:
+def _events(path: Path) -> Iterator[TraceEvent]:
     try:
         yield from read(path)
     except OSError as error:
-        raise NoTrace(f"{path}: {error.strerror}") from error
+        raise TraceError(f"{path}: {error.strerror}") from error
     except (ValueError, TypeError) as error:
-        raise NoTrace(f"{path}: this is not a trace: {error}") from error
+        raise TraceError(f"{path}: this is not a trace: {error}") from error
 
 
-def with_vector_clocks(traces: Mapping[str, Iterable[Event]]) -> Iterator[tuple[str, Event, dict[str, int]]]:
+def with_vector_clocks(traces: Mapping[str, Iterable[TraceEvent]]) -> Iterator[tuple[str, TraceEvent, dict[str, int]]]:
     """All events in the order of their times: the process, the event, and what is new in the vector clock.
 
     The *vector clock* of an event says for each process which is its last event that can be a cause of this one (Fidge,
@@ -357,12 +357,12 @@ def align_clocks(folder: Path, differences: Mapping[str, int]) -> None:
         write(folder / file_of(process), events)
 
 
-def _in_order(traces: Mapping[str, list[Event]]) -> dict[str, list[Event]]:
+def _in_order(traces: Mapping[str, list[TraceEvent]]) -> dict[str, list[TraceEvent]]:
     """The same events, each later than its cause and than the event before it: one that isn't is moved behind these."""
     numbers = {process: [event.number for event in events] for process, events in traces.items()}
     times: dict[tuple[str, int], int] = {}  # of the events that are in order
     recorded = {(process, number) for process, listed in numbers.items() for number in listed}
-    ordered: dict[str, list[Event]] = {process: [] for process in traces}
+    ordered: dict[str, list[TraceEvent]] = {process: [] for process in traces}
     waiting: dict[tuple[str, int], list[str]] = defaultdict(list)
     ready = deque(traces)
     while ready:

@@ -38,17 +38,17 @@ from rpc import tls, tracing
 from rpc.connection import (
     ENDED,
     MAX_MESSAGE,
-    Failure,
-    Farewell,
-    Interrupted,
+    CallError,
+    CallInterruptedError,
+    ClosedByPeerError,
     Listener,
-    NoRoom,
     RemoteError,
     Reply,
+    ResourceLimitError,
     Service,
-    Silent,
-    Stalled,
-    Unreachable,
+    StalledError,
+    UnreachableError,
+    UnresponsiveError,
     check_interrupt,
     farewell_message,
     interrupt_by,
@@ -60,14 +60,14 @@ from rpc.connection import (
 __all__ = [  # what the processes need of rpc/connection.py, besides what stands here
     "ENDED",
     "MAX_MESSAGE",
-    "Failure",
-    "Interrupted",
+    "CallError",
+    "CallInterruptedError",
     "Listener",
-    "NoRoom",
     "RemoteError",
+    "ResourceLimitError",
     "Service",
-    "Silent",
-    "Unreachable",
+    "UnreachableError",
+    "UnresponsiveError",
     "check_interrupt",
     "interrupt_by",
     "interrupt_taken",
@@ -157,7 +157,7 @@ def check_place(directory: str) -> None:
         with listen(address):
             connect(address, 1.0).close()
         os.unlink(address.removeprefix("unix:"))
-    except (OSError, Unreachable) as error:
+    except (OSError, UnreachableError) as error:
         cause = error if isinstance(error, OSError) else error.__cause__
         number = cause.errno if isinstance(cause, OSError) else None
         reason = os.strerror(number) if number else str(error)
@@ -205,13 +205,13 @@ def accept_only(listener: Listener) -> socket.socket:
 
 
 def connect(address: str, timeout: float) -> socket.socket:
-    """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises Unreachable, Silent."""
+    """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises UnreachableError, Silent."""
     if address.startswith(TLS):
         return tls.connect(address, timeout)
     try:
         sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     except OSError as error:  # no descriptor is left
-        raise NoRoom(f"no connection can be opened: {error.strerror}") from error
+        raise ResourceLimitError(f"no connection can be opened: {error.strerror}") from error
     # `settimeout` would not do: connecting would then fail at once if many connections wait to be accepted.
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(timeout))
     try:
@@ -219,7 +219,7 @@ def connect(address: str, timeout: float) -> socket.socket:
             sock.connect(path)
     except (OSError, ValueError) as error:  # a ValueError if the address contains no valid path
         sock.close()
-        raise Unreachable(why(error)) from error
+        raise UnreachableError(why(error)) from error
     return sock
 
 
@@ -243,16 +243,16 @@ def accept_forever(listener: Listener, make_service: Callable[[], Service]) -> N
         sock = listener.admit()
         try:
             start_thread(serve, sock, make_service())
-        except (NoRoom, MemoryError) as error:
+        except (ResourceLimitError, MemoryError) as error:
             farewell(sock, error)
 
 
 def start_thread(target: Callable[..., object], *args: Any) -> None:
-    """Run *target* in a daemon thread. Raises NoRoom."""
+    """Run *target* in a daemon thread. Raises ResourceLimitError."""
     try:
         threading.Thread(target=target, args=args, daemon=True).start()
     except RuntimeError as error:
-        raise NoRoom(NO_THREAD) from error
+        raise ResourceLimitError(NO_THREAD) from error
 
 
 NO_THREAD = (
@@ -333,7 +333,7 @@ class Pending:
     def wait(self, timeout: float | None = None) -> Any:
         """The answer. Blocks at most *timeout* seconds, or up to the remote's own limit if that is None.
 
-        Raises Silent, Failure, RemoteError, Interrupted. After Silent and Interrupted one may wait again; that fails if
+        Raises UnresponsiveError, Failure, RemoteError, Interrupted. After Silent and Interrupted one may wait again; that fails if
         the peer fell silent in the middle of a message.
         """
         answer = self.receive(timeout)
@@ -362,7 +362,7 @@ class Remote:
     def __init__(self, address: str | socket.socket, timeout: float, traced: bool = True) -> None:
         """Connect to *address*, or take a connected socket. *timeout*: for each call, in seconds.
 
-        *traced*: whether calls are in the trace, if the run is traced. Raises Unreachable, Silent.
+        *traced*: whether calls are in the trace, if the run is traced. Raises UnreachableError, Silent.
         """
         self._traced = traced
         self.timeout = timeout
@@ -372,7 +372,7 @@ class Remote:
         self.descriptor = sock.fileno()
         """The descriptor on which the end of the connection can be polled; valid until the connection is closed."""
         self._connection, self._stream = make_connection(sock, Service(), timeout)
-        self._ended: Failure | None = None
+        self._ended: CallError | None = None
         self.on_close: Callable[[], None] | None = None
         """Called once, when the connection is closed at this end, also by a call that has failed."""
 
@@ -381,7 +381,7 @@ class Remote:
         return self.send(name, *args).wait(timeout)
 
     def send(self, name: str, *args: Any, stamp: tracing.Stamp | None = None) -> Pending:
-        """Start a call without waiting for its answer. Blocks up to `timeout` if there is no room. Raises Failure.
+        """Start a call without waiting for its answer. Blocks up to `timeout` if there is no room. Raises CallError.
 
         *stamp*: that of a call that has begun before (`tracing.stamp`).
         """
@@ -395,7 +395,7 @@ class Remote:
         return Pending(self, reply, name, traced)
 
     def tell(self, name: str, *args: Any) -> None:
-        """Start a call whose answer nobody waits for. Raises Failure.
+        """Start a call whose answer nobody waits for. Raises CallError.
 
         Reads the answers that have come meanwhile: if they were left unread, the other side would block in the end.
         """
@@ -403,14 +403,14 @@ class Remote:
         self.send(name, *args)
 
     def read_answers(self) -> None:
-        """Read the answers that have come. Doesn't wait for others. Raises Failure."""
+        """Read the answers that have come. Doesn't wait for others. Raises CallError."""
         try:
             while self._connection.poll():
                 pass
         except EOFError as error:
             raise self._failure(error) from error
 
-    def ended(self) -> Failure:
+    def ended(self) -> CallError:
         """Close a connection whose end `descriptor` has reported. Returns the reason, if the other side gave one."""
         return self._failure(self._last_words() or EOFError("the connection has ended"))
 
@@ -423,11 +423,11 @@ class Remote:
             return error
         return None
 
-    def _failure(self, error: EOFError) -> Failure:
+    def _failure(self, error: EOFError) -> CallError:
         self.close()
         if self._ended is None:
-            kind = Silent if isinstance(error, Stalled) else Failure
-            self._ended = error.reason if isinstance(error, Farewell) else kind(str(error))
+            kind = UnresponsiveError if isinstance(error, StalledError) else CallError
+            self._ended = error.reason if isinstance(error, ClosedByPeerError) else kind(str(error))
         return self._ended
 
     def _wait(self, reply: Reply, timeout: float | None) -> Any:
@@ -438,7 +438,7 @@ class Remote:
             while not reply.is_there:
                 # Data that has already arrived counts, even if this process was itself stopped past the deadline.
                 if not self._connection.serve(max(0.0, remaining)):
-                    raise Silent("no answer in time")
+                    raise UnresponsiveError("no answer in time")
                 remaining = deadline - time.monotonic()
         except EOFError as error:
             raise self._failure(error) from error

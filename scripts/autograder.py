@@ -28,7 +28,7 @@ from tools.grading.gradescope.autograder import fitting, pack, time_for_tests
 from tools.grading.reporters import printable
 from tools.grading.sandbox import Limits
 from tools.grading.scoring import points_of
-from tools.grading.suite import NoSuite, read_suite
+from tools.grading.suite import SuiteError, read_suite
 
 MIB = 1 << 20
 
@@ -39,7 +39,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
     options = parser.parse_args(words)
     try:
         suite = read_suite(options.tests)
-    except NoSuite as error:
+    except SuiteError as error:
         parser.exit(2, "".join(f"error: {printable(line)}\n" for line in str(error).splitlines()))
     for problem in suite.problems:
         print(f"error: {printable(problem)}", file=sys.stderr)

@@ -33,7 +33,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from scripts.shared import at_least, minutes, need, run_main, show_progress
-from tools.dev.chaos import Round, Violation, run_rounds
+from tools.dev.chaos import Round, ViolationError, run_rounds
 from tools.dev.lab import LabError
 
 
@@ -85,7 +85,7 @@ def main() -> int:
             killed, counts, rounds = run_rounds(
                 options.seed, options.rounds or endless, options.kills or endless, seconds, show_progress, make
             )
-    except (Violation, AssertionError) as error:
+    except (ViolationError, AssertionError) as error:
         show_progress("")
         print(f"violation: {error}", *error.__notes__, sep="\n")
         return 1

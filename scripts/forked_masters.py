@@ -44,7 +44,7 @@ def be_master(options: Sequence[str]) -> NoReturn:
 
 # -- many runs at a time ------------------------------------------------------------------------------------
 
-END_PATIENCE_SECONDS = 5.0
+END_TIMEOUT_SECONDS = 5.0
 """How long a run may take to end after its time limit, before it is killed."""
 
 
@@ -86,7 +86,7 @@ class _Run:
         """Have it end, by force where it has been asked before."""
         os.kill(self.pid, signal.SIGKILL if self.timed_out else signal.SIGTERM)
         self.timed_out = True
-        self.deadline = time.monotonic() + END_PATIENCE_SECONDS
+        self.deadline = time.monotonic() + END_TIMEOUT_SECONDS
 
     def result(self) -> Result:
         """How it has ended; blocks until it has."""

@@ -33,9 +33,9 @@ from tools.grading.reporters import FORMATS, printable, text, write
 from tools.grading.sandbox import Limits, why_not_as
 from tools.grading.scoring import Grader, SubmissionResult, collect, points_of
 from tools.grading.submissions import (
-    NoRoster,
-    NoSubmission,
+    RosterError,
     Submission,
+    SubmissionError,
     by_command,
     choose_python,
     in_class,
@@ -43,7 +43,7 @@ from tools.grading.submissions import (
     prepare,
     read_class,
 )
-from tools.grading.suite import FILE, NoSuite, Suite, read_suite, write_start_file
+from tools.grading.suite import FILE, Suite, SuiteError, read_suite, write_start_file
 from tools.grading.workers import Workers
 
 MIB = 1 << 20
@@ -65,7 +65,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
         options.python = options.python and choose_python(options.python)
         options.students = options.students and read_class(options.students)
         suite = read_suite(options.tests, options.only, _overrides(options))
-    except (NoSuite, NoRoster, NoSubmission) as error:
+    except (SuiteError, RosterError, SubmissionError) as error:
         return _refuse(str(error))
     problems = list(suite.problems)
     _complain(problems)
@@ -158,7 +158,7 @@ def _complain(problems: Iterable[str]) -> None:
 def _init(folder: Path) -> int:
     try:
         print(f"{write_start_file(folder)} has the settings of all tests; change what you like")
-    except NoSuite as error:
+    except SuiteError as error:
         return _refuse(str(error))
     return 0
 
@@ -173,7 +173,7 @@ def _submissions(options: argparse.Namespace, suite: Suite, workers: Workers) ->
     if not options.submissions:
         try:
             return [by_command(options.master, options.python)]
-        except NoSubmission as error:
+        except SubmissionError as error:
             return [Submission(options.master, Path(options.master), problem=str(error))]
     named = names_of(options.submissions)
     for unknown in sorted(suite.exceptions.keys() - named.values()):

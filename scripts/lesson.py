@@ -27,7 +27,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from control.script_reader import example_names, script_path
-from formats.text import NotText, clean
+from formats.text import NotTextError, clean
 from scripts import check, report
 from scripts.shared import ROOT, parser_of, run_main
 from scripts.workload import Plan, Workload, add_options
@@ -97,7 +97,7 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
         clean(script)  # which says so if it is no text
     except OSError as error:
         parser.exit(2, f"error: {name}: {error.strerror}\n")
-    except NotText as error:
+    except NotTextError as error:
         parser.exit(2, f"error: {name}: {error}\n")
     return script
 

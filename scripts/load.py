@@ -28,8 +28,8 @@ from random import Random
 from typing import NamedTuple
 
 from scripts.shared import at_least, run_main
-from tools.dev.driver import Conversation
-from tools.dev.oracle import Mismatch, Oracle
+from tools.dev.driver import MasterProcess
+from tools.dev.oracle import Oracle, PredictionError
 
 SERVERS = tuple(range(10))
 CLIENTS = tuple(range(100, 150))
@@ -50,7 +50,7 @@ class Usage(NamedTuple):
 class Load:
     """The run: a master, and an oracle that follows it."""
 
-    def __init__(self, conversation: Conversation, seed: int) -> None:
+    def __init__(self, conversation: MasterProcess, seed: int) -> None:
         self.oracle = Oracle(gossip=False)
         self._conversation = conversation
         self._random = Random(seed)
@@ -59,14 +59,14 @@ class Load:
         self.do([b"joinClient %d %d" % (client, SERVERS[client % len(SERVERS)]) for client in CLIENTS])
 
     def do(self, lines: list[bytes]) -> None:
-        """Have the master carry out these commands, and check what it prints. Raises Mismatch."""
+        """Have the master carry out these commands, and check what it prints. Raises PredictionError."""
         output = self._conversation.do(b"\n".join(lines))
         self.oracle.answers.extend(output.stdout.splitlines())
         wrong = [number for number, line in enumerate(lines, 1) if self.oracle.step(line)]
         self.oracle.check_end()
         if self._conversation.numbers != wrong:
             wrong_lines = [lines[number - 1] for number in wrong[:5]]
-            raise Mismatch(f"the errors are {output.errors[:5]}, but the wrong lines are {wrong_lines}")
+            raise PredictionError(f"the errors are {output.errors[:5]}, but the wrong lines are {wrong_lines}")
 
     def operations(self, count: int) -> list[bytes]:
         """Make random puts and gets."""
@@ -132,11 +132,11 @@ def row(done: str, usage: dict[str, Usage], kinds: tuple[str, ...] = ("master", 
 
 
 def run(operations: int, cycles: int, seed: int, show: Callable[[str], None] = print) -> list[str]:
-    """Run the load, and *show* the lines of the table. Returns what has grown; raises Mismatch for a wrong answer."""
+    """Run the load, and *show* the lines of the table. Returns what has grown; raises PredictionError for a wrong answer."""
     show("| operations | master, MB | clients, MB (largest) | servers, MB (largest) | descriptors | threads |")
     show("|---|---|---|---|---|---|")
     wrong = []
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         load = Load(conversation, seed)
         # About ten rows; the first tenth of the operations fills the stores and the sessions.
         every = max(CHUNK_LINES, operations // 10)
@@ -179,7 +179,7 @@ def main() -> int:
     options = parser.parse_args()
     try:
         wrong = run(options.operations, options.cycles, options.seed, lambda line: print(line, flush=True))
-    except (Mismatch, AssertionError) as error:
+    except (PredictionError, AssertionError) as error:
         wrong = [str(error)]
     for what in wrong:
         print(what)

@@ -28,7 +28,7 @@ from pathlib import Path
 from checking.outcomes.analysis import LIMIT, outcomes
 from checking.outcomes.render import page, plain, text
 from control.script_reader import script_path
-from formats.text import NotText
+from formats.text import NotTextError
 from scripts.shared import at_least, parser_of, run_main
 
 SHOWN = 20
@@ -63,7 +63,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
         return 2
     try:
         found = outcomes(script, limit=arguments.limit, deaths=arguments.deaths)
-    except NotText as error:
+    except NotTextError as error:
         print(f"error: {arguments.script}: {error}", file=sys.stderr)
         return 2
     if arguments.report:

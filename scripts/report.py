@@ -24,10 +24,10 @@ import gc
 from collections.abc import Sequence
 from pathlib import Path
 
-from formats.text import NotText
-from rpc.tracing import NoTrace, read_run, stream_run
+from formats.text import NotTextError
+from rpc.tracing import TraceError, read_run, stream_run
 from scripts.shared import open_in_browser, parser_of, run_main
-from tools.report.assessment import Mismatch, assess_history, assess_script
+from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import tell
 from tools.report.html_page import comparison, page, shiviz
 from tools.report.story import Story
@@ -41,7 +41,7 @@ def _write(path: Path, text: str) -> None:
             return
         path.write_text(text, "utf-8", errors="backslashreplace")
     except OSError as error:
-        raise NoTrace(f"{path}: {error.strerror}") from error
+        raise TraceError(f"{path}: {error.strerror}") from error
 
 
 def _options(words: Sequence[str] | None, program: str | None) -> argparse.Namespace:
@@ -88,7 +88,7 @@ def _story(folder: Path) -> Story:
     try:
         return tell(stream_run(folder))
     except (AttributeError, LookupError, TypeError, ValueError) as error:
-        raise NoTrace(f"{folder}: the traces are damaged, or are no traces: {error!r}") from error
+        raise TraceError(f"{folder}: the traces are damaged, or are no traces: {error!r}") from error
 
 
 def _page(story: Story, options: argparse.Namespace) -> str:
@@ -97,11 +97,11 @@ def _page(story: Story, options: argparse.Namespace) -> str:
         verdict = assess_history(story, options.history) if options.history else None
         outcomes = assess_script(story, options.script) if options.script else None
     except OSError as error:
-        raise NoTrace(f"{error.filename}: {error.strerror}") from error
-    except Mismatch as error:
-        raise NoTrace(f"{error}") from error
-    except NotText as error:
-        raise NoTrace(f"{options.script}: {error}") from error
+        raise TraceError(f"{error.filename}: {error.strerror}") from error
+    except MismatchError as error:
+        raise TraceError(f"{error}") from error
+    except NotTextError as error:
+        raise TraceError(f"{options.script}: {error}") from error
     return page(story, options.title or ", ".join(story.scripts) or "a run", verdict=verdict, outcomes=outcomes)
 
 
@@ -124,7 +124,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
                 _write(options.svg, draw(story))
             if output:
                 _write(output, _page(story, options))
-    except NoTrace as error:
+    except TraceError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     if output and not options.output:

@@ -27,14 +27,14 @@ ZIPF_EXPONENT = 0.99
 """The exponent that YCSB uses (Cooper et al., 2010)."""
 
 
-def topology(name: str, servers: int, chooser: random.Random) -> set[tuple[int, int]]:
+def topology(name: str, servers: int, rng: random.Random) -> set[tuple[int, int]]:
     """Return the links of a connected graph, each with the lower id first. "tree" is a random tree."""
     if name == "full":
         return {(one, other) for other in range(servers) for one in range(other)}
     if name == "star":
         return {(0, server) for server in range(1, servers)}
     if name == "tree":
-        return {(chooser.randrange(server), server) for server in range(1, servers)}
+        return {(rng.randrange(server), server) for server in range(1, servers)}
     links = {(server - 1, server) for server in range(1, servers)}
     return links | {(0, servers - 1)} if name == "ring" and servers > 2 else links
 
@@ -57,12 +57,12 @@ class Sizes:
             self._ranges.append((smallest, largest))
             self._weights.append(weight)
 
-    def choose(self, chooser: random.Random) -> int:
+    def choose(self, rng: random.Random) -> int:
         """Choose a random size for a value, in bytes."""
         if len(self._ranges) == 1:
-            return chooser.randint(*self._ranges[0])
-        ((smallest, largest),) = chooser.choices(self._ranges, self._weights)
-        return chooser.randint(smallest, largest)
+            return rng.randint(*self._ranges[0])
+        ((smallest, largest),) = rng.choices(self._ranges, self._weights)
+        return rng.randint(smallest, largest)
 
 
 class Plan(NamedTuple):
@@ -138,10 +138,10 @@ class Workload:
 
     def _shape(self) -> Iterator[str]:
         """Give each link between servers a shape."""
-        plan, chooser = self._plan, random.Random(f"{self._plan.seed}: shapes")
+        plan, rng = self._plan, random.Random(f"{self._plan.seed}: shapes")
         if plan.delay or plan.loss:
             for one, other in sorted(self._wanted):
-                shape = Shape(round(chooser.uniform(0, plan.delay), 4), 0.0, round(chooser.uniform(0, plan.loss), 3))
+                shape = Shape(round(rng.uniform(0, plan.delay), 4), 0.0, round(rng.uniform(0, plan.loss), 3))
                 yield f"shapeConnection {one} {other} {shape}"
 
     def _end(self) -> Iterator[str]:

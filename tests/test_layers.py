@@ -103,3 +103,10 @@ def test_source_does_not_import_tests() -> None:
         str(path) for path in PRODUCT if re.search(r"^ *(from|import) (support|tests)\b", source(path), re.MULTILINE)
     }
     assert found == set()
+
+
+def test_history_checker_is_independent_of_the_store() -> None:
+    checker = {name for name in IMPORTS if name.startswith("checking.history")}
+    shared = {"formats.text", "formats.limits"}
+    assert "checking.history.checker" in checker
+    assert {b for a in checker | shared for b in IMPORTS[a]} <= checker | shared

@@ -68,7 +68,7 @@ def store(of: Model) -> dict[bytes, bytes]:
 
 
 def state(of: Model) -> tuple[object, ...]:
-    return of.writes(), of.context.flat(), of.largest_timestamp, of.live_bytes
+    return of.writes(), of.context.to_wire(), of.largest_timestamp, of.live_bytes
 
 
 def write_of(key: bytes, value: bytes, timestamp: int, dot: Dot) -> Write:
@@ -273,7 +273,7 @@ def test_a_refused_put_does_not_make_contexts_grow_with_every_later_one() -> Non
     m.decide([Operation(b"k", b"v", 1, None)])  # the disk refuses, so it is never taken
     for timestamp in range(2, 1000):
         m.put(b"k", b"v", timestamp)
-    assert len(msgpack.packb(m.context.flat())) < 100
+    assert len(msgpack.packb(m.context.to_wire())) < 100
 
 
 # -- one total order ---------------------------------------------------------------------------------------
@@ -476,12 +476,12 @@ def test_a_context_is_not_joined_before_everything_is_there(small_chunks: None) 
     going, sent = Pull(a), 0
     for _ in range(11):  # two writes each; the last one brings the context
         assert not going.done
-        assert a.context.flat()[0] == [], "only the cloud grows"
+        assert a.context.to_wire()[0] == [], "only the cloud grows"
         sent += len(step(a, b, going))
         assert len(a.writes()) == sent
     assert going.done
     assert sent == 20
-    assert a.context.flat() == [[[1, 1, 40]], []]
+    assert a.context.to_wire() == [[[1, 1, 40]], []]
 
 
 @pytest.mark.parametrize("server", [0, 1, 2, 9])
@@ -579,7 +579,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         request = wire(going.request())
         answer = wire(self.models[sender].answer(request))
         writes, _ = unpack_delta(answer[0])
-        theirs = Context.from_flat(request[0])
+        theirs = Context.from_wire(request[0])
         assert not any(theirs.covers(dot_of(write.version)) for write in writes), "only what is missing is sent"
         assert len(writes) <= 2, "two writes pass the mark"
         if fate == "late":
@@ -613,7 +613,7 @@ class ReplicaMachine(RuleBasedStateMachine):
     def exchange_fully(self, one: int, other: int) -> None:
         exchange(self.models[one], self.models[other])
         assert self.models[one].writes() == self.models[other].writes()
-        assert self.models[one].context.flat() == self.models[other].context.flat()
+        assert self.models[one].context.to_wire() == self.models[other].context.to_wire()
 
     @invariant()
     def who_covers_a_dot_holds_its_write_or_one_that_stands_over_it(self) -> None:

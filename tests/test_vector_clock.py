@@ -162,11 +162,11 @@ def test_a_counter_below_one_is_refused(counter: int) -> None:
 
 @given(CLOCKS, CLOCKS, DOTS)
 def test_no_operation_changes_a_clock(one: VectorClock, other: VectorClock, dot: Dot) -> None:
-    before = one.flat(), other.flat()
+    before = one.to_wire(), other.to_wire()
     one.merge(other)
     one.with_dot(dot)
     one.compare(other)
-    assert (one.flat(), other.flat()) == before
+    assert (one.to_wire(), other.to_wire()) == before
 
 
 @given(st.permutations([(Replica(0, 1), 1), (Replica(1, 1), 2), (Replica(1, 2), 3)]))
@@ -179,7 +179,7 @@ def test_equal_clocks_are_one_member_of_a_set(pairs: list[tuple[Replica, int]]) 
 @given(CLOCKS, CLOCKS)
 def test_the_same_clock_by_two_ways_has_one_hash(one: VectorClock, other: VectorClock) -> None:
     assert hash(one.merge(other)) == hash(other.merge(one))
-    assert one.merge(other).flat() == other.merge(one).flat()
+    assert one.merge(other).to_wire() == other.merge(one).to_wire()
 
 
 def test_a_clock_equals_nothing_but_clocks() -> None:
@@ -190,10 +190,10 @@ def test_a_clock_equals_nothing_but_clocks() -> None:
 
 @given(CLOCKS)
 def test_a_clock_comes_back_from_plain_numbers(clock: VectorClock) -> None:
-    numbers = clock.flat()
+    numbers = clock.to_wire()
     assert all(type(number) is int for number in numbers)
     assert len(numbers) == 3 * len(clock.entries)
-    assert VectorClock.from_flat(numbers) == clock
+    assert VectorClock.from_wire(numbers) == clock
 
 
 def test_the_text_of_a_clock_names_servers_incarnations_and_counters() -> None:
@@ -313,13 +313,13 @@ def test_a_context_covers_just_the_dots_that_were_added(dots: list[Dot]) -> None
 def test_the_order_of_adding_makes_no_difference(orders: tuple[list[Dot], list[Dot]]) -> None:
     one, other = map(context_of, orders)
     assert one == other
-    assert one.flat() == other.flat()
+    assert one.to_wire() == other.to_wire()
 
 
 @given(st.sets(THEIR_DOTS), st.sets(THEIR_DOTS))
 def test_contexts_are_equal_when_their_dots_are(one: set[Dot], other: set[Dot]) -> None:
     assert (context_of(one) == context_of(other)) == (one == other)
-    assert (context_of(one).flat() == context_of(other).flat()) == (one == other)
+    assert (context_of(one).to_wire() == context_of(other).to_wire()) == (one == other)
 
 
 @given(st.sets(THEIR_DOTS), st.sets(THEIR_DOTS))
@@ -327,7 +327,7 @@ def test_a_join_is_the_union(one: set[Dot], other: set[Dot]) -> None:
     context, joined = context_of(one), context_of(other)
     context.join(joined)
     assert covered(context) == one | other
-    assert context.flat() == context_of(one | other).flat()
+    assert context.to_wire() == context_of(one | other).to_wire()
     assert covered(joined) == other
 
 
@@ -348,13 +348,13 @@ def test_what_was_joined_is_included(one: set[Dot], other: set[Dot]) -> None:
 def test_joining_itself_changes_nothing(dots: set[Dot]) -> None:
     context = context_of(dots)
     context.join(context)
-    assert context.flat() == context_of(dots).flat()
+    assert context.to_wire() == context_of(dots).to_wire()
 
 
 @given(st.sets(THEIR_DOTS))
 def test_a_context_comes_back_from_plain_lists_over_the_wire(dots: set[Dot]) -> None:
     context = context_of(dots)
-    back = Context.from_flat(msgpack.unpackb(msgpack.packb(context.flat())))
+    back = Context.from_wire(msgpack.unpackb(msgpack.packb(context.to_wire())))
     assert back == context
     assert covered(back) == dots
 
@@ -372,20 +372,20 @@ def test_a_copy_is_independent(dots: set[Dot], dot: Dot) -> None:
 
 def test_dots_without_gaps_need_no_cloud() -> None:
     context = context_of(Dot(THREE_REPLICAS[0], counter) for counter in (3, 1, 4, 2))
-    assert context.flat() == [[[0, 1, 4]], []]
+    assert context.to_wire() == [[[0, 1, 4]], []]
 
 
 def test_a_gap_keeps_the_dots_behind_it_in_the_cloud() -> None:
     context = context_of(Dot(THREE_REPLICAS[0], counter) for counter in (1, 3, 5, 6))
-    assert context.flat() == [[[0, 1, 1]], [[0, 1, [3, 5, 6]]]]
+    assert context.to_wire() == [[[0, 1, 1]], [[0, 1, [3, 5, 6]]]]
     context.add(Dot(THREE_REPLICAS[0], 2))
-    assert context.flat() == [[[0, 1, 3]], [[0, 1, [5, 6]]]]
+    assert context.to_wire() == [[[0, 1, 3]], [[0, 1, [5, 6]]]]
 
 
 def test_a_joined_vector_swallows_the_cloud_that_it_covers_and_what_follows() -> None:
     context = context_of(Dot(THREE_REPLICAS[0], counter) for counter in (2, 4, 6))
     context.join(context_of(Dot(THREE_REPLICAS[0], counter) for counter in (1, 2, 3)))
-    assert context.flat() == [[[0, 1, 4]], [[0, 1, [6]]]]
+    assert context.to_wire() == [[[0, 1, 4]], [[0, 1, [6]]]]
 
 
 def test_a_cloud_can_include_a_vector_beyond_a_lower_one() -> None:
@@ -421,7 +421,7 @@ class ContextMachine(RuleBasedStateMachine):
 
     @rule(which=st.integers(0, 1))
     def go_round(self, which: int) -> None:
-        self.contexts[which] = Context.from_flat(self.contexts[which].copy().flat())
+        self.contexts[which] = Context.from_wire(self.contexts[which].copy().to_wire())
 
     @rule(which=st.integers(0, 1))
     def forget(self, which: int) -> None:
@@ -432,7 +432,7 @@ class ContextMachine(RuleBasedStateMachine):
     def behaves_like_the_set(self) -> None:
         for context, dots in zip(self.contexts, self.sets, strict=True):
             assert covered(context) == dots
-            assert context.flat() == context_of(sorted(dots)).flat()
+            assert context.to_wire() == context_of(sorted(dots)).to_wire()
         assert self.contexts[0].includes(self.contexts[1]) == (self.sets[0] >= self.sets[1])
 
 

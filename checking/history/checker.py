@@ -12,15 +12,15 @@ from collections import deque
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from checking.history.propagation import Contradiction, KeyLog, Undecided
+from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
 from checking.history.search import explain
-from checking.history.timeline import LINE, Invalid, Members, Timeline
+from checking.history.timeline import LINE, InvalidHistoryError, RecordedMembership, Timeline
 
 SHORT = 40
 """Longer values are kept as hashes."""
 
 
-class Impossible(Invalid):
+class ImpossibleHistoryError(InvalidHistoryError):
     """A server showed a version of a key that it cannot have held.
 
     `verdict.py` makes the text of it, from what the lines say.
@@ -49,7 +49,7 @@ class Impossible(Invalid):
         """The reason to give if no line contradicts it."""
 
 
-class Unknown(Exception):
+class UnknownVerdictError(Exception):
     """No verdict is possible; the text says why."""
 
 
@@ -81,7 +81,7 @@ class Key:
 
 
 class Checker:
-    """Judges a history line by line. Every method raises Invalid, and Unknown where no verdict is possible."""
+    """Judges a history line by line. Every method raises InvalidHistoryError, and Unknown where no verdict is possible."""
 
     def __init__(self, header: dict[str, Any]) -> None:
         self.timeline = Timeline(gossips=header["gossip_interval"] > 0)
@@ -95,7 +95,7 @@ class Checker:
         self.broken_count = dict.fromkeys(self.broken, 0)
         self.keys: dict[str, Key] = {}
         self._open: dict[str, Key] = {}
-        self._members = Members(self.timeline)
+        self._members = RecordedMembership(self.timeline)
         self._first = 0
         self._newest = 0
         self._newest_line = 0
@@ -110,11 +110,11 @@ class Checker:
         """Take the next line of the history, whose fields are well formed (`verdict.wrong_with`)."""
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
         if entry["index"] != line - 2:
-            raise Unknown(
+            raise UnknownVerdictError(
                 f"line {line}: its index is {entry['index']}, not {line - 2}: a line is missing, or one is too many"
             )
         if entry["time"] < self._time:
-            raise Unknown(f"line {line}: its time is before that of the line before")
+            raise UnknownVerdictError(f"line {line}: its time is before that of the line before")
         self._time = entry["time"]
         if kind == "invoke":
             self._under_way.setdefault(process, deque()).append((line, f, value))
@@ -132,11 +132,11 @@ class Checker:
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
         waiting = self._under_way.get(process)
         if not waiting:
-            raise Unknown(f"line {line}: the line that began this command is missing")
+            raise UnknownVerdictError(f"line {line}: the line that began this command is missing")
         began, asked_f, asked = waiting.popleft()
         answered = asked if f == "printStore" or (f == "get" and kind == "ok" and value[:1] == asked[:1]) else value
         if (asked_f, asked) != (f, answered):
-            raise Unknown(f"line {line}: it does not match line {began}, which began this command")
+            raise UnknownVerdictError(f"line {line}: it does not match line {began}, which began this command")
         self.operations += 1
         if kind == "info":
             self._info(line, began, process, entry)
@@ -176,9 +176,9 @@ class Checker:
     def _explain(self, name: str, key: Key) -> None:
         try:
             explain(self.timeline, key.log)
-        except Undecided:
+        except UndecidedError:
             self.undecided += 1
-        except Contradiction as contradiction:
+        except ContradictionError as contradiction:
             raise self._invalid(name, key, contradiction) from None
 
     # -- puts and gets -------------------------------------------------------------------------------------
@@ -211,7 +211,7 @@ class Checker:
     def _write(self, line: int, session: int, name: str, value: str, version: int) -> Key:
         if version <= self._newest:
             text = f"line {line}: timestamp {version} is not larger than that of the put in line {self._newest_line}"
-            raise Invalid(text, self._newest_line, line)
+            raise InvalidHistoryError(text, self._newest_line, line)
         self._first = self._first or version
         self._newest, self._newest_line = version, line
         key = self._key(name)
@@ -244,10 +244,10 @@ class Checker:
         if answer == "ERR_DEP":
             if not dependency:
                 text = f"line {line}: client {client} got ERR_DEP for {show(name)}"
-                raise Invalid(f"{text}, but it had neither written nor read it", line)
+                raise InvalidHistoryError(f"{text}, but it had neither written nor read it", line)
             asked = certain
             if not usable:
-                raise Invalid(f"line {line}: client {client} has no server to ask", line)
+                raise InvalidHistoryError(f"line {line}: client {client} has no server to ask", line)
         else:
             server = entry["server"]
             asked = [other for other in usable[: usable.index(server)] if other in certain] if server in usable else []
@@ -268,7 +268,7 @@ class Checker:
                 self._compare(line, name, key, server, version)
                 if version:
                     self._see(key, session, line, version, own=False)
-        except Contradiction as contradiction:
+        except ContradictionError as contradiction:
             raise self._invalid(name, key, contradiction) from None
 
     def _read(self, line: int, name: str, key: Key, value: str, version: int) -> int:
@@ -281,11 +281,15 @@ class Checker:
                 return version
             if self.kept:
                 text = f"line {line}: {show(name)}={show(value)} was not put in this history"
-                raise Unknown(f"{text}, but it is not older than it either")
-            raise Invalid(f"line {line}: it shows {show(name)}={show(value)}, which nobody had put there", line)
+                raise UnknownVerdictError(f"{text}, but it is not older than it either")
+            raise InvalidHistoryError(
+                f"line {line}: it shows {show(name)}={show(value)}, which nobody had put there", line
+            )
         if write.value != kept(value):
             text = f"line {line}: it shows {show(name)}={show(value)}"
-            raise Invalid(f"{text}, but the value that was put there at that time is another one", write.line, line)
+            raise InvalidHistoryError(
+                f"{text}, but the value that was put there at that time is another one", write.line, line
+            )
         return version
 
     def _keep_session(
@@ -302,7 +306,7 @@ class Checker:
         verb = "written" if before.own else "read"
         which = "Read Your Writes" if before.own else "Monotonic Reads"
         text = f"line {line}: client {client} {shown}, but it had itself {verb} {show(newest.value)}"
-        raise Invalid(f"{text} in line {before.line} ({which})", written, before.line, line)
+        raise InvalidHistoryError(f"{text} in line {before.line} ({which})", written, before.line, line)
 
     def _see(self, key: Key, session: int, line: int, version: int, own: bool) -> None:
         seen = key.sessions.setdefault(session, [])
@@ -312,7 +316,7 @@ class Checker:
     def _print_store(self, line: int, began: int, asked: int, entry: dict[str, Any]) -> None:
         server = entry["server"]
         if server != asked:
-            raise Invalid(
+            raise InvalidHistoryError(
                 f"line {line}: server {server} printed its store, but server {asked} was asked to", began, line
             )
         self._members.need_running(line, server)
@@ -321,7 +325,7 @@ class Checker:
         for (name, value), version in zip(entry["value"], entry["timestamp"], strict=True):
             raw = name.encode("utf-8", "surrogateescape")
             if raw <= last:
-                raise Invalid(f"line {line}: the store's keys are not sorted, at {show(name)}", line)
+                raise InvalidHistoryError(f"line {line}: the store's keys are not sorted, at {show(name)}", line)
             last = raw
             shown[name] = self._read(line, name, self._key(name), value, version)
         missing = [name for name in self.keys if name not in shown] if len(shown) < len(self.keys) else []
@@ -329,7 +333,7 @@ class Checker:
         for name, version in (*shown.items(), *dict.fromkeys(missing, 0).items()):
             try:
                 self._observe(line, time, name, self.keys[name], server, version)
-            except Contradiction as contradiction:
+            except ContradictionError as contradiction:
                 raise self._invalid(name, self.keys[name], contradiction) from None
         for name, version in shown.items():
             self._compare(line, name, self.keys[name], server, version)
@@ -371,7 +375,7 @@ class Checker:
 
     # -- reasons -------------------------------------------------------------------------------------------
 
-    def _invalid(self, name: str, key: Key, found: Contradiction) -> Impossible:
+    def _invalid(self, name: str, key: Key, found: ContradictionError) -> ImpossibleHistoryError:
         line, server = found.time // LINE, found.server
         write = key.writes.get(found.version)
         written = write.line if write else 0
@@ -387,7 +391,7 @@ class Checker:
             otherwise = f"but since then no chain of links has led from server {since[0]} to server {server} in time"
         else:
             otherwise = f"but gossip is off, and no stabilize has brought it from server {since[0]} to server {server}"
-        return Impossible(name, server, line, written, because, cuts, otherwise)
+        return ImpossibleHistoryError(name, server, line, written, because, cuts, otherwise)
 
 
 # -- keys and values ---------------------------------------------------------------------------------------------

@@ -35,7 +35,7 @@ from collections.abc import Iterable, Iterator
 from checking.history.timeline import FOREVER, Links, Stabilize, Timeline
 
 
-class Contradiction(Exception):
+class ContradictionError(Exception):
     """A server cannot have held exactly this version, or at most this version, at this moment.
 
     *because*: the moments and servers of the facts that contradict it, as few as were found. *cuts*: when links were
@@ -58,7 +58,7 @@ class Contradiction(Exception):
         self.cuts = sorted(set(cuts))
 
 
-class Undecided(Exception):
+class UndecidedError(Exception):
     """There are too many ways in which gossip can have run."""
 
 
@@ -127,7 +127,7 @@ class KeyLog:
         self.maybes.setdefault(version, []).append((server, time, later))
 
     def saw(self, server: int, time: int, version: int, timeline: Timeline) -> None:
-        """A server has shown that it holds exactly this version. Raises Contradiction."""
+        """A server has shown that it holds exactly this version. Raises ContradictionError."""
         track = self.track(server, timeline)
         low = track.lows[-1] if track.lows else 0
         if low > version:
@@ -138,7 +138,7 @@ class KeyLog:
         track.up(time, version)
 
     def at_most(self, server: int, time: int, version: int, timeline: Timeline) -> None:
-        """A server has shown that it holds at most this version. Raises Contradiction."""
+        """A server has shown that it holds at most this version. Raises ContradictionError."""
         track = self.track(server, timeline)
         if track.lows and track.lows[-1] > version:
             self._contradict(track, server, time, version)
@@ -146,7 +146,7 @@ class KeyLog:
 
     @staticmethod
     def _contradict(track: Track, server: int, time: int, version: int) -> None:
-        raise Contradiction(server, time, version, [(track.low_times[bisect_right(track.lows, version)], server)])
+        raise ContradictionError(server, time, version, [(track.low_times[bisect_right(track.lows, version)], server)])
 
     def can_close(self) -> bool:
         """Whether a stabilize over all servers leaves no doubt which version they hold."""

@@ -17,7 +17,7 @@ from copy import copy
 from itertools import pairwise
 from typing import NamedTuple, TypeVar
 
-from checking.history.propagation import Arrivals, Case, Contradiction, KeyLog, Steps, Track, Undecided
+from checking.history.propagation import Arrivals, Case, ContradictionError, KeyLog, Steps, Track, UndecidedError
 from checking.history.timeline import FOREVER, Links, Timeline
 
 _Any = TypeVar("_Any")
@@ -29,21 +29,21 @@ MOST_STATES = 100_000
 def explain(timeline: Timeline, log: KeyLog) -> None:
     """Find a way in which all that is known of a key can have come about.
 
-    Raises Contradiction if there is none, Undecided if none was found within the limits.
+    Raises ContradictionError if there is none, Undecided if none was found within the limits.
     """
     if not log.needs and (not timeline.stabilizes or timeline.stabilizes[-1].time <= log.base_time):
         return
     try:
         solve(Case.of(timeline, log), MOST_STATES)
-    except Contradiction as found:
+    except ContradictionError as found:
         raise _Reasons(timeline, log, found).find() from None
 
 
 def solve(case: Case, most_states: int) -> None:
-    """Do what `explain` does for a case, without the reasons of a contradiction. Raises Contradiction, Undecided."""
+    """Do what `explain` does for a case, without the reasons of a contradiction. Raises ContradictionError, Undecided."""
     crossed = case.crossed()
     if crossed is not None:
-        raise Contradiction(*crossed)
+        raise ContradictionError(*crossed)
     ups = case.ups
     for version in sorted(case.log.needs):
         needs = case.log.needs[version]
@@ -54,7 +54,7 @@ def solve(case: Case, most_states: int) -> None:
                 search(case, most_states)
                 return
         if arrivals.missing is not None:
-            raise Contradiction(*arrivals.missing, version)
+            raise ContradictionError(*arrivals.missing, version)
         ups = _with_path(case, arrivals, needs, ups)
 
 
@@ -89,7 +89,7 @@ class State(NamedTuple):
 
 
 def search(case: Case, most_states: int) -> None:
-    """Try every way in which gossip can have moved the versions that were seen. Raises Contradiction, Undecided.
+    """Try every way in which gossip can have moved the versions that were seen. Raises ContradictionError, Undecided.
 
     *most_states*: how many states of the servers to look at; with more of them, Undecided is raised.
     """
@@ -106,7 +106,7 @@ def search(case: Case, most_states: int) -> None:
         states = {State(state.held, frozenset(sent for sent in state.sent if sent[:2] in ways)) for state in states}
         left = moves.add_reachable(states, now, ways, left)
         if not states:
-            raise Contradiction(*worst)
+            raise ContradictionError(*worst)
         coming = bisect_left(needs, (following,))
         if coming < len(needs):
             time, server, version = needs[coming]
@@ -131,7 +131,7 @@ class _Moves:
     def add_reachable(self, states: set[State], now: int, ways: list[Way], left: int) -> int:
         """Add all states that these states can become before the next moment, over these *ways*.
 
-        *left*: how many states may be looked at. Returns how many of them are left; raises Undecided if there are too
+        *left*: how many states may be looked at. Returns how many of them are left; raises UndecidedError if there are too
         few.
         """
         caps = [cap(self._case.ups[server], now + 1) for server in self._place]
@@ -141,7 +141,7 @@ class _Moves:
             state = border.pop()
             left -= 1
             if left < 0:
-                raise Undecided
+                raise UndecidedError
             held = state.held
             moves = [(other, held[one]) for one, other in ways if held[one] in self._case.log.needs] + puts
             moves += [(other, version) for _, other, version in state.sent]
@@ -241,13 +241,13 @@ MOST_FACTS = 500
 class _Reasons:
     """Looks for as few facts as it takes to contradict a version at a server at a moment."""
 
-    def __init__(self, timeline: Timeline, log: KeyLog, found: Contradiction) -> None:
+    def __init__(self, timeline: Timeline, log: KeyLog, found: ContradictionError) -> None:
         self._timeline = timeline
         self._log = log
         self._found = found
         self._need = "need", found.server, found.time, found.version
 
-    def find(self) -> Contradiction:
+    def find(self) -> ContradictionError:
         """The contradiction with its reasons: of the facts about this version alone if these do, else of all facts."""
         known = list(_facts(self._timeline, self._log))
         version = self._found.version
@@ -276,13 +276,13 @@ class _Reasons:
         """Whether these facts, about all versions, rule out every way that is tried."""
         try:
             solve(_case_of(self._timeline, self._log, [*facts, self._need], cuts), MOST_STATES // 50)
-        except Contradiction:
+        except ContradictionError:
             return True
-        except Undecided:
+        except UndecidedError:
             pass
         return False
 
-    def _with_fewest(self, facts: list[Fact], rule_out: Callable[..., bool]) -> Contradiction:
+    def _with_fewest(self, facts: list[Fact], rule_out: Callable[..., bool]) -> ContradictionError:
         """The contradiction with as few of these facts, and of the cuts of links, as still rule it out."""
         facts = _fewest(facts, rule_out)
         ends = _case_of(self._timeline, self._log, facts, None).ends(self._found.server, self._found.version)
@@ -295,9 +295,9 @@ class _Reasons:
 
     def _because(
         self, facts: list[Fact], more: Iterable[tuple[int, int]] = (), cuts: Iterable[int] = ()
-    ) -> Contradiction:
+    ) -> ContradictionError:
         because = [*((time, server) for _, server, time, _ in facts), *more]
-        return Contradiction(self._found.server, self._found.time, self._found.version, because, cuts)
+        return ContradictionError(self._found.server, self._found.time, self._found.version, because, cuts)
 
 
 def _facts(timeline: Timeline, log: KeyLog) -> Iterator[Fact]:

@@ -2,7 +2,7 @@
 
 May live here: moments; the lives of servers, their links and components, and when stabilize was called (`Timeline`);
 ids, clients and their connections, and whether a command could be carried out or had to fail because of them
-(`Members`). May not: keys and their versions (checking/history/propagation.py), what a line says about them, and the
+(`RecordedMembership`). May not: keys and their versions (checking/history/propagation.py), what a line says about them, and the
 guarantees of sessions (checking/history/checker.py).
 
 Each line of a history has LINE moments. What the line reports happens at the first of them, or, if a get
@@ -22,7 +22,7 @@ FOREVER = 1 << 62
 """Later than every moment, and larger than every version."""
 
 
-class Invalid(Exception):
+class InvalidHistoryError(Exception):
     """The history shows something that is not allowed; *lines* are the lines that show it."""
 
     def __init__(self, text: str, *lines: int) -> None:
@@ -202,7 +202,7 @@ EXCUSES = (
 """The reasons of failed commands that a history can confirm or refute; other reasons are believed."""
 
 
-class Client:
+class RecordedClient:
     """A client's session, and its connections in order."""
 
     def __init__(self, session: int) -> None:
@@ -213,20 +213,22 @@ class Client:
         """Server -> the last line that broke the connection."""
 
 
-class Members:
+class RecordedMembership:
     """The servers and clients, as the lines so far describe them."""
 
     def __init__(self, timeline: Timeline) -> None:
         self.timeline = timeline
-        self.clients: dict[int, Client] = {}
-        self._ghosts: dict[int, tuple[int, Client]] = {}  # dead client -> the line in which it was found dead, and it
+        self.clients: dict[int, RecordedClient] = {}
+        self._ghosts: dict[
+            int, tuple[int, RecordedClient]
+        ] = {}  # dead client -> the line in which it was found dead, and it
         self._sessions = 0
         self._deaths: list[tuple[int, int]] = []
         self._kinds: dict[int, tuple[str, int]] = {}  # id -> "server" or "client", and the line that made it one
         self._fates: dict[int, tuple[int, str]] = {}  # id -> what happened to it last, and in which line
 
     def change(self, line: int, f: str, ids: list[int]) -> None:
-        """A command that starts or kills a process, or changes a connection, has been carried out. Raises Invalid."""
+        """A command that starts or kills a process, or changes a connection, has been carried out. Raises InvalidHistoryError."""
         if f == "joinServer":
             self._join_server(line, ids[0])
         elif f == "killServer":
@@ -241,7 +243,7 @@ class Members:
     def _join_server(self, line: int, ident: int) -> None:
         self._need_kind(line, ident, "server")
         if ident in self.timeline.running:
-            raise Invalid(f"line {line}: server {ident} was started, but it was already running", line)
+            raise InvalidHistoryError(f"line {line}: server {ident} was started, but it was already running", line)
         self.timeline.start(ident, LINE * line)
         self._fates[ident] = line, "was started"
 
@@ -250,20 +252,22 @@ class Members:
         self.need_running(line, server)
         if ident not in self.clients:
             self._sessions += 1
-            self.clients[ident] = Client(self._sessions)
+            self.clients[ident] = RecordedClient(self._sessions)
             self._fates[ident] = line, "was started"
         self.clients[ident].connections.setdefault(server, line)
 
     def _change_connection(self, line: int, make: bool, one: int, other: int) -> None:
         for ident in (one, other):
             if ident not in self._kinds:
-                raise Invalid(f"line {line}: {ident} is neither a server nor a client", line)
+                raise InvalidHistoryError(f"line {line}: {ident} is neither a server nor a client", line)
         if self._kinds[other][0] == "client":
             one, other = other, one
         client = self.clients.get(one)
         if one == other or self._kinds[other][0] == "client":
             what = "itself" if one == other else "another client"
-            raise Invalid(f"line {line}: {self._kinds[one][0]} {one} can have no connection to {what}", line)
+            raise InvalidHistoryError(
+                f"line {line}: {self._kinds[one][0]} {one} can have no connection to {what}", line
+            )
         if make:
             self.need_running(line, other)
             if client is not None:
@@ -277,14 +281,14 @@ class Members:
             client.broken[other] = line
 
     def died(self, line: int, ident: int, f: str, ids: list[int]) -> None:
-        """A process was found dead while the master carried out the command *f* with these *ids*. Raises Invalid."""
+        """A process was found dead while the master carried out the command *f* with these *ids*. Raises InvalidHistoryError."""
         is_starting = f in ("joinServer", "joinClient") and ids[0] == ident
         if is_starting:
             self._need_kind(line, ident, "server" if f == "joinServer" else "client")
         if ident not in self.timeline.running and ident not in self.clients:
             if not is_starting:
                 why, since = self.fate_of(ident, "server")
-                raise Invalid(f"line {line}: {ident} cannot have died: {why}", since, line)
+                raise InvalidHistoryError(f"line {line}: {ident} cannot have died: {why}", since, line)
             if f == "joinServer":
                 self.timeline.start(ident, LINE * line - 2)  # it had its links for a moment
         self._fates[ident] = line, "died"
@@ -301,7 +305,7 @@ class Members:
         """An id once used keeps its kind."""
         known, since = self._kinds.setdefault(ident, (kind, line))
         if known != kind:
-            raise Invalid(
+            raise InvalidHistoryError(
                 f"line {line}: {ident} cannot be a {kind}: it is the id of a {known} since line {since}", since, line
             )
 
@@ -309,7 +313,7 @@ class Members:
         """Raise Invalid if this process is not running."""
         if ident not in self.timeline.running:
             why, since = self.fate_of(ident, kind)
-            raise Invalid(f"line {line}: {why}, so this is impossible", since, line)
+            raise InvalidHistoryError(f"line {line}: {why}, so this is impossible", since, line)
 
     def fate_of(self, ident: int, kind: str) -> tuple[str, int]:
         """Say what happened last to a server or client; also returns the line that shows it, or 0."""
@@ -320,14 +324,16 @@ class Members:
         return f"{kind} {ident} {f'{what} in line {since}' if since else 'was never started'}", since
 
     def failed(self, line: int, f: str, error: str) -> None:
-        """A command has failed and done nothing. Raises Invalid if the reason that it gives is not true."""
+        """A command has failed and done nothing. Raises InvalidHistoryError if the reason that it gives is not true."""
         if f == "stabilize":
             self.timeline.burst(LINE * line)  # updates may have moved before it failed
         for pattern, excuse in EXCUSES:
             found = re.fullmatch(pattern, error)
             against = self._speaks_against(excuse, int(found[1])) if found else None
             if against is not None:
-                raise Invalid(f'line {line}: {f} failed, because "{error}"; but {against[0]}', against[1], line)
+                raise InvalidHistoryError(
+                    f'line {line}: {f} failed, because "{error}"; but {against[0]}', against[1], line
+                )
 
     def _speaks_against(self, excuse: str, ident: int) -> tuple[str, int] | None:
         """Say what contradicts a command's reason, if anything; also returns the line that shows it, or 0."""
@@ -347,23 +353,23 @@ class Members:
             return None
         return (f"it is the id of a {kind} since line {since}" if since else "nothing has this id"), since
 
-    def usable(self, line: int, began: int, client: int) -> tuple[Client, list[int], list[int]]:
+    def usable(self, line: int, began: int, client: int) -> tuple[RecordedClient, list[int], list[int]]:
         """Return a client, the servers that it may have used, and those of them that were certainly there.
 
-        A server that was found dead after the line *began* may have answered before it died. Raises Invalid if the
+        A server that was found dead after the line *began* may have answered before it died. Raises InvalidHistoryError if the
         client is not running.
         """
         asked = self.asked(began, client)
         if asked is None:
             why, since = self.fate_of(client, "client")
-            raise Invalid(f"line {line}: {why}, so it cannot have been answered", since, line)
+            raise InvalidHistoryError(f"line {line}: {why}, so it cannot have been answered", since, line)
         connections, running = asked.connections, self.timeline.running
         certain = [server for server in connections if server in running]
         died = self.died_since(began)
         usable = [server for server in connections if server in running or server in died] if died else certain
         return asked, usable, certain
 
-    def asked(self, began: int, client: int) -> Client | None:
+    def asked(self, began: int, client: int) -> RecordedClient | None:
         """Return the client that was asked in the line *began*; None if there was none.
 
         It may have been found dead since. In a group it may have answered before, and the answers of a group come into
@@ -380,7 +386,9 @@ class Members:
             return set()
         return {ident for at, ident in self._deaths if at > began}
 
-    def wrong_turn(self, line: int, client: int, asked: Client, usable: list[int], server: int, what: str) -> Invalid:
+    def wrong_turn(
+        self, line: int, client: int, asked: RecordedClient, usable: list[int], server: int, what: str
+    ) -> InvalidHistoryError:
         """Return the finding that a client turned to the wrong server, with the lines that show why."""
         connections, broken = asked.connections, asked.broken
         if server not in connections:
@@ -392,5 +400,7 @@ class Members:
             since = connections[server]
             turn = f"it was server {usable[0]}'s turn, whose connection was made in line {connections[usable[0]]}"
             text = f"{turn}; that to server {server} was made in line {since}"
-            return Invalid(f"line {line}: server {server} {what}, but {text}", connections[usable[0]], since, line)
-        return Invalid(f"line {line}: server {server} {what}, but {why}", since, line)
+            return InvalidHistoryError(
+                f"line {line}: server {server} {what}, but {text}", connections[usable[0]], since, line
+            )
+        return InvalidHistoryError(f"line {line}: server {server} {what}, but {why}", since, line)

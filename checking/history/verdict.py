@@ -12,9 +12,9 @@ import re
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from checking.history.checker import Checker, Impossible, Unknown, show
-from checking.history.timeline import Invalid
-from formats.text import NotText, lines_of
+from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
+from checking.history.timeline import InvalidHistoryError
+from formats.text import NotTextError, lines_of
 
 FORMAT = 1
 """The only format of histories that can be read."""
@@ -35,7 +35,7 @@ def check(path: Path) -> Verdict:
     """Read a history and judge it. Raises OSError."""
     checker: Checker | None = None
     undecided: str | None = None
-    invalid: Invalid | None = None
+    invalid: InvalidHistoryError | None = None
     try:
         with path.open("rb") as file:
             for line, raw in enumerate(lines_of(file), 1):
@@ -51,17 +51,17 @@ def check(path: Path) -> Verdict:
                 else:
                     _take(checker, line, raw)
         if checker is None:
-            raise Unknown("there is no header: line 1 must be the header of a history")
+            raise UnknownVerdictError("there is no header: line 1 must be the header of a history")
         checker.finish()
-    except (Unknown, NotText) as unknown:
+    except (UnknownVerdictError, NotTextError) as unknown:
         undecided = str(unknown)
-    except Invalid as found:
+    except InvalidHistoryError as found:
         invalid = found
     operations = checker.operations if checker else 0
     broken = _broken(checker) if checker else {}
     if invalid is not None:
         doubt = checker.doubt if checker else None
-        text = _sentence(path, invalid) if isinstance(invalid, Impossible) else str(invalid)
+        text = _sentence(path, invalid) if isinstance(invalid, ImpossibleHistoryError) else str(invalid)
         if doubt is None or max(invalid.lines) < doubt[0]:
             return Verdict("invalid", text, invalid.lines, operations, broken)
         undecided = f"line {doubt[0]}: {doubt[1]}; this may explain the following: {text}"
@@ -86,29 +86,31 @@ def _begin(raw: bytes) -> Checker:
         if found == FORMAT:
             return Checker(header)
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise Unknown("there is no header: line 1 must be the header of a history") from None
-    raise Unknown(f"line 1: the history's format is {found!r}; this program reads format {FORMAT}")
+        raise UnknownVerdictError("there is no header: line 1 must be the header of a history") from None
+    raise UnknownVerdictError(f"line 1: the history's format is {found!r}; this program reads format {FORMAT}")
 
 
 def _take(checker: Checker, line: int, raw: bytes) -> None:
     try:
         entry = json.loads(raw)
     except (ValueError, RecursionError):
-        raise Unknown(f"line {line} is not JSON") from None
+        raise UnknownVerdictError(f"line {line} is not JSON") from None
     wrong = wrong_with(entry)
     if wrong:
-        raise Unknown(f"line {line}: not a line of a history: {wrong}")
+        raise UnknownVerdictError(f"line {line}: not a line of a history: {wrong}")
     try:
         checker.take(line, entry)
     except UnicodeEncodeError:
-        raise Unknown(f"line {line}: not a line of a history: a key that does not stand for bytes") from None
+        raise UnknownVerdictError(
+            f"line {line}: not a line of a history: a key that does not stand for bytes"
+        ) from None
 
 
 def _broken(checker: Checker) -> dict[str, list[str]]:
     return {name: [str(checker.broken_count[name]), *cases] for name, cases in checker.broken.items()}
 
 
-def _sentence(path: Path, found: Impossible) -> str:
+def _sentence(path: Path, found: ImpossibleHistoryError) -> str:
     """Say why something is impossible, in the words of the lines that show it."""
     because, cuts = found.because[:6], found.cuts[:6]
     wanted = {found.line, found.written, *(line for line, _ in because), *cuts}

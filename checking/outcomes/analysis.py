@@ -23,7 +23,7 @@ from checking.outcomes.search import (
     STEPS_OF_A_LINE,
     STEPS_OF_ALL_LINES,
     Budget,
-    Exhausted,
+    BudgetExhaustedError,
     Search,
     State,
     live_puts,
@@ -216,7 +216,7 @@ class _Case:
         found: set[int] = set()
         try:
             found.update(versions[0] for _, versions in search.prints(State(), step, [key]))
-        except Exhausted:
+        except BudgetExhaustedError:
             self._undecided.add(step.line)
         self._steps -= begun - search.budget.left
         return found
@@ -241,7 +241,7 @@ class _Case:
                     states = after
                 elif isinstance(step, Put | Stabilize):
                     states = {search.passes(state, step): None for state in states}
-        except Exhausted:
+        except BudgetExhaustedError:
             self._undecided |= asking
             self._guess(world, gets, answers)
         self._steps -= begun - search.budget.left
@@ -256,7 +256,7 @@ class _Case:
             state = State().sees(get.client, get.key, own)
             try:
                 answers[get.line][get.key].update(version for _, version in search.gets(state, get))
-            except Exhausted:
+            except BudgetExhaustedError:
                 pass
 
     def lines(self) -> list[LineAnswers]:
@@ -339,7 +339,7 @@ class _Walk:
                 continue
             try:
                 self._states = self._after(step)
-            except Exhausted:
+            except BudgetExhaustedError:
                 self.gave_up = True
                 self._narrow_down()
                 self._states = self._after(step)

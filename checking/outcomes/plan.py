@@ -18,7 +18,7 @@ from typing import Literal, NamedTuple
 from control import membership
 from control.grammar import Command, CommandError
 from control.script_reader import Script
-from formats.text import NotText
+from formats.text import NotTextError
 from protocol.session import Session
 from router import components
 
@@ -123,7 +123,7 @@ class Plan(NamedTuple):
     bytes_put: int
 
 
-class _Server(membership.Server):
+class _Server(membership.ServerEntry):
     """A server id, as control/membership.py knows it, without processes."""
 
     up = False
@@ -133,7 +133,7 @@ class _Server(membership.Server):
         return self.up
 
 
-class _Client(membership.Client):
+class _Client(membership.ClientEntry):
     """A client id with its session."""
 
     def __init__(self, ident: int) -> None:
@@ -146,7 +146,7 @@ class _Client(membership.Client):
 
 
 def make_plan(script: bytes, deaths: Sequence[Death] = ()) -> Plan:
-    """What a script asks for, if these servers die by themselves on the way. Raises NotText."""
+    """What a script asks for, if these servers die by themselves on the way. Raises NotTextError."""
     return _Planner(deaths).plan(script)
 
 
@@ -163,7 +163,7 @@ def possible_deaths(script: bytes, most: int, before: tuple[Death, ...] = ()) ->
 class _Planner:
     def __init__(self, deaths: Sequence[Death]) -> None:
         self._deaths = deaths
-        self._members = membership.Members()
+        self._members = membership.Membership()
         self._clients: dict[int, _Client] = {}
         self._plan = Plan([], [], [], {}, {}, {}, {}, [], 0)
         self._time = 0
@@ -173,7 +173,7 @@ class _Planner:
     def plan(self, script: bytes) -> Plan:
         handlers: dict[str, Callable[[Command], None]] = {
             "joinServer": self._join_server,
-            "killServer": lambda command: self._kill(self._members.running_server(command.ids[0]).ident),
+            "killServer": lambda command: self._kill(self._members.running_server(command.ids[0]).id),
             "joinClient": self._join_client,
             "breakConnection": self._break_connection,
             "createConnection": self._create_connection,
@@ -201,7 +201,7 @@ class _Planner:
                     named = f"{step.command.name}: " if step.command else ""
                     self._plan.errors[self._line] = f"{named}{error}"
             if lines.failure:
-                raise NotText(lines.failure)
+                raise NotTextError(lines.failure)
         self._tick()
         for lives in (
             *self._plan.servers.values(),
@@ -277,11 +277,11 @@ class _Planner:
         first, second = self._members.ends_of_connection(command.ids)
         for client, server in ((first, second), (second, first)):
             if isinstance(client, _Client):
-                client.session.disconnect(server.ident)
-                self._changes("disconnect", client.ident, server.ident)
-        if self._members.links.are_linked(first.ident, second.ident):
-            self._unlink(first.ident, second.ident)
-            self._members.links.cut(first.ident, second.ident)
+                client.session.disconnect(server.id)
+                self._changes("disconnect", client.id, server.id)
+        if self._members.links.are_linked(first.id, second.id):
+            self._unlink(first.id, second.id)
+            self._members.links.cut(first.id, second.id)
 
     def _shape_connection(self, command: Command) -> None:
         """Late messages and lost ones change nothing of what may be printed."""
@@ -292,15 +292,15 @@ class _Planner:
         for end, other in ((first, second), (second, first)):
             if isinstance(end, _Server):
                 if isinstance(other, _Client):
-                    self._matters(end.ident)
-                self._members.running_server(end.ident)
+                    self._matters(end.id)
+                self._members.running_server(end.id)
         for client, server in ((first, second), (second, first)):
             if isinstance(client, _Client):
-                self._connect(client, server.ident)
+                self._connect(client, server.id)
                 return
-        if not self._members.links.are_linked(first.ident, second.ident):
-            self._link(first.ident, second.ident)
-            self._members.links.restore(first.ident, second.ident)
+        if not self._members.links.are_linked(first.id, second.id):
+            self._link(first.id, second.id)
+            self._members.links.restore(first.id, second.id)
 
     def _stabilize(self, _: Command) -> None:
         for server in self._members.servers:
@@ -311,7 +311,7 @@ class _Planner:
     def _print_store(self, command: Command) -> None:
         self._matters(command.ids[0])
         server = self._members.running_server(command.ids[0])
-        self._plan.steps.append(Print(self._line, self._tick(), server.ident))
+        self._plan.steps.append(Print(self._line, self._tick(), server.id))
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -327,7 +327,7 @@ class _Planner:
     def _connect(self, client: _Client, server: int) -> None:
         if server not in client.session.connections:
             client.session.connect(server)
-            self._changes("connect", client.ident, server)
+            self._changes("connect", client.id, server)
             client.connections = list(client.session.connections)
 
     def _usable(self, ident: int) -> tuple[int, ...]:

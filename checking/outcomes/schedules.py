@@ -15,13 +15,13 @@ from typing import Any
 
 from checking.outcomes.knowledge import Chain, Exchange, World
 from checking.outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
-from checking.outcomes.search import Budget, Exhausted, Search, State
-from checking.simulator.cluster import GOSSIP_INTERVAL, Cluster, MemoryLog
+from checking.outcomes.search import Budget, BudgetExhaustedError, Search, State
+from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import stabilize
 from formats.messages import NoValue, Operation, OperationOutcome, Unsatisfied, Value, answer_to_get
 from formats.output import store_lines
-from protocol.peer import Answer, Peer
 from protocol.peer import Exchange as PeerExchange
+from protocol.peer import GossipAnswer, Peer
 from protocol.session import Session
 from vector_clock import Replica, Version
 
@@ -39,7 +39,7 @@ class _Play:
 
     def __init__(self, plan: Plan, schedule: Sequence[Exchange]) -> None:
         self._plan = plan
-        self._cluster = Cluster()
+        self._cluster = SimulatedCluster()
         self._logs: dict[int, MemoryLog] = {}
         self._sessions: dict[int, Session] = {}
         self._numbers = 0
@@ -49,7 +49,7 @@ class _Play:
             for is_taken, time in enumerate((exchange.shown, exchange.taken))
         ]
         self._points = sorted(points, key=lambda point: point[:2], reverse=True)
-        self._under_way: dict[int, tuple[PeerExchange, Answer | None]] = {}
+        self._under_way: dict[int, tuple[PeerExchange, GossipAnswer | None]] = {}
         self._printed: dict[int, bytes] = {}
 
     def run(self) -> dict[int, bytes]:
@@ -145,7 +145,7 @@ def shortest(plan: Plan, stdout: bytes, known: Chain) -> Chain:
         return known
     try:
         best = _fewest(plan, stdout, len(known))
-    except Exhausted:
+    except BudgetExhaustedError:
         best = None
     plainest = _plain(plan, stdout, _without_surplus(plan, stdout, known) if best is None else best)
     return tuple(sorted(plainest, key=lambda exchange: exchange.taken))

@@ -63,7 +63,7 @@ FEW_STEPS = 1_000
 """How many each may take after that."""
 
 
-class Exhausted(Exception):
+class BudgetExhaustedError(Exception):
     """The search has taken as many steps as it may."""
 
 
@@ -74,10 +74,10 @@ class Budget:
         self.left = steps
 
     def spend(self, steps: int) -> None:
-        """Take some. Raises Exhausted."""
+        """Take some. Raises BudgetExhaustedError."""
         self.left -= steps
         if self.left < 0:
-            raise Exhausted
+            raise BudgetExhaustedError
 
 
 class Limit(NamedTuple):

@@ -3,7 +3,7 @@
 May live here: the state of the cluster, and what happens to it one event at a time. May not: steps of a schedule
 (simulation.py), groups and stabilize, which are several events (master_calls.py), and a copy of what the real parts do.
 
-`Cluster` knows who runs, who is linked to whom, and how an exchange goes on. Whoever builds on it decides how long
+`SimulatedCluster` knows who runs, who is linked to whom, and how an exchange goes on. Whoever builds on it decides how long
 messages take and what becomes of them: measurements.py, checking/outcomes/schedules.py, and `World`, which adds the
 disks, clients, faults and checks of a simulation.
 """
@@ -16,13 +16,24 @@ from typing import Any
 import msgpack
 
 import router
-from checking.simulator.invariants import Promises
-from checking.simulator.nodes import Asked, Background, Client, Crash, Disk, Message, Server, Truth, Violation
+from checking.simulator.invariants import Invariants
+from checking.simulator.nodes import (
+    Asked,
+    Background,
+    CrashError,
+    Disk,
+    GhostState,
+    Message,
+    SimulatedClient,
+    SimulatedServer,
+    Violation,
+)
+from formats.wal import StorageError
 from model import Model
-from protocol.peer import Answer, Exchange, GossipLoop, Log, NotLinked, Peer, unpack_request
-from protocol.shaping import NO_SHAPE, Fate, Lane, Shape
+from protocol.peer import Exchange, GossipAnswer, GossipLoop, Log, NotLinkedError, Peer, unpack_request
+from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from router import Links
-from storage import Storage, StorageError
+from storage import Storage
 from vector_clock import HybridClock, Replica, Version
 
 # -- servers in memory -----------------------------------------------------------------------------------
@@ -44,7 +55,7 @@ class MemoryLog:
         pass
 
 
-class Cluster:
+class SimulatedCluster:
     """Running servers and their links. It is also what `stabilize` asks for (`control.stabilize.Servers`)."""
 
     def __init__(self) -> None:
@@ -99,7 +110,7 @@ class Cluster:
     def contexts(self) -> dict[int, bytes]:
         """What each server knows of; equal contexts are equal bytes. Afterwards all know all links."""
         self.tell(*self.peers)
-        return {server: msgpack.packb(peer.model.context.flat()) for server, peer in self.peers.items()}
+        return {server: msgpack.packb(peer.model.context.to_wire()) for server, peer in self.peers.items()}
 
     def pull(self, step: dict[int, list[int]]) -> bool:
         """Have each of these servers fetch what these neighbours hold."""
@@ -114,11 +125,11 @@ class Cluster:
         while not exchange.done:
             exchange.receive(self.answer(exchange), self.now)
 
-    def answer(self, exchange: Exchange) -> Answer | None:
+    def answer(self, exchange: Exchange) -> GossipAnswer | None:
         """What the neighbour answers to the next request of an exchange."""
         request = unpack_request(self.packed(exchange.request()))
         answer = self.peers[exchange.neighbour].answer_pull(request, self.now)
-        return None if answer is None else Answer.from_bytes(self.packed(answer))
+        return None if answer is None else GossipAnswer.from_bytes(self.packed(answer))
 
     def packed(self, message: list[Any] | None) -> bytes:
         """A message as it is sent, which is counted."""
@@ -145,7 +156,7 @@ class Cluster:
         """Send the next request of an exchange; `answered` or `failed` must follow."""
         raise NotImplementedError
 
-    def answered(self, server: int, exchange: Exchange, answer: Answer | None) -> None:
+    def answered(self, server: int, exchange: Exchange, answer: GossipAnswer | None) -> None:
         """An answer has come. Raises what `Exchange.receive` raises."""
         exchange.receive(answer, self.now)
         if not exchange.done:
@@ -166,7 +177,7 @@ SERVERS = 4
 FIRST_CLIENT = 100
 CLIENTS = 4
 
-GROUP_LIMIT = 300
+BATCH_LIMIT = 300
 """How many bytes of values a group may answer with; so few that some groups have to be given up."""
 
 SHAPES = (NO_SHAPE, Shape(0.4), Shape(1.0, 0.6), Shape(0.3, 0.1, 0.2), Shape(3.0, 3.0, 0.4))
@@ -176,20 +187,20 @@ TIMEOUT = 5.0
 """How many seconds an asker waits for an answer that was lost."""
 
 
-class World(Cluster):
+class World(SimulatedCluster):
     """The simulated cluster. Every method raises Violation where a promise is broken."""
 
     def __init__(self, folder: Path) -> None:
         """*folder* is for the servers' disks, and empty."""
         super().__init__()
-        self.truth = Truth()
-        self.promises = Promises(self.truth)
+        self.truth = GhostState()
+        self.promises = Invariants(self.truth)
         self.now = 1000.0
-        self.servers = {ident: Server(ident, folder / f"server-{ident}") for ident in range(SERVERS)}
-        self.clients: dict[int, Client] = {}
+        self.servers = {ident: SimulatedServer(ident, folder / f"server-{ident}") for ident in range(SERVERS)}
+        self.clients: dict[int, SimulatedClient] = {}
         self.network: list[Message] = []
         """The messages that are under way, the oldest first."""
-        self.touched: set[Server] = set()
+        self.touched: set[SimulatedServer] = set()
         """The servers whose state may have changed in this step."""
         self.damaged: set[int] = set()
         """The servers whose files were damaged since they ran last."""
@@ -213,8 +224,8 @@ class World(Cluster):
         for ident in range(SERVERS - 1):
             self.join(self.servers[ident])
         for number in range(CLIENTS):
-            client = Client(FIRST_CLIENT + number)
-            self.clients[client.ident] = client
+            client = SimulatedClient(FIRST_CLIENT + number)
+            self.clients[client.id] = client
             self.connect(client, number % (SERVERS - 1))
 
     def restart(self, back: int) -> None:
@@ -246,42 +257,42 @@ class World(Cluster):
 
     # -- servers, links and connections --------------------------------------------------------------------
 
-    def join(self, server: Server) -> None:
+    def join(self, server: SimulatedServer) -> None:
         """joinServer: start a server that is not running, linked to all that run."""
         incarnation = self.next_timestamp()
-        peer = Peer(Replica(server.ident, incarnation), GOSSIP_INTERVAL, GROUP_LIMIT)
+        peer = Peer(Replica(server.id, incarnation), GOSSIP_INTERVAL, BATCH_LIMIT)
         background = Background()
         log = Storage(server.folder, incarnation, start_executor=lambda: background, progress=background)
         recovery = log.recover()
-        if recovery.damages and server.ident not in self.damaged:
-            raise Violation(f"server {server.ident} reports damage, and there was none: {recovery.damages}")
-        self.damaged.discard(server.ident)
+        if recovery.damages and server.id not in self.damaged:
+            raise Violation(f"server {server.id} reports damage, and there was none: {recovery.damages}")
+        self.damaged.discard(server.id)
         peer.recover(recovery.deltas, bool(recovery.damages))
         log.start(peer.model)
         server.peer, server.disk, server.fuse = peer, Disk(server, log, background, self.truth), None
         server.freeze, server.unsync, server.asked = None, False, {}
-        for ident, shape in self._shapes_of(server.ident):
+        for ident, shape in self._shapes_of(server.id):
             peer.shape(ident, shape)
         for other in self.links:
-            self._number_link(server.ident, other)
+            self._number_link(server.id, other)
         self.start(peer, server.disk)
         self._clock.observe(peer.model.largest_timestamp)
         self.promises.check_revival(server)
         self.touched.add(server)
         for client in self.clients.values():
-            client.session.mark(server.ident, True)
+            client.session.mark(server.id, True)
 
-    def kill(self, server: Server, records: int = 0) -> None:
+    def kill(self, server: SimulatedServer, records: int = 0) -> None:
         """End the process of a server; it need not have one. *records*: as in `Disk.end`."""
         if server.disk is None:
             return
         server.disk.end(records)
         server.disk, server.fuse = None, None
-        self.stop(server.ident)
+        self.stop(server.id)
         for client in self.clients.values():
-            client.session.mark(server.ident, False)
+            client.session.mark(server.id, False)
 
-    def fail_to_sync(self, server: Server) -> None:
+    def fail_to_sync(self, server: SimulatedServer) -> None:
         """A sync of the log fails; the thread that syncs has the log written anew, as soon as that is possible."""
         assert server.disk is not None
         self.touched.add(server)
@@ -319,7 +330,7 @@ class World(Cluster):
             if self.peers[server].link(neighbour) is not exchange.link:
                 self.failed(server, exchange)
 
-    def connect(self, client: Client, server: int) -> None:
+    def connect(self, client: SimulatedClient, server: int) -> None:
         client.session.connect(server)
         if server not in client.connections:
             client.connections.append(server)
@@ -334,12 +345,12 @@ class World(Cluster):
             if server.disk is None:
                 continue
             server.disk.background.do()
-            for neighbour, exchange in list(self.loops[server.ident].under_way.items()):
+            for neighbour, exchange in list(self.loops[server.id].under_way.items()):
                 lanes = exchange.link.lanes
                 slowness = 2 * lanes.shape.longest if lanes is not None else 0.0
                 if self.now - server.asked[neighbour].at > TIMEOUT + slowness:
-                    self.failed(server.ident, exchange)
-            self.gossip(server.ident)
+                    self.failed(server.id, exchange)
+            self.gossip(server.id)
 
     def has_to_wait(self, message: Message) -> bool:
         """Whether a message is not due yet, or the thread that it is for waits until a group is released."""
@@ -367,14 +378,14 @@ class World(Cluster):
                 self._take_request(server, message)
             else:
                 self._take_answer(server, message)
-        except Crash:
+        except CrashError:
             self.kill(server)
         except StorageError:
-            exchange = self.loops[server.ident].under_way.get(message.sender.router.server)
+            exchange = self.loops[server.id].under_way.get(message.sender.router.server)
             if exchange is not None:
-                self.failed(server.ident, exchange)
+                self.failed(server.id, exchange)
         if not self._crosses(message) and server.peer.model.context != before:
-            raise Violation(f"server {server.ident} has learnt something over a link that was broken")
+            raise Violation(f"server {server.id} has learnt something over a link that was broken")
 
     def _is_for_the_living(self, message: Message) -> bool:
         return self.peers.get(message.receiver.router.server) is message.receiver
@@ -392,11 +403,17 @@ class World(Cluster):
         self._send(self.peers[server], receiver, self._numbers, True, exchange.request(), lane)
 
     def _send(
-        self, sender: Peer, receiver: Peer, number: int, is_request: bool, body: list[Any] | None, lane: Lane | None
+        self,
+        sender: Peer,
+        receiver: Peer,
+        number: int,
+        is_request: bool,
+        body: list[Any] | None,
+        lane: LinkChannel | None,
     ) -> None:
         packed = None if body is None else self.packed(body)
         link = self._link_numbers[frozenset((sender.router.server, receiver.router.server))]
-        fate = Fate(False, self.now) if lane is None else lane.send(self.now)
+        fate = Delivery(False, self.now) if lane is None else lane.send(self.now)
         if not fate.lost:
             self.network.append(Message(sender, receiver, number, is_request, packed, link, fate.due))
             return
@@ -406,27 +423,27 @@ class World(Cluster):
         if asked in waiting and waiting[asked].number == number:
             waiting[asked] = Asked(number, float("-inf"))  # it gives up when time goes by
 
-    def _take_request(self, server: Server, message: Message) -> None:
+    def _take_request(self, server: SimulatedServer, message: Message) -> None:
         assert message.body is not None
         answer = server.peer.answer_pull(unpack_request(message.body), self.now)
-        if answer is not None and not self.links.are_linked(message.sender.router.server, server.ident):
-            raise Violation(f"server {server.ident} has answered a server that it has no link to")
-        link = message.sender.link(server.ident)
+        if answer is not None and not self.links.are_linked(message.sender.router.server, server.id):
+            raise Violation(f"server {server.id} has answered a server that it has no link to")
+        link = message.sender.link(server.id)
         lane = link.lanes.answers if link is not None and link.lanes is not None else None
         self._send(server.peer, message.sender, message.number, False, answer, lane)
 
-    def _take_answer(self, server: Server, message: Message) -> None:
-        answer = None if message.body is None else Answer.from_bytes(message.body)
+    def _take_answer(self, server: SimulatedServer, message: Message) -> None:
+        answer = None if message.body is None else GossipAnswer.from_bytes(message.body)
         neighbour = message.sender.router.server
-        exchange = self.loops[server.ident].under_way.get(neighbour)
+        exchange = self.loops[server.id].under_way.get(neighbour)
         if exchange is None or message.number != server.asked[neighbour].number:
             if answer is not None and self._crosses(message):
                 server.peer.take_in(answer, self.now)  # doubled: no real connection does that, and it must do no harm
             return
         try:
-            self.answered(server.ident, exchange, answer)
-        except NotLinked:
-            self.failed(server.ident, exchange)
+            self.answered(server.id, exchange, answer)
+        except NotLinkedError:
+            self.failed(server.id, exchange)
 
     # -- stores --------------------------------------------------------------------------------------------
 

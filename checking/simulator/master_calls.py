@@ -13,11 +13,12 @@ import msgpack
 
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL, World
-from checking.simulator.nodes import Client, Crash, Server, Violation
+from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer, Violation
 from formats.messages import Operation, Write
+from formats.wal import StorageError
 from model import Decision
-from protocol.batch import MemberAnswer, Part, ServerGroup
-from storage import StorageError, cut_group
+from protocol.batch import MemberAnswer, ServerBatch, SubBatch
+from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
 """Mishaps of a client in a group, by the second number of the step `late`.
@@ -56,26 +57,26 @@ class Interruptions:
 class Sent(NamedTuple):
     """A part of a group, on its way to a client."""
 
-    client: Client
+    client: SimulatedClient
     number: int
     members: int
     keys: bytes
     rest: bytes
 
 
-class GroupCalls:
+class SimulatedBatchCalls:
     """What happens to the parts of one group (`protocol.batch.Calls`), also between the master's questions."""
 
     def __init__(self, world: World, interruptions: Interruptions) -> None:
         self._world = world
         self._interruptions = interruptions
         self._sent: list[Sent] = []
-        self._parts: dict[int, Part] = {}
+        self._parts: dict[int, SubBatch] = {}
         self._answers: dict[int, MemberAnswer] = {}
-        self._groups: dict[int, ServerGroup] = {}
+        self._groups: dict[int, ServerBatch] = {}
         self.standing: dict[int, dict[bytes, Write]] = {}
         """Server -> what stood there when it carried its parts out."""
-        self.lost: list[Client] = []
+        self.lost: list[SimulatedClient] = []
         """Clients that have died."""
         self._strays: dict[int, Sent] = {}  # client -> its part, which comes when it has been killed
         self._silent: set[int] = set()  # servers
@@ -100,7 +101,7 @@ class GroupCalls:
             elif mishap in (LOST_BEFORE, STRAY):
                 self.lost.append(part.client)
                 if mishap == STRAY:
-                    self._strays[part.client.ident] = part
+                    self._strays[part.client.id] = part
             else:
                 self._hand_in(part)
                 if mishap == LOST_AFTER:
@@ -113,33 +114,33 @@ class GroupCalls:
             self._hand_in(part)
         for client in [part.client for part in sent]:
             if client not in self.lost:
-                self._answers[client.ident] = self._answer(client)
+                self._answers[client.id] = self._answer(client)
 
     def _hand_in(self, sent: Sent) -> None:
         """A client's part reaches its server, if that is still there."""
         client, number, members, keys, rest = sent
-        part = self._parts[client.ident] = Part(client.session, keys, rest)
+        part = self._parts[client.id] = SubBatch(client.session, keys, rest)
         server = self._world.servers[client.connections[0]]
         if server.freeze == BEFORE:
             self._freeze(server)
-        if not server.running or server.ident in self._silent:
+        if not server.running or server.id in self._silent:
             return
-        operations = part.columns.operations(client.ident)
+        operations = part.columns.operations(client.id)
         group = server.peer.groups.of(number, members)
         if group is not None:
-            self._groups[server.ident] = group
-            if group.add(client.ident, operations):
+            self._groups[server.id] = group
+            if group.add(client.id, operations):
                 self._carry_out(server, group)
 
-    def _freeze(self, server: Server) -> None:
+    def _freeze(self, server: SimulatedServer) -> None:
         server.freeze = None
-        self._silent.add(server.ident)
+        self._silent.add(server.id)
 
-    def _carry_out(self, server: Server, group: ServerGroup) -> None:
+    def _carry_out(self, server: SimulatedServer, group: ServerBatch) -> None:
         timestamps = [operation.timestamp for part in group.parts.values() for operation in part]
         self._world.promises.check_hidden(server, timestamps)
         self._world.touched.add(server)
-        self.standing[server.ident] = server.store()
+        self.standing[server.id] = server.store()
 
         def execute(operations: list[Operation], number: int) -> Decision | None:
             try:
@@ -149,7 +150,7 @@ class GroupCalls:
 
         try:
             group.carry_out(server.peer.model, execute)
-        except Crash:
+        except CrashError:
             self._world.kill(server)
             return
         if server.unsync:
@@ -158,21 +159,21 @@ class GroupCalls:
         if server.freeze == AFTER:
             self._freeze(server)
 
-    def _answer(self, client: Client) -> MemberAnswer:
+    def _answer(self, client: SimulatedClient) -> MemberAnswer:
         """What a client has heard from its server, as it answers the master."""
         server = self._world.servers[client.connections[0]]
-        group = self._groups.get(server.ident)
+        group = self._groups.get(server.id)
         if not server.running:
             return MemberAnswer(None, "died")
-        if server.ident in self._silent:
+        if server.id in self._silent:
             return MemberAnswer(None, "silent")
-        answers = group.answers(client.ident) if group is not None else None
+        answers = group.answers(client.id) if group is not None else None
         if server.freeze == HALF_HEARD and answers is not None:
             self._freeze(server)  # no other client will hear
         if answers is None:
             return MemberAnswer(None, None)
         gets, seen = answers
-        self._parts[client.ident].conclude(seen)
+        self._parts[client.id].conclude(seen)
         return MemberAnswer(msgpack.unpackb(gets), None)
 
     def kill_client(self, client: int) -> None:
@@ -192,12 +193,12 @@ class GroupCalls:
     def is_running(self, server: int) -> bool:
         return self._world.servers[server].running
 
-    def take_back(self, server: int, loss: str, number: int) -> None:
+    def roll_back(self, server: int, loss: str, number: int) -> None:
         lost = self._world.servers[server]
         self._world.kill(lost)
-        cut_group(lost.folder, number)
-        if lost.last_group == number:
-            self._world.truth.take_back(server, lost.last_writes, lost.held_before_group)
+        cut_batch(lost.folder, number)
+        if lost.last_batch == number:
+            self._world.truth.roll_back(server, lost.last_writes, lost.held_before_batch)
 
     def undo(self, client: int) -> None:
         self._parts[client].undo()
@@ -231,14 +232,14 @@ class Stabilizing:
                     self._world.deliver(self._between)
         return True
 
-    def _pull(self, server: Server, neighbour: Server) -> bool:
+    def _pull(self, server: SimulatedServer, neighbour: SimulatedServer) -> bool:
         """One server pulls from one neighbour; whether that came to its end."""
         if not (server.running and neighbour.running):
             return False
         self._world.touched.add(server)
         try:
-            self._world.fetch(server.ident, neighbour.ident)
-        except Crash:
+            self._world.fetch(server.id, neighbour.id)
+        except CrashError:
             self._world.kill(server)
             return False
         return True

@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import router
-from checking.simulator.cluster import GOSSIP_INTERVAL, Cluster, MemoryLog
+from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import gather_and_scatter
 from formats.messages import Operation
-from protocol.peer import Answer, Exchange, GossipLoop, Peer, unpack_request
-from protocol.shaping import NO_SHAPE, Fate, Lane, Shape
+from protocol.peer import Exchange, GossipAnswer, GossipLoop, Peer, unpack_request
+from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from vector_clock import Context, Replica
 
 TOPOLOGIES = ("chain", "ring", "star", "tree", "grid", "random", "mesh")
@@ -39,7 +39,7 @@ def topology(name: str, servers: int) -> router.Graph:
     """Return a connected graph. "tree" is a binary tree; in "random" each server has links to two earlier ones."""
     links: set[tuple[int, int]] = set()
     width = max(1, math.isqrt(servers))
-    chooser = random.Random(servers)
+    rng = random.Random(servers)
     for server in range(1, servers):
         if name in ("chain", "ring"):
             links.add((server - 1, server))
@@ -53,7 +53,7 @@ def topology(name: str, servers: int) -> router.Graph:
             if server >= width:
                 links.add((server - width, server))
         elif name == "random":
-            links |= {(chooser.randrange(server), server) for _ in range(2)}
+            links |= {(rng.randrange(server), server) for _ in range(2)}
         else:
             links |= {(other, server) for other in range(server)}
     if name == "ring" and servers > 2:
@@ -74,7 +74,7 @@ class Figures(NamedTuple):
     bytes: int
 
 
-class Gossip(Cluster):
+class Gossip(SimulatedCluster):
     """Servers that gossip; each message takes the same short time, unless the links have a shape.
 
     They know all links from the beginning, and share one copy of the book.
@@ -137,7 +137,7 @@ class Gossip(Cluster):
             self._plan(exchange.neighbour)
 
         def answered(answer: bytes) -> None:
-            self.answered(server, exchange, Answer.from_bytes(answer))
+            self.answered(server, exchange, GossipAnswer.from_bytes(answer))
 
         def lost() -> None:
             self.failed(server, exchange)
@@ -145,10 +145,14 @@ class Gossip(Cluster):
         self._send(exchange.request(), lanes.calls if lanes else None, asked, lost)
 
     def _send(
-        self, message: list[Any] | None, lane: Lane | None, receive: Callable[[bytes], None], lose: Callable[[], None]
+        self,
+        message: list[Any] | None,
+        lane: LinkChannel | None,
+        receive: Callable[[bytes], None],
+        lose: Callable[[], None],
     ) -> None:
         packed = self.packed(message)
-        fate = Fate(False, self.now + LATENCY) if lane is None else lane.send(self.now)
+        fate = Delivery(False, self.now + LATENCY) if lane is None else lane.send(self.now)
         self._at(fate.due, lose if fate.lost else lambda: receive(packed))
 
 

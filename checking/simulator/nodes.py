@@ -1,10 +1,10 @@
 """What the simulated cluster is made of: servers with their disks, clients, messages of gossip; and what has happened.
 
-May live here: the state that each of them has, how a disk fails, and `Truth`, the record of all writes, with the rules
+May live here: the state that each of them has, how a disk fails, and `GhostState`, the record of all writes, with the rules
 about a single write that hold at the moment when it is logged. May not: what connects the parts (cluster.py),
 what must hold after a step (invariants.py), and a second copy of what the real parts do.
 
-`Truth` is written from outside of the store and shares no code with it that decides anything, so that it doesn't share
+`GhostState` is written from outside of the store and shares no code with it that decides anything, so that it doesn't share
 its mistakes. `Background` is a thread that isn't one: it writes snapshots when it is told to, and may die in the middle
 of one. Tests of what is on disk hand it to a storage as well.
 """
@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from formats.messages import Write
-from formats.wal import HEADER, Progress
+from formats.wal import HEADER, Progress, StorageError
 from model import Model, unpack_delta
 from protocol.peer import Peer
 from protocol.session import Session
-from storage import Storage, StorageError
+from storage import Storage
 from vector_clock import Dot, Replica, Version, dot_of
 
 
@@ -36,7 +36,7 @@ class Violation(AssertionError):
 # -- what has happened --------------------------------------------------------------------------------------
 
 
-class Truth:
+class GhostState:
     """All writes that any log has taken, and what each server and each session must know of."""
 
     def __init__(self) -> None:
@@ -93,7 +93,7 @@ class Truth:
                 raise Violation(f"{write} stands, though its put has failed")
         self._failed.add(timestamp)
 
-    def take_back(self, server: int, writes: list[Write], held: dict[bytes, Version]) -> None:
+    def roll_back(self, server: int, writes: list[Write], held: dict[bytes, Version]) -> None:
         """These writes of a server, its last, have never happened. *held*: what it held before them."""
         for dot in [dot for dot, write in self.writes.items() if write in writes]:
             del self.writes[dot]
@@ -113,7 +113,7 @@ class Truth:
 # -- a thread that isn't one --------------------------------------------------------------------------------
 
 
-class Crash(Exception):
+class CrashError(Exception):
     """A server process has died in the middle of what it was doing."""
 
 
@@ -163,7 +163,7 @@ class Background(Executor, Progress):
         super().advance(amount)
         self._records_left -= 1
         if self._records_left < 0:
-            raise Crash
+            raise CrashError
 
 
 # -- servers, clients, messages -----------------------------------------------------------------------------
@@ -176,11 +176,11 @@ class Asked(NamedTuple):
     at: float
 
 
-class Server:
+class SimulatedServer:
     """A server id: its folder, and its process while it has one."""
 
     def __init__(self, ident: int, folder: Path) -> None:
-        self.ident = ident
+        self.id = ident
         self.folder = folder
         self.peer: Peer
         self.disk: Disk | None = None
@@ -192,10 +192,10 @@ class Server:
         """When it will fall silent in its next group: one of the moments in master_calls.py."""
         self.unsync = False
         """Whether the sync of its log will fail in its next group."""
-        self.last_group: int | None = None
+        self.last_batch: int | None = None
         """The group that the last record of the log belongs to, if any; `last_writes` are the writes in that record."""
         self.last_writes: list[Write] = []
-        self.held_before_group: dict[bytes, Version] = {}
+        self.held_before_batch: dict[bytes, Version] = {}
         self.asked: dict[int, Asked] = {}
         """Neighbour -> the last request of the exchange with it."""
 
@@ -211,7 +211,7 @@ class Server:
 class Disk:
     """A server's log, which may be full, or be the end of the server. It reports to *truth* what it has taken."""
 
-    def __init__(self, server: Server, log: Storage, background: Background, truth: Truth) -> None:
+    def __init__(self, server: SimulatedServer, log: Storage, background: Background, truth: GhostState) -> None:
         """*background* writes the snapshots of *log*."""
         self._server = server
         self._log = log
@@ -220,20 +220,20 @@ class Disk:
 
     def append(self, delta: bytes, source: Model, group: int | None = None) -> None:
         """Log a record, as `Storage.append` does. Raises StorageError; Crash where the fuse says so."""
-        self._server.last_group = None
+        self._server.last_batch = None
         if self._server.full:
             raise StorageError("no space left on device")
         fuse, self._server.fuse = self._server.fuse, None
         if fuse is None or fuse % 3 == 2:
             writes = unpack_delta(delta)[0]
-            self._server.held_before_group = dict(self._truth.held.get(self._server.ident, {}))
-            self._server.last_group, self._server.last_writes = group, writes
+            self._server.held_before_batch = dict(self._truth.held.get(self._server.id, {}))
+            self._server.last_batch, self._server.last_writes = group, writes
             self._log.append(delta, source, group)
             self._truth.logged(self._server.peer.model.replica, writes)
         elif fuse % 3 == 1:
             self._tear(delta, source, fuse)
         if fuse is not None:
-            raise Crash
+            raise CrashError
 
     def renew(self, source: Model) -> None:
         """Begin a new log, as `Storage.renew` does. Raises StorageError."""
@@ -294,11 +294,11 @@ class Message(NamedTuple):
     """When it arrives, at the earliest."""
 
 
-class Client:
+class SimulatedClient:
     """A client id: the session, and what its connections must be."""
 
     def __init__(self, ident: int) -> None:
-        self.ident = ident
+        self.id = ident
         self.session = Session()
         self.connections: list[int] = []
         self.late: int | None = None

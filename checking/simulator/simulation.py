@@ -1,7 +1,7 @@
 """Simulation: what each step of a schedule does to the simulated cluster, and the end, when everything must converge.
 
 May live here: steps, how they are written down, and the commands of clients. May not: a second copy of what the parts
-do. `Peer`, `Model`, `Router`, `Session`, `Group` with its sides at server and client, `GossipLoop`, `stabilize`,
+do. `Peer`, `Model`, `Router`, `Session`, `Batch` with its sides at server and client, `GossipLoop`, `stabilize`,
 `HybridClock` and `Storage` are the ones that run in real processes; the storage writes real files. Nothing here sleeps,
 forks or asks for the time. (The idea: FoundationDB's simulator, and TigerBeetle's VOPR.)
 
@@ -61,14 +61,14 @@ import model
 import router
 import storage
 from checking.simulator.cluster import CLIENTS, FIRST_CLIENT, GOSSIP_INTERVAL, SERVERS, SHAPES, World
-from checking.simulator.master_calls import GroupCalls, Interruptions, Stabilizing
-from checking.simulator.nodes import Client, Crash, Server, Violation
+from checking.simulator.master_calls import Interruptions, SimulatedBatchCalls, Stabilizing
+from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer, Violation
 from control.stabilize import stabilize
 from formats.messages import Command, Operation, Stored, pack_columns
-from protocol.batch import Group, Undone, answer_to_one, may_take_part, pack_answers
-from protocol.peer import Held
-from protocol.session import Refused, ServerLost, Session
-from storage import StorageError
+from formats.wal import StorageError
+from protocol.batch import Batch, Undone, answer_to_one, can_batch, pack_answers
+from protocol.peer import HeldError
+from protocol.session import RefusedError, ServerLostError, Session
 from vector_clock import Version
 
 # -- schedules ----------------------------------------------------------------------------------------------
@@ -119,10 +119,10 @@ class Simulation(World):
         getattr(self, f"_step_{step.word}")(step.first, step.second)
         self.check_touched()
 
-    def _server(self, number: int) -> Server:
+    def _server(self, number: int) -> SimulatedServer:
         return self.servers[number % SERVERS]
 
-    def _client(self, number: int) -> Client:
+    def _client(self, number: int) -> SimulatedClient:
         return self.clients[FIRST_CLIENT + number % CLIENTS]
 
     # -- steps about servers -------------------------------------------------------------------------------
@@ -142,7 +142,7 @@ class Simulation(World):
         server = self._server(number)
         self.kill(server)
         shutil.rmtree(server.folder, ignore_errors=True)
-        self.truth.forget_disk(server.ident)
+        self.truth.forget_disk(server.id)
 
     def _step_damage(self, number: int, where: int) -> None:
         server = self._server(number)
@@ -154,8 +154,8 @@ class Simulation(World):
             if data:
                 data[-1 - where * 7 % len(data)] ^= 0xFF
                 path.write_bytes(data)
-                self.truth.forget_disk(server.ident)
-                self.damaged.add(server.ident)
+                self.truth.forget_disk(server.id)
+                self.damaged.add(server.id)
 
     def _step_full(self, number: int, _: int) -> None:
         self._server(number).full = not self._server(number).full
@@ -178,10 +178,10 @@ class Simulation(World):
 
     def _step_connect(self, client: int, server: int) -> None:
         if self._server(server).running:
-            self.connect(self._client(client), self._server(server).ident)
+            self.connect(self._client(client), self._server(server).id)
 
     def _step_disconnect(self, number: int, server: int) -> None:
-        client, ident = self._client(number), self._server(server).ident
+        client, ident = self._client(number), self._server(server).id
         client.session.disconnect(ident)
         if ident in client.connections:
             client.connections.remove(ident)
@@ -223,7 +223,7 @@ class Simulation(World):
             stabilize(Stabilizing(self, between))
         except StorageError:
             return
-        except Held as error:
+        except HeldError as error:
             raise Violation("a server still holds exchanges, though its group is over") from error
         self.check_convergence(before)
 
@@ -255,13 +255,13 @@ class Simulation(World):
                 self.truth.issued.setdefault(command.value, timestamp)
         return timestamps or [first]
 
-    def _operate(self, client: Client, key: bytes, value: bytes | None, timestamp: int | None = None) -> None:
+    def _operate(self, client: SimulatedClient, key: bytes, value: bytes | None, timestamp: int | None = None) -> None:
         """Carry out a put, or a get where there is no value, and check what comes of it.
 
         *timestamp*: that of a command of a group, which has one already.
         """
         asked = [self.servers[ident] for ident in client.connections if self.servers[ident].running]
-        due = self.promises.due_answer(client, key, {server.ident: server.store().get(key) for server in asked})
+        due = self.promises.due_answer(client, key, {server.id: server.store().get(key) for server in asked})
         timestamp = timestamp or self._issue(value)
         took: list[int] = []
 
@@ -271,11 +271,11 @@ class Simulation(World):
             self.touched.add(server)
             try:
                 decision = server.peer.execute([operation], self.now)
-            except Crash as crash:
+            except CrashError as crash:
                 self.kill(server)
-                raise ServerLost(cut_short=True) from crash
+                raise ServerLostError(cut_short=True) from crash
             except StorageError as error:
-                raise Refused(str(error)) from error
+                raise RefusedError(str(error)) from error
             took.append(ident)
             return answer_to_one(pack_answers([operation], decision)[0])
 
@@ -283,7 +283,7 @@ class Simulation(World):
         if value is None:
             self.promises.check_get(client, key, outcome, due)
         elif isinstance(outcome, Stored):
-            self.truth.acknowledge(client.ident, took[-1], key, timestamp)
+            self.truth.acknowledge(client.id, took[-1], key, timestamp)
         else:
             self.promises.check_failed_put(client, asked, outcome)
 
@@ -296,13 +296,13 @@ class Simulation(World):
         """Puts and gets of several clients as a group, and then the death of the clients that were lost in it."""
         interruptions = Interruptions(self, key, count)
         clients = [client for client in self.clients.values() if self._may_take_part(client)]
-        commands = self._group_commands(clients, key, 2 + count % 6)
-        group = Group()
+        commands = self._batch_commands(clients, key, 2 + count % 6)
+        group = Batch()
         for command in commands:
             group.add(command.ids[0], command.key, command.value or None)
         timestamps = self._issue_all(commands)
-        server_of = {client.ident: client.connections[0] for client in clients}
-        calls = GroupCalls(self, interruptions)
+        server_of = {client.id: client.connections[0] for client in clients}
+        calls = SimulatedBatchCalls(self, interruptions)
         group.start(calls, self.next_timestamp(), timestamps[0], server_of)
         outcomes = group.outcomes(group.finish(calls))
         undone = []
@@ -311,36 +311,36 @@ class Simulation(World):
             if isinstance(outcome, Undone):
                 undone.append((client, command, outcome.timestamp))
             else:
-                self.promises.check_member(client, command, outcome, calls.standing[server_of[client.ident]])
+                self.promises.check_member(client, command, outcome, calls.standing[server_of[client.id]])
         for client, command, timestamp in undone:
             interruptions.next()
             if client in calls.lost:
                 self.truth.fail(timestamp)
             else:
-                self.promises.check_hidden(self.servers[server_of[client.ident]], timestamps)
+                self.promises.check_hidden(self.servers[server_of[client.id]], timestamps)
                 self._operate(client, command.key, command.value or None, timestamp)
         for ident in group.members:
             if self.servers[ident].running:
-                self.servers[ident].peer.release_group()
+                self.servers[ident].peer.release_batch()
         for client in calls.lost:
             self._replace(client)
 
-    def _may_take_part(self, client: Client) -> bool:
-        return may_take_part(client.connections, lambda server: self.servers[server].running)
+    def _may_take_part(self, client: SimulatedClient) -> bool:
+        return can_batch(client.connections, lambda server: self.servers[server].running)
 
-    def _group_commands(self, clients: list[Client], first_key: int, count: int) -> list[Command]:
+    def _batch_commands(self, clients: list[SimulatedClient], first_key: int, count: int) -> list[Command]:
         """Some puts and gets of these clients, in turn; none where there are no clients."""
         commands = []
         for number in range(count if clients else 0):
             client = clients[number % len(clients)]
             key = KEYS[(first_key + number // 2) % len(KEYS)]
             value = self._new_value(first_key + number) if (first_key + number) % 3 else b""
-            commands.append(Command("put" if value else "get", (client.ident,), key, value))
+            commands.append(Command("put" if value else "get", (client.id,), key, value))
         return commands
 
-    def _replace(self, client: Client) -> None:
+    def _replace(self, client: SimulatedClient) -> None:
         """A client has died; joinClient starts another one, with a new session, at the same servers."""
-        self.truth.forget_session(client.ident)
+        self.truth.forget_session(client.id)
         client.session = Session()
         client.late = None
         client.connections = [ident for ident in client.connections if self.servers[ident].running]
@@ -363,7 +363,7 @@ class Simulation(World):
                 self.join(server)
         for one in self.servers.values():
             for other in self.servers.values():
-                self._step_link(one.ident, other.ident)
+                self._step_link(one.id, other.id)
         self._rest()
         self._step_stabilize(0, 0)
         self.check_touched()

@@ -26,7 +26,8 @@ from urllib.parse import quote
 from setproctitle import setproctitle
 
 from control.run_directory import RunDirectory, check_length, process
-from formats.limits import END_PATIENCE_SECONDS
+from formats.limits import END_TIMEOUT_SECONDS
+from formats.wal import StorageError
 from rpc import process_table, tls, tracing, transport
 from rpc.spawner import (
     GC_THRESHOLDS,
@@ -37,7 +38,7 @@ from rpc.spawner import (
     kill_in_session,
 )
 from rpc.tls import Credentials
-from storage import Lock, StorageError, cut_group, folder_of, holds_store, make_folder
+from storage import Lock, cut_batch, folder_of, holds_store, make_folder
 
 TETHER = 0
 """The descriptor whose other end is held by who has started the agent."""
@@ -103,10 +104,10 @@ class AgentService(SpawnerService):
         """Whether there is anything in the folder of a server's store."""
         return holds_store(folder_of(self._stores, server))
 
-    def exposed_cut_group(self, server: int, group: int, fsync: str) -> str | None:
+    def exposed_cut_batch(self, server: int, group: int, fsync: str) -> str | None:
         """Take a group back from the log of a server that has ended; returns why that could not be done, if so."""
         try:
-            cut_group(folder_of(self._stores, server), group, fsync)
+            cut_batch(folder_of(self._stores, server), group, fsync)
         except StorageError as error:
             return str(error)
         return None
@@ -228,7 +229,7 @@ class _Agent:
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
-        patience = END_PATIENCE_SECONDS
+        patience = END_TIMEOUT_SECONDS
         try:
             self._serve()
             if not self._service.ended:  # nobody else knows that it is over

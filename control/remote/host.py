@@ -23,10 +23,11 @@ from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 from control.remote.bootstrap import END_SECONDS
-from formats.limits import EXIT_PATIENCE_SECONDS
+from formats.limits import EXIT_TIMEOUT_SECONDS
+from formats.wal import StorageError
 from rpc import tls, transport
 from rpc.spawner import start
-from storage import StorageError, folder_of
+from storage import folder_of
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)
 """How the system says that nothing is heard of a machine."""
@@ -130,14 +131,14 @@ class RemoteHost:
 
     def connect(self, address: str, timeout: float) -> transport.Remote:
         if self.is_lost:
-            raise transport.Unreachable(f"host {self.name} is gone")
+            raise transport.UnreachableError(f"host {self.name} is gone")
         remote = transport.Remote(address, timeout)
         with self._lock:
             if not self._ended.is_set():
                 self._remotes.add(remote)
                 return remote
         remote.close()
-        raise transport.Unreachable(f"host {self.name} is gone")
+        raise transport.UnreachableError(f"host {self.name} is gone")
 
     def answers(self) -> bool:
         """Whether its machine can be reached now. Blocks."""
@@ -161,24 +162,24 @@ class RemoteHost:
         """If the agent does not answer, it is ended, with all that is on its host."""
         try:
             return bool(self._agent.call("kill_process", pid, patience, timeout=2 * patience))
-        except transport.Interrupted:
+        except transport.CallInterruptedError:
             return True  # the agent has the call, and carries it out before anything that it is asked later
-        except transport.Silent:
+        except transport.UnresponsiveError:
             return self.end_by_force()
-        except transport.Failure:
+        except transport.CallError:
             return True  # the agent is gone, and with it what it has started
 
     def activity(self, pid: int) -> tuple[int, bool]:
         try:
             time, wants = self._agent.call("activity", pid, timeout=ACTIVITY_SECONDS)
             return time, wants
-        except (transport.Failure, transport.Interrupted):
+        except (transport.CallError, transport.CallInterruptedError):
             return 0, False
 
     def end_by_force(self) -> bool:
         """Have the agent killed, and all that it has started; returns whether that is certain. Blocks."""
         self._way.end_agent(self.found)
-        return self._ended.wait(END_SECONDS + EXIT_PATIENCE_SECONDS)
+        return self._ended.wait(END_SECONDS + EXIT_TIMEOUT_SECONDS)
 
     def folder(self, server: int) -> str:
         return str(folder_of(self._stores, server))
@@ -186,8 +187,8 @@ class RemoteHost:
     def has_store(self, server: int) -> bool:
         return bool(self._agent.call("has_store", server))
 
-    def cut_group(self, server: int, group: int, fsync: str) -> None:
-        why = self._agent.call("cut_group", server, group, fsync)
+    def cut_batch(self, server: int, group: int, fsync: str) -> None:
+        why = self._agent.call("cut_batch", server, group, fsync)
         if why is not None:
             raise StorageError(why)
 
@@ -217,11 +218,11 @@ class RemoteHost:
         """Tell the agent that the run is over. Does not wait."""
         try:
             self._agent.tell("end")
-        except transport.Failure:
+        except transport.CallError:
             pass  # it is gone
 
     def wait_end(self) -> bool:
         """Wait until the agent is gone; returns whether that was in time."""
-        gone = self._ended.wait(EXIT_PATIENCE_SECONDS)
+        gone = self._ended.wait(EXIT_TIMEOUT_SECONDS)
         self._agent.close()
         return gone

@@ -30,8 +30,8 @@ from control.remote.agent import Terms
 from control.remote.host import Found, RemoteHost, Way, natural
 from control.run_directory import Agent, RunDirectory, checkout_hash
 from control.settings import Engine, Settings
-from formats.limits import EXIT_PATIENCE_SECONDS
-from formats.text import NotText, clean
+from formats.limits import EXIT_TIMEOUT_SECONDS
+from formats.text import NotTextError, clean
 from rpc import tls, tracing, transport
 from rpc.spawner import Spawner
 from storage import folder_of, holds_store
@@ -94,7 +94,7 @@ class EngineHosts:
             self._authority, self._code = _provide("--engine" if engine.scheduler else "--hosts")
             self._start()
         except BaseException:
-            self._spawner.end(EXIT_PATIENCE_SECONDS)
+            self._spawner.end(EXIT_TIMEOUT_SECONDS)
             raise
 
     def _start(self) -> None:
@@ -177,7 +177,7 @@ class EngineHosts:
             raise (_InUse if about.get("in use") else EngineError)(about["error"])
         try:
             return RemoteHost(host, about, self._way, self._settings.timeout, self._engine.host_timeout)
-        except (transport.Failure, OSError) as error:
+        except (transport.CallError, OSError) as error:
             self._way.end_agent(host)
             reason = transport.why(error)
             raise EngineError(f"its agent can't be reached from here at {about['ip']}: {reason}") from error
@@ -276,7 +276,7 @@ class EngineHosts:
     def end(self) -> None:
         self._end_agents()
         self._way.end()
-        self._spawner.end(EXIT_PATIENCE_SECONDS)
+        self._spawner.end(EXIT_TIMEOUT_SECONDS)
 
     def _end_agents(self) -> None:
         """End all agents, by force if they have not ended by themselves, or if that isn't known."""
@@ -303,7 +303,7 @@ class EngineHosts:
         for host in hosts:
             try:
                 differences |= host.fetch_traces(folder)
-            except (OSError, transport.Failure) as error:
+            except (OSError, transport.CallError) as error:
                 self._warn(f"the traces of host {host.name} could not be fetched: {transport.why(error)}")
         try:
             tracing.align_clocks(folder, differences)
@@ -401,5 +401,5 @@ def _read_places(path: Path | None) -> Places:
         return Places.parse(clean(path.read_bytes()).decode("utf-8", "replace").splitlines())
     except OSError as error:
         raise EngineError(f"{path}: {error.strerror}") from error
-    except (ValueError, NotText) as error:
+    except (ValueError, NotTextError) as error:
         raise EngineError(f"{path}: {error}") from error

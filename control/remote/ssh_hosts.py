@@ -26,7 +26,7 @@ from typing import IO, Any
 from control.hosts import EngineError
 from control.remote import bootstrap
 from control.remote.host import Found
-from formats.text import NotText, clean
+from formats.text import NotTextError, clean
 from rpc.connection import why
 
 ANSWER_SECONDS = 20
@@ -175,7 +175,7 @@ def listed_hosts(text: str) -> list[str]:
         return host_names(text)
     except OSError as error:
         raise ValueError(f"{text}: {error.strerror}") from error
-    except (ValueError, NotText) as error:
+    except (ValueError, NotTextError) as error:
         raise ValueError(f"{what}: {error}") from error
 
 

@@ -18,7 +18,7 @@ import pytest
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
 
 from rpc.tracing import read_run
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Conversation, command, processes, run, run_directory, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
 from tools.dev.oracle import random_script
 from tools.report.builder import tell
 
@@ -27,7 +27,7 @@ class Talk:
     """A master that is fed line by line."""
 
     def __init__(self, *options: str) -> None:
-        self.conversation = Conversation("--json", *options)
+        self.conversation = MasterProcess("--json", *options)
         self._rest = b""
         self._output = b""
         self.begun = self.next()

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import ROOT, Conversation, command, run
+from tools.dev.driver import ROOT, MasterProcess, command, run
 
 SCRIPT = """\
 # A comment
@@ -73,7 +73,7 @@ def test_errors_come_where_they_belong() -> None:
 
 
 def test_a_line_is_shown_before_it_runs_and_no_later_one() -> None:
-    with Conversation("--show") as conversation:
+    with MasterProcess("--show") as conversation:
         shown = conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k").lines
         assert shown[:5] == ["> joinServer 0", "> joinClient 5 0", "> put 5 k v", "> get 5 k", "k:v"]
         assert shown[5:] == ["> mark-1"]

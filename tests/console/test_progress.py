@@ -139,11 +139,11 @@ def test_what_it_says(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixt
     now = 100.0
     monkeypatch.setattr(time, "monotonic", lambda: now)
     line = progress.Progress(1000)
-    now += progress.SILENT_SECONDS / 2
+    now += progress.TIMEOUT_SECONDS / 2
     line.done(1000, 100)
     line.hide()
     assert written() == "", "a short script shows nothing"
-    now += progress.SILENT_SECONDS
+    now += progress.TIMEOUT_SECONDS
     line.done(2000, 400)
     shown = written()
     assert "3,000 commands, 2,000/s" in shown
@@ -176,7 +176,7 @@ def test_a_line_that_cannot_be_drawn_ends_nothing(
     now = 100.0
     monkeypatch.setattr(time, "monotonic", lambda: now)
     line = progress.Progress(1000)
-    now += 2 * progress.SILENT_SECONDS
+    now += 2 * progress.TIMEOUT_SECONDS
     line.done(1000, 100)
     line.end()
     assert capfd.readouterr().err == ""

@@ -18,7 +18,7 @@ from support.sources import copy_sources
 from control import run_directory as rooms
 from control.cleanup import Cleanup, _runs
 from rpc import process_table as system
-from tools.dev.driver import LIMIT_SECONDS, Conversation, processes, run_directory, state, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, processes, run_directory, state, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -122,7 +122,7 @@ def cleanup(checkout: Path, *options: str, cwd: Path | None = None, environment:
 
 
 def test_cleanup_ends_hung_masters_and_orphans_of_its_checkout_alone(checkout: Path, started: list[Run]) -> None:
-    with Conversation() as other_checkout:
+    with MasterProcess() as other_checkout:
         other_checkout.do("joinServer 0\njoinClient 5 0\nput 5 key value")
         for _ in range(2):
             started.append(Run(checkout))

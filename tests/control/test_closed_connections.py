@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from control.membership import Client, Members
+from control.membership import ClientEntry, Membership
 from control.supervisor import Supervisor
 from rpc import transport
 
@@ -18,14 +18,14 @@ def deaths():
 
 @pytest.fixture
 def supervisor(deaths):
-    with closing(Supervisor(Members(), 10, lambda ident, _: deaths.append(ident))) as made:
+    with closing(Supervisor(Membership(), 10, lambda ident, _: deaths.append(ident))) as made:
         yield made
 
 
 def connected(supervisor, ident):
     """Both ends of the connection to a client that is watched."""
     ours, theirs = socket.socketpair()
-    client = Client(ident)
+    client = ClientEntry(ident)
     client.remote = transport.Remote(ours, 10)
     supervisor.watch(client.remote, client)
     return client.remote, theirs
@@ -45,7 +45,7 @@ def test_ends_are_told_once_and_by_id(supervisor, deaths):
 def test_silence_in_the_middle_of_an_answer_ends_a_connection_and_frees_its_descriptor(supervisor, deaths):
     remote, far = connected(supervisor, 5)
     far.send(b"\0")
-    with far, pytest.raises(transport.Silent):
+    with far, pytest.raises(transport.UnresponsiveError):
         remote.call("ping", timeout=0)
     _, other = connected(supervisor, 6)
     with other:
@@ -58,5 +58,5 @@ def test_silence_in_the_middle_of_an_answer_ends_a_connection_and_frees_its_desc
 def test_members_hold_no_descriptor():
     """Grading makes them for each of its scripts."""
     before = len(os.listdir("/dev/fd"))
-    kept = [Members() for _ in range(100)]
+    kept = [Membership() for _ in range(100)]
     assert len(os.listdir("/dev/fd")) < before + len(kept)

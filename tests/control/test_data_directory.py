@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from support.lives import OPEN, Life, data_file, flip, run_python
 
-from control.data_directory import DamagedClock, DataDirectory
+from control.data_directory import CorruptClockError, DataDirectory
+from formats.wal import StorageError
 from model import Model, largest_number_in
-from storage import StorageError
 from vector_clock import Replica
 
 
@@ -32,7 +32,7 @@ def test_the_clock_is_read_back_as_it_was_written(tmp_path: Path, bound: int) ->
 def test_an_invalid_clock_file_is_reported_and_does_not_count_as_zero(tmp_path: Path, junk: bytes) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / "clock").write_bytes(junk)
-    with pytest.raises(DamagedClock, match=r"/clock: not a clock.s bound$"):
+    with pytest.raises(CorruptClockError, match=r"/clock: not a clock.s bound$"):
         directory.read_clock()
     assert directory.set_clock_aside(7)
     assert (tmp_path / "clock.damaged-7").read_bytes() == junk
@@ -43,7 +43,7 @@ def test_an_invalid_clock_file_is_reported_and_does_not_count_as_zero(tmp_path: 
 def test_an_impossibly_large_clock_is_invalid(tmp_path: Path) -> None:
     directory = DataDirectory(tmp_path)
     directory.write_clock((1 << 60) + 1)
-    with pytest.raises(DamagedClock):
+    with pytest.raises(CorruptClockError):
         directory.read_clock()
 
 
@@ -52,7 +52,7 @@ def test_a_missing_clock_is_noticed_if_there_are_stores(eager: None, tmp_path: P
     (tmp_path / "server-0").mkdir()
     assert directory.read_clock() == 0
     Life(tmp_path / "server-0").close()
-    with pytest.raises(DamagedClock, match="/clock: missing, although there are stores"):
+    with pytest.raises(CorruptClockError, match="/clock: missing, although there are stores"):
         directory.read_clock()
 
 

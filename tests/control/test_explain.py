@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.explain import Witness
+from control.explain import SessionTracker
 from control.membership import ClientOverview, Overview
 from formats.messages import Command, Done, Stored, Unsatisfied, Value
 
@@ -27,8 +27,10 @@ class Three:
         return self._standing
 
 
-def witness(connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None] | None = None) -> Witness:
-    return Witness(lambda: Three(connections, standing or {}))
+def witness(
+    connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None] | None = None
+) -> SessionTracker:
+    return SessionTracker(lambda: Three(connections, standing or {}))
 
 
 def test_a_server_that_has_shown_it_can_answer_as_long_as_it_lives() -> None:

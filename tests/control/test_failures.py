@@ -20,10 +20,10 @@ import pytest
 from client import _Client
 from formats.messages import Operation
 from formats.wal import pack_record
-from protocol.session import ServerLost
+from protocol.session import ServerLostError
 from rpc import transport
 from server import Options, Server, _Service
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Conversation, Output, run, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, run, wait_until
 from tools.dev.oracle import Oracle, random_script
 
 NO_GOSSIP = ("--gossip-interval", "0")
@@ -34,7 +34,7 @@ SLACK_SECONDS = 4.0
 HOW = {"killed": signal.SIGKILL, "frozen": signal.SIGSTOP}
 
 
-def wait_until_read(conversation: Conversation) -> None:
+def wait_until_read(conversation: MasterProcess) -> None:
     """Wait until the master has taken all that was sent to it."""
     assert conversation.process.stdin is not None
     fd = conversation.process.stdin.fileno()
@@ -92,7 +92,7 @@ def test_no_command_hangs(victim: str, how: str) -> None:
     """Each command returns with its answer or a clear error, and the rest of the cluster goes on."""
 
     def one(command: str) -> None:
-        with Conversation(*NO_GOSSIP, "--timeout", "1") as conversation:
+        with MasterProcess(*NO_GOSSIP, "--timeout", "1") as conversation:
             assert conversation.do(CLUSTER) == (b"", [])
             conversation.signal(victim, HOW[how])
             output = conversation.do(command)
@@ -110,7 +110,7 @@ def test_no_command_hangs(victim: str, how: str) -> None:
         list(pool.map(one, COMMANDS))
 
 
-def assert_the_rest_works(conversation: Conversation, victim: str) -> None:
+def assert_the_rest_works(conversation: MasterProcess, victim: str) -> None:
     output = conversation.do("put 6 rest works\nget 6 rest\nstabilize\nprintStore 1")
     assert_clear(output)
     assert "rest:works" in output.lines, output
@@ -130,7 +130,7 @@ def assert_the_rest_works(conversation: Conversation, victim: str) -> None:
 @pytest.mark.parametrize("victim", ["server 0", "watchdog 0", "client 7"])
 def test_any_process_may_be_killed_during_a_command(victim: str, line: str) -> None:
     """The command waits for a frozen server when somebody is killed."""
-    with Conversation(*NO_GOSSIP, "--timeout", "1.5") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1.5") as conversation:
         assert conversation.do(CLUSTER) == (b"", [])
         conversation.signal("server 0", signal.SIGSTOP)
         conversation.send(line)
@@ -145,7 +145,7 @@ def test_any_process_may_be_killed_during_a_command(victim: str, line: str) -> N
 
 def test_a_command_does_not_wait_for_the_time_out_where_the_server_dies() -> None:
     """With a time-out of a day, it would wait for ever."""
-    with Conversation(*NO_GOSSIP, "--timeout", "86400") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "86400") as conversation:
         assert conversation.do(CLUSTER).errors == []
         for line, printed in (("get 5 k", b"k:v\n"), ("put 5 k v", b""), ("printStore 0", b""), ("stabilize", b"")):
             conversation.signal("server 0", signal.SIGSTOP)
@@ -159,7 +159,7 @@ def test_a_command_does_not_wait_for_the_time_out_where_the_server_dies() -> Non
 
 
 def test_a_death_is_reported_once_by_the_command_that_notices_it() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do(CLUSTER).errors == []
         conversation.signal("server 0", signal.SIGKILL)
         assert conversation.do("get 5 k") == (b"k:v\n", ["get: server 0 died"])
@@ -170,7 +170,7 @@ def test_a_death_is_reported_once_by_the_command_that_notices_it() -> None:
 
 
 def test_a_server_whose_watchdog_is_killed_dies_and_comes_back() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do(CLUSTER).errors == []
         for how in (signal.SIGKILL, signal.SIGCONT):
             server = conversation.pids()["server 0"]
@@ -193,7 +193,7 @@ def test_a_server_whose_watchdog_is_killed_dies_and_comes_back() -> None:
 @pytest.mark.parametrize("how", ["killed", "silent"])
 @pytest.mark.parametrize("grouped", [False, True], ids=["alone", "grouped"])
 def test_a_put_that_is_cut_short_is_uncertain(how: str, grouped: bool) -> None:
-    with Conversation(*NO_GOSSIP, "--timeout", "1" if how == "silent" else "60") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1" if how == "silent" else "60") as conversation:
         assert conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0").errors == []
         conversation.signal("server 0", signal.SIGSTOP)
         conversation.send("put 5 k v\nput 6 l w" if grouped else "put 5 k v")
@@ -217,7 +217,7 @@ def test_a_large_put_whose_server_is_killed_under_it() -> None:
     """It is killed at a random moment of the transfer, the write to the log, or the answer."""
     value = "x" * (24 << 20)
     random = Random(3)
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k before").errors == []
         outcomes = set()
         for turn in range(12):
@@ -243,7 +243,7 @@ def test_a_large_put_whose_server_is_killed_under_it() -> None:
 
 
 def test_a_put_that_is_cut_short_is_stored_by_the_next_server() -> None:
-    with Conversation(*NO_GOSSIP, "--timeout", "1") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1") as conversation:
         assert conversation.do(CLUSTER).errors == []
         for turn, how in enumerate((signal.SIGKILL, signal.SIGSTOP, signal.SIGKILL, signal.SIGSTOP)):
             conversation.signal("server 0", signal.SIGSTOP)
@@ -269,7 +269,7 @@ def test_no_acknowledged_put_is_lost_when_the_server_is_killed(
     """It is killed until six kills came amid a stream of puts. Puts that were refused leave nothing behind."""
     random = Random(1)
     cut = 0
-    with Conversation(*NO_GOSSIP, *options) as conversation:
+    with MasterProcess(*NO_GOSSIP, *options) as conversation:
         clients = (5, 6, 7)
         conversation.do("joinServer 0\n" + "\n".join(f"joinClient {client} 0" for client in clients))
         expected: dict[str, str] = {}
@@ -305,7 +305,7 @@ def test_no_acknowledged_put_is_lost_when_the_server_is_killed(
 def test_no_acknowledged_put_is_lost_where_another_server_takes_over() -> None:
     """Clients with two servers: every put of a stream is stored, whatever is killed meanwhile."""
     random = Random(2)
-    with Conversation("--gossip-interval", "0.005") as conversation:
+    with MasterProcess("--gossip-interval", "0.005") as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1\njoinClient 6 1")
         conversation.do("createConnection 6 0")
         expected: dict[str, str] = {}
@@ -331,7 +331,7 @@ def test_random_scripts_with_servers_that_die_by_themselves(seed: int) -> None:
     """The oracle predicts every answer: a server that died counts as killed."""
     random = Random(seed)
     oracle = Oracle(gossip=False)
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         died: list[str] = []
         for line in random_script(Random(500 + seed), 120):
             if oracle.running and random.random() < 0.07:
@@ -353,7 +353,7 @@ def test_random_scripts_with_servers_that_die_by_themselves(seed: int) -> None:
 # -- stabilize ---------------------------------------------------------------------------------------------
 
 
-def warm_up(conversation: Conversation, servers: int) -> None:
+def warm_up(conversation: MasterProcess, servers: int) -> None:
     """Start servers, and stabilize once with something to exchange, either way. Their stores stay alike."""
     lines = [f"joinServer {server}\njoinClient {50 + server} {server}" for server in range(servers)]
     lines += [f"put {50 + server} warm v" for server in range(servers)]
@@ -363,7 +363,7 @@ def warm_up(conversation: Conversation, servers: int) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("frozen", [(1,), (0, 1, 2)], ids=str)
 def test_the_first_stabilize_with_frozen_servers_returns_in_time(frozen: tuple[int, ...]) -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("joinServer 0\njoinServer 1\njoinServer 2").errors == []
         for server in frozen:
             conversation.signal(f"server {server}", signal.SIGSTOP)
@@ -377,7 +377,7 @@ def test_the_first_stabilize_with_frozen_servers_returns_in_time(frozen: tuple[i
 def test_stabilize_with_a_server_that_freezes_in_the_middle(seed: int) -> None:
     """It returns in time, and all others agree."""
     random = Random(seed)
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         warm_up(conversation, 5)
         lines = [f"joinClient {10 + server} {server}" for server in range(5)]
         value = "x" * (1 << 20)
@@ -414,7 +414,7 @@ def test_stabilize_with_a_server_that_freezes_in_the_middle(seed: int) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("frozen", [(4,), (0, 1, 2), (0, 1, 2, 3, 4)], ids=str)
 def test_stabilize_with_frozen_servers_returns_in_time(frozen: tuple[int, ...]) -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         warm_up(conversation, 5)
         lines = [f"joinClient {10 + server} {server}" for server in range(5)]
         lines += [f"put {10 + server} k{server} v" for server in range(5)]
@@ -438,7 +438,7 @@ def test_stabilize_with_frozen_servers_returns_in_time(frozen: tuple[int, ...]) 
 
 def test_stabilize_with_frozen_watchdogs_and_servers() -> None:
     """The watchdogs that would kill the frozen servers are frozen as well."""
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         warm_up(conversation, 3)
         lines = [f"joinClient {10 + server} {server}" for server in range(3)]
         lines += [f"put {10 + server} k{server} v" for server in range(3)]
@@ -454,7 +454,7 @@ def test_stabilize_with_frozen_watchdogs_and_servers() -> None:
 
 
 def test_stabilize_does_not_wait_for_frozen_clients() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         warm_up(conversation, 3)
         conversation.do("joinClient 60 1\njoinClient 61 1\nput 60 k v")
         for name in ("server 1", "client 60", "client 61"):
@@ -472,7 +472,7 @@ def test_stabilize_with_servers_that_freeze_one_after_another() -> None:
     for server in range(1, 5):
         lines += [f"joinServer {server}", *(f"breakConnection {server} {other}" for other in range(server - 1))]
     lines += ["joinClient 9 0", *(f"put 9 k{number} {'x' * 200000}" for number in range(40))]
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("\n".join(lines)).errors == []
         pids = conversation.pids()
         os.kill(pids["server 2"], signal.SIGSTOP)
@@ -492,7 +492,7 @@ def test_stabilize_with_servers_that_freeze_one_after_another() -> None:
 
 
 def test_gossip_takes_a_way_around_a_frozen_server() -> None:
-    with Conversation("--gossip-interval", "0.01", "--timeout", "1") as conversation:
+    with MasterProcess("--gossip-interval", "0.01", "--timeout", "1") as conversation:
         lines = ["joinServer 0", "joinServer 1", "joinServer 2", "joinClient 5 0", "joinClient 6 2"]
         assert conversation.do("\n".join(lines)).errors == []
         conversation.signal("server 1", signal.SIGSTOP)
@@ -508,7 +508,7 @@ def test_gossip_takes_a_way_around_a_frozen_server() -> None:
 
 def test_a_server_that_is_frozen_under_a_large_put_is_found_silent_and_nobody_else() -> None:
     """The put does not fit into the socket's buffer, so the sending takes too long."""
-    with Conversation(*NO_GOSSIP, "--timeout", "1") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1") as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k before").errors == []
         client = conversation.pids()["client 5"]
         conversation.signal("server 0", signal.SIGSTOP)
@@ -521,7 +521,7 @@ def test_a_server_that_is_frozen_under_a_large_put_is_found_silent_and_nobody_el
 
 
 def test_a_frozen_client_is_killed_after_the_time_that_it_may_take_to_ask_all_its_servers() -> None:
-    with Conversation(*NO_GOSSIP, "--timeout", "1") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1") as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1")
         conversation.signal("client 5", signal.SIGSTOP)
         lost = ["get: client 5 made no progress for 3 s, and was killed", "get: client 5 is not running"]
@@ -531,14 +531,14 @@ def test_a_frozen_client_is_killed_after_the_time_that_it_may_take_to_ask_all_it
 @pytest.mark.long
 def test_a_client_that_is_told_much_and_asked_nothing_lives_on() -> None:
     """Its answers are read; otherwise it would block once the socket's buffer is full of them."""
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v").errors == []
         assert conversation.do("killServer 0\njoinServer 0\n" * 400).errors == []
         assert conversation.do("get 5 k") == (b"k:v\n", [])
 
 
 def test_a_frozen_neighbour_does_not_keep_gossip_from_the_others() -> None:
-    with Conversation("--gossip-interval", "0.05", "--timeout", "3600") as conversation:
+    with MasterProcess("--gossip-interval", "0.05", "--timeout", "3600") as conversation:
         assert conversation.do("joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2").errors == []
         assert conversation.do("joinClient 5 1\njoinClient 6 2").errors == []
         conversation.signal("server 0", signal.SIGSTOP)
@@ -552,7 +552,7 @@ def test_a_server_that_cannot_be_started_leaves_nothing(tmp_path: Path) -> None:
     """There is neither a watchdog, nor a process that appears later."""
     obstacle = tmp_path / "server-7"
     obstacle.write_text("no folder")
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0").errors == []
         (error,) = conversation.do("joinServer 7").errors
         assert error.startswith("joinServer: server 7 could not be started: ")
@@ -563,7 +563,7 @@ def test_a_server_that_cannot_be_started_leaves_nothing(tmp_path: Path) -> None:
 
 
 def test_complete_records_with_invalid_content_are_reported(tmp_path: Path) -> None:
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0").errors == []
         log = tmp_path / "server-0" / "log.0"
         log.write_bytes(log.read_bytes() + pack_record(log.stat().st_size, b"D", msgpack.packb(["x", None])))
@@ -591,7 +591,7 @@ def test_a_ping_is_answered_while_the_server_is_busy() -> None:
 @pytest.mark.long
 def test_stabilize_needs_no_other_process_to_kill_silent_servers() -> None:
     """All processes except the master are frozen, including the watchdogs. The time-out is an hour."""
-    with Conversation(*NO_GOSSIP, "--timeout", "3600") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "3600") as conversation:
         conversation.do("".join(f"joinServer {number}\n" for number in range(5)))
         for name in conversation.pids():
             conversation.signal(name, signal.SIGSTOP)
@@ -603,13 +603,13 @@ def test_stabilize_needs_no_other_process_to_kill_silent_servers() -> None:
 def test_a_put_that_could_not_be_sent_is_not_uncertain(tmp_path: Path) -> None:
     client = _Client(5, 0)
     client.exposed_connect(0, transport.new_address(str(tmp_path), "nobody"), 1.0)
-    with pytest.raises(ServerLost) as lost:
+    with pytest.raises(ServerLostError) as lost:
         client._ask(0, Operation(b"k", b"v", 1, None))
     assert not lost.value.cut_short
 
 
 def test_a_client_that_was_killed_does_not_keep_the_rest_from_ending() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\njoinClient 6 0\nput 6 k v").errors == []
         conversation.signal("client 5", signal.SIGKILL)
         assert conversation.do("get 5 k").errors == ["get: client 5 died", "get: client 5 is not running"]
@@ -622,7 +622,7 @@ def test_a_client_that_was_killed_does_not_keep_the_rest_from_ending() -> None:
 
 
 def test_a_moment_without_descriptors_makes_no_server_unreachable() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0\njoinClient 6 0\njoinClient 7 0\nput 5 k v")
         server = conversation.pids()["server 0"]
         usual = resource.prlimit(server, resource.RLIMIT_NOFILE)
@@ -658,7 +658,7 @@ sys.exit(master.main())
 def test_servers_whose_disks_hang_do_not_hold_stabilize_up(hung: tuple[int, ...], tmp_path: Path) -> None:
     """They answer an empty call. With this time-out, waiting for them would take longer than any test may."""
     begin = (sys.executable, "-c", HANGING.format(root=str(ROOT), folder=str(tmp_path)))
-    with Conversation(*NO_GOSSIP, "--timeout", str(2 * LIMIT_SECONDS), begin=begin) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--timeout", str(2 * LIMIT_SECONDS), begin=begin) as conversation:
         joins = "".join(f"joinServer {server}\n" for server in range(5))
         conversation.do(f"{joins}joinClient 9 0\nput 9 k v\njoinClient 8 3\nput 8 l w\nput 8 k x\n")
         for server in hung:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from checking.history.verdict import check
-from tools.dev.driver import Conversation, run, wait_until
+from tools.dev.driver import MasterProcess, run, wait_until
 from tools.dev.oracle import random_script
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
@@ -130,7 +130,7 @@ def test_a_history_changes_nothing_else_and_is_the_same_with_and_without_pipelin
 
 def test_an_invocation_is_there_before_the_command_is_under_way(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation("--history", str(path)) as conversation:
+    with MasterProcess("--history", str(path)) as conversation:
         conversation.do(PAIR)
         conversation.signal("server 0", signal.SIGSTOP)
         conversation.send("put 5 k v\nput 5 l w\nget 5 k\n")
@@ -147,7 +147,7 @@ def test_an_invocation_is_there_before_the_command_is_under_way(tmp_path: Path) 
 
 def test_what_is_printed_stands_in_the_history(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation("--history", str(path)) as conversation:
+    with MasterProcess("--history", str(path)) as conversation:
         conversation.do(f"{PAIR}put 5 k v")
         conversation.send("get 5 k\nget 5 k\n")
         printed = b""
@@ -159,7 +159,7 @@ def test_what_is_printed_stands_in_the_history(tmp_path: Path) -> None:
 
 def test_a_killed_master_leaves_all_but_the_end_of_its_history(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation("--history", str(path)) as conversation:
+    with MasterProcess("--history", str(path)) as conversation:
         conversation.do(PAIR)
         data = "".join(f"put 5 k{number % 9} v{number}\nget 5 k{number % 7}\n" for number in range(3000))
         conversation.send(data)
@@ -174,7 +174,7 @@ def test_a_killed_master_leaves_all_but_the_end_of_its_history(tmp_path: Path) -
 
 def test_a_server_that_died_and_a_put_that_went_elsewhere(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation("--history", str(path), "--gossip-interval", "0") as conversation:
+    with MasterProcess("--history", str(path), "--gossip-interval", "0") as conversation:
         conversation.do(f"{PAIR}createConnection 5 1\nput 5 k v")
         conversation.signal("server 0", signal.SIGKILL)
         conversation.do("put 5 k w\nget 5 k\njoinServer 0\nget 5 k\nstabilize\nget 5 k")
@@ -189,7 +189,7 @@ def test_a_server_that_died_and_a_put_that_went_elsewhere(tmp_path: Path) -> Non
 
 def test_a_put_cut_short_is_info_with_its_timestamp(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation(
+    with MasterProcess(
         "--history", str(path), "--gossip-interval", "0", "--timeout", "1", "--no-pipeline"
     ) as conversation:
         conversation.do(f"{PAIR}put 5 k v")
@@ -204,7 +204,7 @@ def test_a_put_cut_short_is_info_with_its_timestamp(tmp_path: Path) -> None:
 
 def test_a_client_that_died_in_a_put(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with Conversation("--history", str(path), "--gossip-interval", "0") as conversation:
+    with MasterProcess("--history", str(path), "--gossip-interval", "0") as conversation:
         conversation.do(f"{PAIR}put 5 k v")
         conversation.signal("client 5", signal.SIGKILL)
         conversation.do("put 5 k w\nget 5 k\njoinClient 5 1\nget 5 k\nprintStore 0")
@@ -218,7 +218,7 @@ def test_a_client_that_died_in_a_put(tmp_path: Path) -> None:
 def test_an_older_history_is_overwritten_once_the_run_begins(tmp_path: Path) -> None:
     path, data = tmp_path / "history", str(tmp_path / "data")
     path.write_text("x" * 100_000)
-    with Conversation("--data-dir", data) as conversation:
+    with MasterProcess("--data-dir", data) as conversation:
         conversation.do("joinServer 0")
         assert run("joinServer 0\n", "--data-dir", data, "--history", str(path)).status == 2
         assert path.read_text() == "x" * 100_000

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import Conversation, run, send_signal, states, wait_until
+from tools.dev.driver import MasterProcess, run, send_signal, states, wait_until
 
 NO_GOSSIP = ("--gossip-interval", "0")
 
@@ -33,7 +33,7 @@ ERRORS = [
 
 
 def test_joins_that_fail_leave_no_process() -> None:
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do(FAILING).errors == ERRORS
         assert conversation.pids().keys() == {
             "spawner", "watchdog 0", "server 0", "client 6", "watchdog 5", "server 5",
@@ -59,7 +59,7 @@ def test_what_fails_leaves_no_trace(tmp_path: Path) -> None:
 
 
 def test_a_trace_that_cannot_be_begun_is_told_of(tmp_path: Path) -> None:
-    with Conversation(*NO_GOSSIP, "--trace", str(tmp_path / "trace")) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path / "trace")) as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v").errors == []
         shutil.rmtree(tmp_path / "trace")
         server, client, *more = conversation.do("joinServer 1\njoinClient 6 0\nget 5 k").errors
@@ -77,7 +77,7 @@ def test_a_kill_between_joins() -> None:
 
 def test_all_of_it_ends_where_master_and_spawner_are_killed_in_a_join() -> None:
     """Server 0 is frozen, and server 1 has only just been forked."""
-    with Conversation(*NO_GOSSIP) as conversation:
+    with MasterProcess(*NO_GOSSIP) as conversation:
         assert conversation.do("joinServer 0\njoinClient 9 0").errors == []
         frozen = conversation.pids()["server 0"]
         send_signal(frozen, signal.SIGSTOP, "server 0")

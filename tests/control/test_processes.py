@@ -25,7 +25,7 @@ from support.sources import copy_sources
 from tools.dev.driver import (
     LIMIT_SECONDS,
     ROOT,
-    Conversation,
+    MasterProcess,
     command,
     processes,
     run,
@@ -45,9 +45,9 @@ def is_gone(pid: int) -> bool:
 
 
 @contextmanager
-def cluster(*options: str, environment: dict[str, str] | None = None) -> Iterator[tuple[Conversation, dict[str, int]]]:
+def cluster(*options: str, environment: dict[str, str] | None = None) -> Iterator[tuple[MasterProcess, dict[str, int]]]:
     """A master with two servers and two clients, and its processes. All of them end with the test."""
-    conversation = Conversation(*options, environment=environment)
+    conversation = MasterProcess(*options, environment=environment)
     pids: dict[str, int] = {}
     directory = None
     try:
@@ -67,7 +67,7 @@ def cluster(*options: str, environment: dict[str, str] | None = None) -> Iterato
 EXTRAS = ("client 5", "client 6", "spawner")
 
 
-def wait_until_read(conversation: Conversation) -> None:
+def wait_until_read(conversation: MasterProcess) -> None:
     """Wait until the master has taken all that was sent to it."""
     assert conversation.process.stdin is not None
     fd = conversation.process.stdin.fileno()
@@ -76,7 +76,7 @@ def wait_until_read(conversation: Conversation) -> None:
     )
 
 
-def assert_all_ended(conversation: Conversation, pids: dict[str, int], directory: Path, seconds: float) -> None:
+def assert_all_ended(conversation: MasterProcess, pids: dict[str, int], directory: Path, seconds: float) -> None:
     """All processes and files are gone, now or within a few seconds."""
     wait_until(lambda: all(map(is_gone, pids.values())), f"the end of {pids}", seconds)
     assert processes(directory) == {}
@@ -344,7 +344,7 @@ def test_a_signal_that_comes_in_a_finalizer_is_not_lost() -> None:
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
-def end_by(conversation: Conversation, how: signal.Signals | None) -> None:
+def end_by(conversation: MasterProcess, how: signal.Signals | None) -> None:
     """End of file, or a signal; and the exit status that goes with it."""
     assert conversation.process.stdin is not None
     if how is None:
@@ -355,7 +355,7 @@ def end_by(conversation: Conversation, how: signal.Signals | None) -> None:
         assert conversation.process.wait(LIMIT_SECONDS) == 128 + how
 
 
-def end_of_run(conversation: Conversation, pids: dict[str, int], how: signal.Signals | None) -> None:
+def end_of_run(conversation: MasterProcess, pids: dict[str, int], how: signal.Signals | None) -> None:
     directory = run_directory(conversation.process.pid)
     assert directory is not None
     end_by(conversation, how)
@@ -540,7 +540,7 @@ def test_a_data_directory_keeps_everything_over_runs(tmp_path: Path) -> None:
 
 def test_a_second_master_cannot_use_a_data_directory(tmp_path: Path) -> None:
     options = ("--data-dir", str(tmp_path))
-    with Conversation(*options) as conversation:
+    with MasterProcess(*options) as conversation:
         assert conversation.do(CLUSTER).errors == []
         for path in (tmp_path, tmp_path / ".", tmp_path.parent / tmp_path.name / ".." / tmp_path.name):
             second = run("joinServer 0\nprintStore 0\n", "--data-dir", str(path))
@@ -581,7 +581,7 @@ def test_join_server_waits_for_a_folder_that_is_still_held(lets_go: bool, tmp_pa
     )
     assert holder.stdout is not None and holder.stdin is not None
     holder.stdout.readline()
-    with Conversation("--data-dir", str(tmp_path), "--timeout", "30" if lets_go else "1") as conversation:
+    with MasterProcess("--data-dir", str(tmp_path), "--timeout", "30" if lets_go else "1") as conversation:
         if lets_go:
             conversation.send("joinServer 0")
             wait_until(lambda: "server 0" in conversation.pids(), "the server's start")
@@ -653,7 +653,7 @@ def test_it_runs_from_any_folder(tmp_path: Path) -> None:
 
 
 def test_a_broken_connection_leaves_nothing_at_the_server() -> None:
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0").errors == []
         server = conversation.pids()["server 0"]
 
@@ -668,7 +668,7 @@ def test_a_broken_connection_leaves_nothing_at_the_server() -> None:
 
 
 def test_no_incarnation_of_a_server_leaves_a_file_in_the_run_directory() -> None:
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v")
         conversation.pids()
         assert conversation.run_directory is not None

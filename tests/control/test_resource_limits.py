@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from storage import Lock
-from tools.dev.driver import ROOT, Conversation, Result, run
+from tools.dev.driver import ROOT, MasterProcess, Result, run
 
 pytestmark = pytest.mark.long
 
@@ -105,7 +105,7 @@ def test_with_room_for_any_number_of_processes_a_run_ends_and_reports_what_was_l
         assert any(what in error for error in met), (what, met)
 
 
-class Run(Conversation):
+class Run(MasterProcess):
     """A run of another user's."""
 
     def __init__(self) -> None:
@@ -126,21 +126,21 @@ class Run(Conversation):
 def test_a_spawner_without_room_reports_it_and_goes_on_when_there_is_room() -> None:
     with Run() as conversation:
         assert conversation.do("joinServer 0").errors == []
-        take_back = conversation.limit("spawner")
+        roll_back = conversation.limit("spawner")
         assert conversation.do("joinServer 1\njoinClient 5 0").errors == [
             f"joinServer: server 1 could not be started: {NO_PROCESS}",
             f"joinClient: client 5 could not be started: {NO_PROCESS}",
         ]
-        take_back()
+        roll_back()
         assert conversation.do("joinServer 1\njoinClient 5 0\nget 5 k") == (b"k:ERR_KEY\n", [])
 
 
 def test_a_watchdog_without_room_reports_it_and_goes_on_when_there_is_room() -> None:
     with Run() as conversation:
         assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0").errors == []
-        take_back = conversation.limit("watchdog 0")
+        roll_back = conversation.limit("watchdog 0")
         assert conversation.do("joinServer 0").errors == [f"joinServer: server 0 could not be started: {NO_PROCESS}"]
-        take_back()
+        roll_back()
         assert conversation.do("joinServer 0\nget 5 k") == (b"k:v\n", [])
 
 
@@ -149,12 +149,12 @@ def test_a_server_without_room_refuses_new_connections_and_lives(commands: str) 
     """Its existing connections go on. Nothing is uncertain, and the others are served when there is room."""
     with Run() as conversation:
         assert conversation.do("joinServer 0\njoinServer 1\njoinClient 4 0\njoinClient 5 0\nput 4 m v").errors == []
-        take_back = conversation.limit("server 0")
+        roll_back = conversation.limit("server 0")
         names = [command.split()[0] for command in commands.splitlines()]
         assert conversation.do(commands).errors == [f"{name}: server 0: {NO_THREAD}" for name in names]
         told = f"stabilize: server 1: no updates can be fetched from server 0: {NO_THREAD}"
         assert conversation.do("get 4 m\nput 4 m w\nstabilize") == (b"m:v\n", [told])
-        take_back()
+        roll_back()
         assert conversation.do("put 5 k v\nstabilize\nprintStore 1") == (b"k:v\nm:w\n", [])
 
 

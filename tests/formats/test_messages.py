@@ -19,8 +19,8 @@ from formats.messages import (
     Unsatisfied,
     Unusable,
     Value,
-    flat_outcome,
-    outcome_from_flat,
+    outcome_from_wire,
+    outcome_to_wire,
 )
 
 OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
@@ -41,9 +41,9 @@ OF_BOTH: list[tuple[OperationOutcome, list[object]]] = [
 
 @pytest.mark.parametrize(("outcome", "flat"), OF_PUTS + OF_GETS + OF_BOTH)
 def test_an_outcome_comes_back_of_the_same_type(outcome: OperationOutcome, flat: list[object]) -> None:
-    travelled = msgpack.unpackb(msgpack.packb(flat_outcome(outcome)))
+    travelled = msgpack.unpackb(msgpack.packb(outcome_to_wire(outcome)))
     assert travelled == flat
-    back = outcome_from_flat(travelled)
+    back = outcome_from_wire(travelled)
     assert (type(back), back) == (type(outcome), outcome)
 
 

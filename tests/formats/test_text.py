@@ -35,7 +35,7 @@ def test_pieces_give_what_the_whole_gives(data: bytes, cuts: list[int]) -> None:
     places = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
     try:
         whole = text.Decoder().decode(data, final=True)
-    except text.NotText:
+    except text.NotTextError:
         return
     decoder = text.Decoder()
     pieces = [decoder.decode(data[start:end]) for start, end in pairwise(places)]
@@ -54,7 +54,7 @@ def test_pieces_give_what_the_whole_gives(data: bytes, cuts: list[int]) -> None:
     ],
 )
 def test_what_is_no_text_is_named(begin: bytes, named: str) -> None:
-    with pytest.raises(text.NotText, match=named):
+    with pytest.raises(text.NotTextError, match=named):
         text.clean(begin + bytes(100))
 
 

@@ -275,7 +275,7 @@ FULL_DISK = """
 import resource, signal, sys
 from pathlib import Path
 
-from storage import StorageError
+from formats.wal import StorageError
 from support.lives import Life
 
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)  # so that a write that goes too far fails with EFBIG

@@ -19,7 +19,7 @@ from support.sources import copy_sources
 from support.terminal import Terminal
 
 from scripts.subcommands import PROGRAMS
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Conversation, command, run, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, run, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -158,7 +158,7 @@ def test_variables_do_not_affect_make_either(checkout: Path, mine: Path) -> None
 def test_variables_of_packages_change_nothing() -> None:
     """With SPT_NOENV, the names of processes would be cut off."""
     settings = {"SPT_NOENV": "1", "SPT_DEBUG": "1", "RPYC_BIND_THREADS": "true", "MSGPACK_PUREPYTHON": "1"}
-    with Conversation(environment=settings) as master:
+    with MasterProcess(environment=settings) as master:
         assert master.do("joinServer 0\njoinClient 5 0").errors == []
         assert {"server 0", "client 5"} <= master.pids().keys()
 

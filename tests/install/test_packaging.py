@@ -133,7 +133,7 @@ def test_the_wheel_has_the_product_and_nothing_else(wheel: Path) -> None:
         f"daadkvs/app/{name}"
         for name in listed.stdout.splitlines()
         if (name.count("/") == 0 and name.endswith(".py") and name != "daadkvs.py")
-        or (name.split("/")[0] in {*FOLDERS} - {"scripts", "workshop"})
+        or (name.split("/")[0] in {*FOLDERS} - {"scripts"} and not name.startswith("tools/dev/"))
         or re.fullmatch(r"examples/.*\.txt", name)
     } - {"daadkvs/app/console/py.typed"}
     programs = {name for name in names if name.startswith("daadkvs/app/scripts/")}

@@ -30,7 +30,7 @@ from checking.history.verdict import check
 from formats.messages import Operation, pack_columns
 from rpc.tracing import given_up
 from server import Options, Server
-from tools.dev.driver import Conversation, Result, run, state, wait_until
+from tools.dev.driver import MasterProcess, Result, run, state, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -207,8 +207,8 @@ def test_a_part_that_comes_too_late_completes_nothing(tmp_path: Path) -> None:
     server = Server(Options(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
     get, put = Operation(b"k", None, 1, None), Operation(b"k", b"new", 2, None)
-    assert server.execute_group(1, 5, 2, pack_columns([get])) is None
-    assert server.execute_group(1, 6, 2, pack_columns([put])) is None
+    assert server.execute_batch(1, 5, 2, pack_columns([get])) is None
+    assert server.execute_batch(1, 6, 2, pack_columns([put])) is None
     assert server.writes() == []
 
 
@@ -228,12 +228,12 @@ def test_a_log_whose_sync_has_failed_waits_for_its_group_and_no_longer(
 
     monkeypatch.setattr(os, "fsync", fsync)
     put = pack_columns([Operation(b"k", b"v", 1, None)])
-    assert server.execute_group(1, 5, 1, put) is not None
+    assert server.execute_batch(1, 5, 1, put) is not None
     assert failed.wait(60)
     log = tmp_path / "server-0" / "log.0"
     time.sleep(1.5)  # in which it is tried again: in vain
     assert log.exists()
-    server.release_group()
+    server.release_batch()
     wait_until(lambda: not log.exists(), "a new log")
     refusal, answers = (server.execute(put) for _ in range(2))
     assert isinstance(refusal, str) and refusal.endswith("Input/output error")
@@ -255,9 +255,9 @@ def test_the_last_put_stands_where_answers_were_too_large() -> None:
 
 
 @contextmanager
-def two_servers(*options: str) -> Iterator[Conversation]:
+def two_servers(*options: str) -> Iterator[MasterProcess]:
     """Clients 5 and 7 are at server 0, and client 6 is at server 1."""
-    with Conversation("--gossip-interval", "0", *options) as conversation:
+    with MasterProcess("--gossip-interval", "0", *options) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\njoinClient 7 0\nput 7 x x")
         yield conversation
 

@@ -21,7 +21,7 @@ from random import Random
 import pytest
 from support.stalls import slept
 
-from tools.dev.driver import Conversation, run, state, wait_until
+from tools.dev.driver import MasterProcess, run, state, wait_until
 from tools.dev.oracle import random_script
 
 EPISODES = 12
@@ -121,7 +121,7 @@ def test_gossip_waits_for_the_whole_group(tmp_path: Path) -> None:
 
     Server 1 could gossip the put to server 0 meanwhile, as it does every 2 ms; server 0's log would show it.
     """
-    with Conversation("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 11 0\njoinClient 12 1")
         conversation.signal("client 11", signal.SIGSTOP)
         conversation.send("get 11 key\nput 12 key value")
@@ -137,9 +137,9 @@ def test_gossip_waits_for_the_whole_group(tmp_path: Path) -> None:
 @contextmanager
 def lost_on_the_way(
     script: list[str], name: str, after: int, *options: str
-) -> Iterator[tuple[Conversation, list[str], list[str]]]:
+) -> Iterator[tuple[MasterProcess, list[str], list[str]]]:
     """Feed a script, and kill a process once *after* bytes have been printed; yields lines printed, and errors."""
-    with Conversation("--gossip-interval", "0", *options) as conversation:
+    with MasterProcess("--gossip-interval", "0", *options) as conversation:
         conversation.do("\n".join(script[:10]))
         pid = conversation.pids()[name]
         with ThreadPoolExecutor(1) as pool:
@@ -209,7 +209,7 @@ def test_a_client_and_its_server_that_are_lost_together_leave_no_put_that_has_fa
     filling = "z" * 900
     for _ in range(6):
         shutil.rmtree(tmp_path / "server-0", ignore_errors=True)
-        with Conversation("--gossip-interval", "0", "--data-dir", str(tmp_path)) as conversation:
+        with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as conversation:
             assert conversation.do("joinServer 0\njoinClient 5 0").errors == []
             client, server = conversation.pids()["client 5"], conversation.pids()["server 0"]
             size = log.stat().st_size
@@ -228,7 +228,7 @@ def test_a_client_and_its_server_that_are_lost_together_leave_no_put_that_has_fa
 def test_a_put_of_a_group_that_was_taken_back_binds_no_session(tmp_path: Path) -> None:
     """Client 10 has heard that its put was stored; client 11 has not heard its answer, which doesn't fit into a
     socket, when their server is killed. So nothing of the group has happened."""
-    with Conversation("--gossip-interval", "0", "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k0 old\nput 11 big " + "x" * (8 << 20))
         first, second = conversation.pids()["client 10"], conversation.pids()["client 11"]
         conversation.signal("client 10", signal.SIGSTOP)
@@ -260,7 +260,7 @@ def test_a_file_of_many_large_values_is_more_than_one_group(tmp_path: Path, coun
 
 
 def test_what_was_answered_before_a_refusal_is_printed_before_it() -> None:
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 z end\nput 6 m middle")
         resource.prlimit(conversation.pids()["server 0"], resource.RLIMIT_FSIZE, (0, resource.RLIM_INFINITY))
         output = conversation.do("get 6 m\nput 5 b x\nget 5 z\nget 6 m")
@@ -270,7 +270,7 @@ def test_what_was_answered_before_a_refusal_is_printed_before_it() -> None:
 
 def test_a_frozen_server_in_a_group_is_killed_and_the_others_go_on() -> None:
     script = group_script()
-    with Conversation("--gossip-interval", "0", "--timeout", "1") as conversation:
+    with MasterProcess("--gossip-interval", "0", "--timeout", "1") as conversation:
         conversation.do("\n".join(script[:10]))
         conversation.signal("server 0", signal.SIGSTOP)
         output = conversation.do("\n".join(script[10:70]))
@@ -282,7 +282,7 @@ def test_a_frozen_server_in_a_group_is_killed_and_the_others_go_on() -> None:
 
 def test_a_line_that_comes_alone_is_answered_at_once() -> None:
     """This also holds after other lines, before an incomplete line, and before a comment."""
-    with Conversation() as conversation:
+    with MasterProcess() as conversation:
         conversation.do("joinServer 0\njoinClient 1 0")
         for waiting in (b"put 1 k v\nget 1 k\n", b"put 1 k v\nget 1 k\n# and", b"\nget 1 k\n# x\n\nge"):
             conversation.send_raw(waiting)
@@ -314,7 +314,7 @@ def test_large_keys_are_not_more_than_a_message_holds() -> None:
 
 def test_an_answer_does_not_wait_for_the_end_of_the_comments_behind_it() -> None:
     """Comments keep arriving, and the driver needs the answer to a command that precedes them."""
-    with Conversation() as conversation:
+    with MasterProcess() as conversation:
         conversation.do("joinServer 0\njoinClient 1 0\nput 1 k v")
         assert conversation.process.stdin is not None and conversation.process.stdout is not None
         stdin, stdout = conversation.process.stdin.fileno(), conversation.process.stdout.fileno()

@@ -33,13 +33,13 @@ import watchdog
 from control import grammar
 from control.hosts import load_roles
 from control.run_directory import open_private
-from formats import messages
+from formats import validation
 from formats.messages import Operation, pack_columns
 from router import Links
 from rpc import spawner, transport
 from rpc.connection import SERVICE_ID
 from tools.dev import fuzz
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Conversation, Result, command, run, run_directory, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run, run_directory, wait_until
 
 LINES = 200_000
 """How many lines are compared here; `scripts/fuzz.py` does a million."""
@@ -119,7 +119,7 @@ def test_a_master_reads_good_lines_between_garbage(options: tuple[str, ...]) -> 
 
 @pytest.mark.long
 def test_a_line_without_an_end_takes_no_memory() -> None:
-    with Conversation() as conversation:
+    with MasterProcess() as conversation:
         conversation.do("joinServer 0")
         before = memory(conversation.process.pid, "VmHWM")
         for _ in range(300):
@@ -278,7 +278,7 @@ def is_dropped(sock: socket.socket) -> bool:
 
 @pytest.mark.long
 def test_processes_of_other_runs_are_turned_away_while_the_cluster_works() -> None:
-    with Conversation("--gossip-interval", "0.01") as conversation:
+    with MasterProcess("--gossip-interval", "0.01") as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k 0\nstabilize")
         pids = [conversation.pids()[name] for name in ("server 0", "server 1")]
         directory = run_directory(conversation.process.pid)
@@ -636,7 +636,7 @@ def test_hundreds_of_calls_can_be_under_way_over_one_connection(host: Host) -> N
     assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
 
 
-METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "group_answers")
+METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_batch", "pull", "batch_answers")
 
 
 @pytest.mark.parametrize("method", METHODS)
@@ -691,8 +691,8 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "print_store": [(1,)],
     "print_version": [(), ("text",), (5,), (None,), (b"k", b"k")],
     "print_more": [(1,)],
-    "group_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
-    "release_group": [(1,)],
+    "batch_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
+    "release_batch": [(1,)],
     "execute": [
         *(
             (),
@@ -709,7 +709,7 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
         ),
         *(((*GET[:number], junk, *GET[number + 1 :]),) for number in range(3) for junk in ("text", 5, None, ())),
     ],
-    "execute_group": [
+    "execute_batch": [
         *((), (1, 1, 1), ("1", 1, 1, GET), (1, -1, 1, GET), (1, 1, True, GET), (1, 1, 1, "x"), (1, 1, 1, b"\x90")),
         *((1, 1, 1, GET[:2]), (1, 1, 1, (*GET, b"\x90")), (1, 1, 1, (*GET[:2], None)), (1, 1, 1, *GET)),
     ],
@@ -779,7 +779,7 @@ MALFORMED = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("method", ["execute", "execute_group"])
+@pytest.mark.parametrize("method", ["execute", "execute_batch"])
 def test_malformed_operations_are_refused_whole(host: Host, method: str) -> None:
     """Also if valid ones precede them: nothing of the call is carried out, and nothing is logged."""
     before = host.contents()
@@ -796,15 +796,15 @@ def test_malformed_operations_are_refused_whole(host: Host, method: str) -> None
 def test_a_group_with_a_malformed_part_is_given_up_and_the_next_is_not(host: Host) -> None:
     part = packed(Operation(b"k", b"v", 5, None))
     with host.caller() as one, host.caller() as other:
-        waiting = one.send("execute_group", 1, 5, 2, part)
+        waiting = one.send("execute_batch", 1, 5, 2, part)
         with pytest.raises(transport.RemoteError):
-            other.call("execute_group", 1, 6, 2, (*part[:2], b"\xc1"))
-        assert other.call("group_answers", 1, 6) is None
+            other.call("execute_batch", 1, 6, 2, (*part[:2], b"\xc1"))
+        assert other.call("batch_answers", 1, 6) is None
         assert waiting.wait() is None
-        waiting = one.send("execute_group", 2, 5, 2, part)
-        assert other.call("execute_group", 2, 6, 2, part) is not None
+        waiting = one.send("execute_batch", 2, 5, 2, part)
+        assert other.call("execute_batch", 2, 6, 2, part) is not None
         assert waiting.wait() is not None
-        one.call("release_group")
+        one.call("release_batch")
     assert b"k:v\n" in host.call("print_store")
 
 
@@ -966,14 +966,14 @@ def test_operations_with_some_bits_changed_never_spoil_a_store(host: Host) -> No
     ids=str,
 )
 def test_hints_are_checked(hint: Any, good: list[Any], bad: list[Any]) -> None:
-    check = messages.checker(hint)
+    check = validation.checker(hint)
     assert [value for value in good if not check(value)] == []
     assert [value for value in bad if check(value)] == []
 
 
 def test_an_unknown_type_hint_is_refused() -> None:
     with pytest.raises(TypeError):
-        messages.checker(set[int])
+        validation.checker(set[int])
 
 
 # -- answers -----------------------------------------------------------------------------------------------
@@ -1093,11 +1093,11 @@ NO_CLIENT = [f"{name}: client 5 is not running" for name in ("put", "get")]
     ("replacement", "errors"),
     [
         (
-            "replace(S, 'exposed_execute_group', only_server(0, fail, S.exposed_execute_group))",
+            "replace(S, 'exposed_execute_batch', only_server(0, fail, S.exposed_execute_batch))",
             [f"put: {FAILED}{ON_PURPOSE}", *NO_SERVER],
         ),
         (
-            "replace(C, 'exposed_execute_group', only_client(5, fail, C.exposed_execute_group))",
+            "replace(C, 'exposed_execute_batch', only_client(5, fail, C.exposed_execute_batch))",
             [f"put: {CLIENT}{ON_PURPOSE}", *NO_CLIENT],
         ),
     ],
@@ -1114,7 +1114,7 @@ def test_a_failure_in_a_group_is_reported_as_well(replacement: str, errors: list
 )
 def test_servers_that_wait_for_a_release_are_called(options: tuple[str, ...], told: bool) -> None:
     """Exchanges wait for it, and a log that is to be written anew; a server that has neither saves the call."""
-    result = run_replaced("replace(S, 'exposed_release_group', fail)", GROUP, *options, pipeline=True)
+    result = run_replaced("replace(S, 'exposed_release_batch', fail)", GROUP, *options, pipeline=True)
     assert (FAILED in result.stderr) is told
 
 
@@ -1211,8 +1211,8 @@ def test_a_client_refuses_keys_that_are_none(host: Host, keys: bytes) -> None:
     with served(client._Client(5, 0)) as caller:
         caller.call("connect", 3, host.address, LIMIT_SECONDS)
         with pytest.raises(transport.RemoteError):
-            caller.call("execute_group", 1, 1, keys, PUT[1])
-        gets, losses = caller.call("execute_group", 1, 1, *PUT[:2])
+            caller.call("execute_batch", 1, 1, keys, PUT[1])
+        gets, losses = caller.call("execute_batch", 1, 1, *PUT[:2])
         assert (msgpack.unpackb(gets), losses) == ([], ())
         assert caller.call("execute", b"new", None, 6) == (("value", b"value", 3, 5), ())
 
@@ -1226,7 +1226,7 @@ SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nkill
 def test_with_any_umask_only_the_user_can_enter_a_run(umask: int, tmp_path: Path) -> None:
     before = os.umask(umask)
     try:
-        conversation = Conversation("--data-dir", str(tmp_path / "a" / "b"))
+        conversation = MasterProcess("--data-dir", str(tmp_path / "a" / "b"))
     finally:
         os.umask(before)
     with conversation:

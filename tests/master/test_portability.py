@@ -8,7 +8,7 @@ import pytest
 from support.elsewhere import environment
 from support.transcripts import Ground, Story
 
-from tools.dev.driver import ROOT, Conversation
+from tools.dev.driver import ROOT, MasterProcess
 
 pytestmark = pytest.mark.long
 
@@ -27,8 +27,8 @@ class OtherSystem(Ground):
         super().__init__(directory)
         self._python = python
 
-    def start(self, options: list[str]) -> Conversation:
-        return Conversation(*options, begin=(str(self._python), str(ROOT / "master.py")))
+    def start(self, options: list[str]) -> MasterProcess:
+        return MasterProcess(*options, begin=(str(self._python), str(ROOT / "master.py")))
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)

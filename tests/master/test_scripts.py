@@ -13,7 +13,7 @@ from random import Random
 
 import pytest
 
-from tools.dev.driver import ROOT, Conversation, Result, command, run
+from tools.dev.driver import ROOT, MasterProcess, Result, command, run
 from tools.dev.oracle import OBSERVER, Oracle, check, random_script
 
 INTERVALS = ("0", "0.002", "0.01", "1")
@@ -58,7 +58,7 @@ def test_random_scripts_get_no_answer_that_the_contract_does_not_allow(interval:
 def test_a_script_fed_line_by_line_is_answered_the_same(seed: int) -> None:
     script = random_script(Random(1000 + seed), 90)
     oracle = Oracle(gossip=False)
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         for line in script:
             output = conversation.do(line)
             oracle.answers.extend(output.stdout.split(b"\n")[:-1])
@@ -136,7 +136,7 @@ def test_a_key_may_have_64_kib_and_not_one_byte_more() -> None:
 
 
 def test_a_line_of_200_mib_is_one_error() -> None:
-    with Conversation() as conversation:
+    with MasterProcess() as conversation:
         conversation.do(PAIR)
         for _ in range(200):
             assert conversation.process.stdin is not None

@@ -344,7 +344,7 @@ MUTANTS = [
     Mutant(
         "breakConnection forgets to tell the servers",
         "control/cluster.py",
-        '            self._tell_ends("unlink", first.ident, second.ident)\n',
+        '            self._tell_ends("unlink", first.id, second.id)\n',
         "",
         pytest_run("tests/master/test_scripts.py", "-k", "random and 0.002"),
     ),
@@ -404,13 +404,13 @@ MUTANTS = [
     Mutant(
         "a group is not cut off the log of a server that was lost in it",
         "protocol/batch.py",
-        "            calls.take_back(server, loss, self._number)\n",
+        "            calls.roll_back(server, loss, self._number)\n",
         "",
     ),
     Mutant(
         "the log is written anew, with a group in it that is not settled",
         "protocol/peer.py",
-        "        if self._ends_with_group:\n            return False\n",
+        "        if self._ends_with_batch:\n            return False\n",
         "",
     ),
     Mutant(

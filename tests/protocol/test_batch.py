@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from formats.messages import NoValue, Operation, Stored, Unsatisfied, Value
 from model import Decision, Model
-from protocol.batch import Answers, Group, MemberAnswer, Part, ServerGroups, Undone
+from protocol.batch import Answers, Batch, MemberAnswer, ServerBatches, SubBatch, Undone
 from protocol.session import Session
 from vector_clock import Replica
 
@@ -30,13 +30,13 @@ class Near:
     def __init__(self, full: frozenset[int] = frozenset()) -> None:
         self.models = {server: Model(Replica(server, 1)) for server in set(SERVER_OF.values())}
         self.sessions = {client: Session() for client in SERVER_OF}
-        self._groups = {server: ServerGroups(holds=False) for server in self.models}
-        self._parts: dict[int, Part] = {}
+        self._groups = {server: ServerBatches(holds=False) for server in self.models}
+        self._parts: dict[int, SubBatch] = {}
         self._full = full
 
     def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
         server = SERVER_OF[client]
-        part = self._parts[client] = Part(self.sessions[client], keys, rest)
+        part = self._parts[client] = SubBatch(self.sessions[client], keys, rest)
         group = self._groups[server].of(number, members)
         assert group is not None
 
@@ -61,11 +61,11 @@ class Near:
     def never(self, *_: Any) -> Any:
         raise AssertionError("nobody is lost here")
 
-    kill_client = answers_of = is_running = take_back = undo = never
+    kill_client = answers_of = is_running = roll_back = undo = never
 
 
-def group_of(commands: list[tuple[int, bytes, bytes | None]]) -> Group:
-    group = Group()
+def group_of(commands: list[tuple[int, bytes, bytes | None]]) -> Batch:
+    group = Batch()
     for client, key, value in commands:
         group.add(client, key, value)
     return group

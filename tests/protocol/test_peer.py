@@ -10,11 +10,11 @@ import msgpack
 import pytest
 
 from formats.messages import Operation
+from formats.wal import StorageError
 from model import Model
-from protocol.peer import Answer, Exchange, GossipLoop, NotLinked, Peer, unpack_request
+from protocol.peer import Exchange, GossipAnswer, GossipLoop, NotLinkedError, Peer, unpack_request
 from protocol.shaping import NO_SHAPE, Shape
 from router import Links
-from storage import StorageError
 from vector_clock import Replica
 
 
@@ -92,7 +92,7 @@ def test_a_log_is_written_anew_only_when_its_group_is_settled() -> None:
     server.groups.of(1, 1)
     server.execute([Operation(b"k", b"v", 1, None)], 0.0, group=1)
     assert not server.renew_log()
-    server.release_group()
+    server.release_batch()
     assert server.renew_log()
     assert disk.renewed == 2
 
@@ -194,8 +194,8 @@ def test_nothing_arrives_that_was_under_way_when_the_shape_changed() -> None:
     hearer.shape(0, Shape(0.2))  # this changes nothing
     assert hearer.link(0) is exchange.link
     hearer.shape(0, NO_SHAPE)
-    with pytest.raises(NotLinked):
-        exchange.receive(Answer.from_bytes(packed), 0.0)
+    with pytest.raises(NotLinkedError):
+        exchange.receive(GossipAnswer.from_bytes(packed), 0.0)
     assert hearer.model.writes() == []
     assert hearer.router.neighbours == {0}, "the link is still there"
     pull(teller, hearer, 0.0)
@@ -250,7 +250,7 @@ def carry_out(exchange: Exchange, neighbour: Peer, now: float) -> list[bytes]:
     while not exchange.done:
         requests.append(msgpack.packb(exchange.request()))
         packed = msgpack.packb(neighbour.answer_pull(unpack_request(requests[-1]), now))
-        exchange.receive(Answer.from_bytes(packed), now)
+        exchange.receive(GossipAnswer.from_bytes(packed), now)
     return requests
 
 
@@ -300,10 +300,10 @@ def test_a_server_that_is_asked_by_one_that_it_does_not_know_learns_of_it() -> N
 def test_a_neighbour_that_never_knows_who_asks_is_told_once() -> None:
     old, new = linked(2, [(0, 1)])
     exchange = new.exchange(0)
-    stubborn = Answer.from_bytes(msgpack.packb(old.answer_pull(exchange.request(), 0.0)))
+    stubborn = GossipAnswer.from_bytes(msgpack.packb(old.answer_pull(exchange.request(), 0.0)))
     exchange.receive(stubborn, 0.0)
     assert not exchange.done
-    with pytest.raises(NotLinked):
+    with pytest.raises(NotLinkedError):
         exchange.receive(stubborn, 0.0)
 
 
@@ -327,15 +327,15 @@ def test_over_a_link_that_is_cut_nothing_is_asked_answered_or_taken() -> None:
     one.execute([Operation(b"k", b"v", 1, None)], 0.0)
     exchange = other.exchange(0)
     request = exchange.request()
-    answer = Answer.from_bytes(msgpack.packb(one.answer_pull(request, 0.0)))
+    answer = GossipAnswer.from_bytes(msgpack.packb(one.answer_pull(request, 0.0)))
     links.cut(0, 1)
     tell(links, one, other)
     assert one.answer_pull(request, 0.0) is None
-    with pytest.raises(NotLinked):
+    with pytest.raises(NotLinkedError):
         other.exchange(0)
     links.restore(0, 1)
     tell(links, one, other)
-    with pytest.raises(NotLinked):
+    with pytest.raises(NotLinkedError):
         exchange.receive(answer, 0.0)
     assert other.model.writes() == []
 

@@ -13,8 +13,8 @@ from support.versions import version_of
 
 from formats.messages import Missing, Operation, Refusal, UncertainPut, Unusable, Write, pack_columns
 from model import Decision, Model, Pull, seen_after, unpack_delta
-from protocol.batch import Part, answer_to_one, pack_answers
-from protocol.session import Refused, ServerLost, Session
+from protocol.batch import SubBatch, answer_to_one, pack_answers
+from protocol.session import RefusedError, ServerLostError, Session
 from vector_clock import Dot, Replica, VectorClock, Version, clock_of
 
 KEYS = [b"a", b"b"]
@@ -89,7 +89,7 @@ def test_what_a_failed_batch_read_and_wrote_can_be_forgotten_again() -> None:
     session = Session()
     session.saw([b"k"], [(1, 1, 1, 1, ())])
     before = {key: session.seen(key) for key in (b"k", b"new")}
-    part = Part(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
+    part = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
     part.conclude(msgpack.packb([(2, 1, 1, 2, ()), (3, 1, 1, 3, ()), (2, 1, 1, 2, ())]))
     assert [session.seen(key) for key in before] == [(2, 1, 1, 2, ()), (3, 1, 1, 3, ())]
     part.undo()
@@ -230,7 +230,7 @@ class SessionMachine(RuleBasedStateMachine):
         first, self.time = self.time + 1, self.time + len(operations)
         timestamps = list(range(first, self.time + 1))
         keys, values = [key for key, _ in operations], [value for _, value in operations]
-        part = Part(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
+        part = SubBatch(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
         asked = part.columns.operations()
         decision = self.carry_out(client, server, asked)
         if asked:
@@ -330,7 +330,7 @@ def test_a_put_that_was_cut_short_and_then_refused_is_uncertain() -> None:
     """It may stand on the server that was lost. "Refused" would mean that it stands on none."""
 
     def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
-        raise ServerLost(cut_short=True) if server == 0 else Refused("the disk is full")
+        raise ServerLostError(cut_short=True) if server == 0 else RefusedError("the disk is full")
 
     def session() -> Session:
         made = Session()
@@ -341,7 +341,7 @@ def test_a_put_that_was_cut_short_and_then_refused_is_uncertain() -> None:
     assert session().execute(b"k", b"v", 7, ask) == UncertainPut(7)
 
     def ask_and_lose(server: int, operation: Operation) -> tuple[Any, Version | None]:
-        raise ServerLost(cut_short=server == 0)  # the other one was dead before
+        raise ServerLostError(cut_short=server == 0)  # the other one was dead before
 
     assert session().execute(b"k", b"v", 7, ask_and_lose) == UncertainPut(7)
     assert session().execute(b"k", None, 7, ask_and_lose) == Unusable()

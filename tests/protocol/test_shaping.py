@@ -6,7 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from protocol.shaping import MOST_LOSSES, NO_SHAPE, RETRANSMISSION_SECONDS, Lane, Lanes, Shape, loss_of, time_of
+from protocol.shaping import (
+    MOST_LOSSES,
+    NO_SHAPE,
+    RETRANSMISSION_SECONDS,
+    LinkChannel,
+    LinkChannels,
+    Shape,
+    loss_of,
+    time_of,
+)
 
 MICROSECONDS = st.integers(0, 60_000_000)
 
@@ -67,7 +76,7 @@ def test_times_and_losses_have_limits() -> None:
 def test_messages_arrive_within_the_jitter_and_in_their_order(
     seed: int, delay: float, part: float, pauses: list[float]
 ) -> None:
-    lane = Lane(Shape(delay, delay * part, 0.0), str(seed))
+    lane = LinkChannel(Shape(delay, delay * part, 0.0), str(seed))
     now, last = 0.0, 0.0
     for pause in pauses:
         now += pause
@@ -80,7 +89,7 @@ def test_messages_arrive_within_the_jitter_and_in_their_order(
 
 
 def test_the_jitter_is_spread_evenly_around_the_delay() -> None:
-    lane = Lane(Shape(1.0, 0.5), "any")
+    lane = LinkChannel(Shape(1.0, 0.5), "any")
     delays = [lane.send(10.0 * number).due - 10.0 * number for number in range(4000)]
     assert sum(delays) / len(delays) == pytest.approx(1.0, abs=0.02)
     assert (min(delays), max(delays)) == pytest.approx((0.5, 1.5), abs=0.01)
@@ -88,7 +97,7 @@ def test_the_jitter_is_spread_evenly_around_the_delay() -> None:
 
 
 def test_as_many_messages_are_lost_as_the_shape_says() -> None:
-    lane = Lane(Shape(0.0, 0.0, 0.3), "any")
+    lane = LinkChannel(Shape(0.0, 0.0, 0.3), "any")
     fates = [lane.send(5.0) for _ in range(4000)]
     assert sum(fate.lost for fate in fates) / len(fates) == pytest.approx(0.3, abs=0.03)
     assert {fate.due for fate in fates if fate.lost} == {5.0 + RETRANSMISSION_SECONDS}
@@ -97,7 +106,7 @@ def test_as_many_messages_are_lost_as_the_shape_says() -> None:
 def test_a_message_arrives_at_last_and_no_later_than_the_shape_says() -> None:
     shape = Shape(0.2, 0.1, 0.9)
     for seed in range(200):
-        lane, now, losses = Lane(shape, str(seed)), 0.0, 0
+        lane, now, losses = LinkChannel(shape, str(seed)), 0.0, 0
         while (fate := lane.send(now, losses)).lost:
             now, losses = fate.due, losses + 1
         assert losses <= MOST_LOSSES
@@ -106,13 +115,13 @@ def test_a_message_arrives_at_last_and_no_later_than_the_shape_says() -> None:
 
 
 def test_a_message_that_was_lost_often_enough_is_not_lost_again() -> None:
-    lane = Lane(Shape(0.0, 0.0, 0.9), "any")
+    lane = LinkChannel(Shape(0.0, 0.0, 0.9), "any")
     assert not any(lane.send(0.0, MOST_LOSSES).lost for _ in range(100))
 
 
 def test_equal_seeds_give_equal_fates() -> None:
     def fates(seed: int, caller: int, called: int) -> list[tuple[object, object]]:
-        lanes = Lanes(Shape(0.2, 0.1, 0.3), seed, caller, called)
+        lanes = LinkChannels(Shape(0.2, 0.1, 0.3), seed, caller, called)
         return [(lanes.calls.send(0.0), lanes.answers.send(0.0)) for _ in range(50)]
 
     assert fates(1, 0, 1) == fates(1, 0, 1)
@@ -121,7 +130,7 @@ def test_equal_seeds_give_equal_fates() -> None:
 
 
 def test_nothing_waits_behind_a_message_of_a_link_that_was_broken() -> None:
-    lanes = Lanes(Shape(10.0), 1, 0, 1)
+    lanes = LinkChannels(Shape(10.0), 1, 0, 1)
     for lane in (lanes.calls, lanes.answers):
         assert lane.send(1000.0).due == 1010.0
         lanes.clear()
@@ -130,8 +139,8 @@ def test_nothing_waits_behind_a_message_of_a_link_that_was_broken() -> None:
 
 def test_a_shape_that_is_given_again_changes_nothing() -> None:
     shape = Shape(0.2)
-    lanes = Lanes.changed(None, shape, 1, 0, 1)
+    lanes = LinkChannels.changed(None, shape, 1, 0, 1)
     assert lanes is not None
-    assert Lanes.changed(lanes, shape, 1, 0, 1) is lanes
-    assert Lanes.changed(lanes, Shape(0.3), 1, 0, 1) not in (None, lanes)
-    assert Lanes.changed(lanes, NO_SHAPE, 1, 0, 1) is None
+    assert LinkChannels.changed(lanes, shape, 1, 0, 1) is lanes
+    assert LinkChannels.changed(lanes, Shape(0.3), 1, 0, 1) not in (None, lanes)
+    assert LinkChannels.changed(lanes, NO_SHAPE, 1, 0, 1) is None

@@ -13,9 +13,9 @@ import pytest
 from support.terminal import Terminal
 
 from rpc import tracing
-from rpc.tracing import Event, read_run
+from rpc.tracing import TraceEvent, read_run
 from scripts.workload import Plan, Sizes, Workload
-from tools.dev.driver import Conversation, processes, run, wait_until
+from tools.dev.driver import MasterProcess, processes, run, wait_until
 from tools.report.builder import tell
 from tools.report.svg import draw
 
@@ -23,7 +23,7 @@ NO_GOSSIP = ("--gossip-interval", "0")
 TWO = "joinServer 0\njoinServer 1\n"
 
 
-def events(folder: Path, process: str, name: str) -> list[Event]:
+def events(folder: Path, process: str, name: str) -> list[TraceEvent]:
     path = folder / f"{process}.trace"
     return [event for event in tracing.read(path) if event.name == name] if path.exists() else []
 
@@ -41,13 +41,13 @@ def test_random_scripts_print_the_same_with_and_without_shapes(seed: int) -> Non
     plan = Plan(80, 4, 4, ("full", "chain", "tree")[seed], 0.5, 8, "uniform", Sizes("3-9"), 40, 15, 25, 20, seed)
     lines = list(Workload(plan).lines())
     plain = run("\n".join(lines), *NO_GOSSIP)
-    chooser = Random(seed)
+    rng = Random(seed)
     first = next(number for number, line in enumerate(lines) if line.startswith("joinClient"))
     for _ in range(12):  # the links of clients as well, and other shapes in between
-        client, server, other = 1000 + chooser.randrange(4), chooser.randrange(4), chooser.randrange(3)
-        ends = chooser.choice((f"{client} {server}", f"{server} {(server + 1 + other) % 4}"))
-        shape = chooser.choice(("0ms", "3ms 1ms", "4ms 4ms 30%", "1ms 40%"))
-        lines.insert(chooser.randrange(first + 4, len(lines)), f"shapeConnection {ends} {shape}")
+        client, server, other = 1000 + rng.randrange(4), rng.randrange(4), rng.randrange(3)
+        ends = rng.choice((f"{client} {server}", f"{server} {(server + 1 + other) % 4}"))
+        shape = rng.choice(("0ms", "3ms 1ms", "4ms 4ms 30%", "1ms 40%"))
+        lines.insert(rng.randrange(first + 4, len(lines)), f"shapeConnection {ends} {shape}")
     shaped = run("\n".join(lines), *NO_GOSSIP, "--delay", "3ms", "--jitter", "2ms", "--loss", "5%")
     assert (plain.status, plain.stderr) == (0, "")
     assert (shaped.stdout, shaped.status, shaped.stderr) == (plain.stdout, 0, "")
@@ -61,7 +61,7 @@ def test_nobody_is_killed_for_a_slow_link() -> None:
 
 
 def test_a_server_that_dies_while_it_is_told_of_a_shape_has_no_link() -> None:
-    with Conversation(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as conversation:
+    with MasterProcess(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as conversation:
         assert conversation.do(TWO + "joinClient 5 1\nput 5 k v").errors == []
         conversation.signal("server 0", signal.SIGSTOP)
         lost = "shapeConnection: server 0 made no progress for 1 s, and was killed"
@@ -128,7 +128,7 @@ def test_equal_seeds_lose_the_same_messages(tmp_path: Path) -> None:
 
 
 def test_a_server_that_dies_ends_the_wait_of_its_client(tmp_path: Path) -> None:
-    with Conversation(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
         talk.do(TWO + "joinClient 5 0\ncreateConnection 5 1\nshapeConnection 5 0 60s\n")
         talk.send("put 5 k v\n")
         wait_until_under_way(tmp_path, "client-5")
@@ -138,7 +138,7 @@ def test_a_server_that_dies_ends_the_wait_of_its_client(tmp_path: Path) -> None:
 
 
 def test_a_server_that_dies_ends_stabilize(tmp_path: Path) -> None:
-    with Conversation(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
         talk.do(TWO + "joinServer 2\njoinClient 5 0\nshapeConnection 0 1 60s\nshapeConnection 1 2 60s\nput 5 k v\n")
         talk.send("stabilize\n")
         wait_until(
@@ -150,7 +150,7 @@ def test_a_server_that_dies_ends_stabilize(tmp_path: Path) -> None:
 
 
 def test_the_end_of_the_master_ends_a_client_that_waits(tmp_path: Path) -> None:
-    with Conversation(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
         talk.do("joinServer 0\njoinClient 5 0\nshapeConnection 5 0 60s\n")
         pids = talk.pids()
         talk.send("put 5 k v\n")

@@ -117,22 +117,22 @@ def test_a_call_that_waits_can_be_given_up_by_another_thread() -> None:
         admitting.join()
         call = caller.send("execute", b"x")
         threading.Timer(0.1, caller.abort).start()
-        with pytest.raises(transport.Failure) as raised:
+        with pytest.raises(transport.CallError) as raised:
             call.wait()
-        assert not isinstance(raised.value, transport.Silent)
+        assert not isinstance(raised.value, transport.UnresponsiveError)
         caller.close()
 
 
 def test_a_process_that_is_frozen_is_silent_and_none_is_unreachable() -> None:
     tls.use(OF_THE_RUN.issue("a test"))
     with closing(transport.listen(transport.new_address(PLACE, "frozen"))) as listener:
-        with pytest.raises(transport.Silent):
+        with pytest.raises(transport.UnresponsiveError):
             transport.Remote(listener.address, 0.2)
         address = listener.address
-    with pytest.raises(transport.Unreachable):
+    with pytest.raises(transport.UnreachableError):
         transport.Remote(address, LIMIT_SECONDS)
     for nonsense in ("tls:", "tls:127.0.0.1", "tls:127.0.0.1:x", "tls:127.0.0.1:99999", "tls:x:1"):
-        with pytest.raises(transport.Unreachable):
+        with pytest.raises(transport.UnreachableError):
             transport.Remote(nonsense, LIMIT_SECONDS)
 
 
@@ -148,7 +148,7 @@ def test_a_peer_that_speaks_something_else_is_unreachable() -> None:
 
         answering = threading.Thread(target=answer)
         answering.start()
-        with pytest.raises(transport.Unreachable, match="WRONG_VERSION_NUMBER"):
+        with pytest.raises(transport.UnreachableError, match="WRONG_VERSION_NUMBER"):
             transport.connect(f"{PLACE}:{server.getsockname()[1]}", LIMIT_SECONDS)
         answering.join()
 
@@ -226,7 +226,7 @@ def test_a_member_does_not_talk_to_a_stranger(host: Host) -> None:
 
         listening = threading.Thread(target=listen)
         listening.start()
-        with pytest.raises(transport.Unreachable):
+        with pytest.raises(transport.UnreachableError):
             transport.Remote(f"tls:127.0.0.1:{server.getsockname()[1]}", LIMIT_SECONDS)
         listening.join()
         assert got == []

@@ -8,30 +8,30 @@ from random import Random
 import pytest
 
 from rpc import tracing
-from rpc.tracing import Event
+from rpc.tracing import TraceEvent
 
 
-def call(time: int, caller: str, number: int, called: str, other: int) -> tuple[Event, Event]:
+def call(time: int, caller: str, number: int, called: str, other: int) -> tuple[TraceEvent, TraceEvent]:
     """An event that calls, and the event that is called, a microsecond later."""
     return (
-        Event(time, number, "call", {"name": "x"}),
-        Event(time + 1000, other, "called", {"name": "x", "by": caller, "number": number}),
+        TraceEvent(time, number, "call", {"name": "x"}),
+        TraceEvent(time + 1000, other, "called", {"name": "x", "by": caller, "number": number}),
     )
 
 
-def write(folder: Path, found: dict[str, list[Event]]) -> None:
+def write(folder: Path, found: dict[str, list[TraceEvent]]) -> None:
     for process, events in found.items():
         tracing.write(folder / f"{process.replace(' ', '-')}.trace", events)
 
 
-def read(folder: Path) -> dict[str, list[Event]]:
+def read(folder: Path) -> dict[str, list[TraceEvent]]:
     return {path.stem.replace("-", " "): list(tracing.read(path)) for path in folder.glob("*.trace")}
 
 
-def talk(seed: int) -> dict[str, list[Event]]:
+def talk(seed: int) -> dict[str, list[TraceEvent]]:
     """What three processes on one machine tell each other."""
     random = Random(seed)
-    found: dict[str, list[Event]] = {"master": [], "server 0": [], "client 5": []}
+    found: dict[str, list[TraceEvent]] = {"master": [], "server 0": [], "client 5": []}
     for step in range(200):
         caller, called = random.sample(sorted(found), 2)
         begin, end = call(step * 10_000, caller, len(found[caller]) + 1, called, len(found[called]) + 1)
@@ -47,7 +47,7 @@ def test_causes_are_older_wherever_clocks_are_known_badly(tmp_path: Path, seed: 
     offsets = {"server-0.trace": random.randrange(10**12), "client-5.trace": -random.randrange(10**12)}
     errors = {name: random.randrange(-50_000, 50_000) for name in offsets}
 
-    def elsewhere(process: str) -> list[Event]:
+    def elsewhere(process: str) -> list[TraceEvent]:
         offset = offsets.get(f"{process.replace(' ', '-')}.trace", 0)
         return [event._replace(time=event.time - offset) for event in true[process]]
 

@@ -26,8 +26,9 @@ import storage
 from checking.simulator.nodes import Background
 from formats import wal
 from formats.messages import Write
+from formats.wal import StorageError
 from model import Model, unpack_delta
-from storage import Storage, StorageError
+from storage import Storage
 from vector_clock import Replica, dot_of
 
 # -- torn tails, and logs that were being begun ------------------------------------------------------------

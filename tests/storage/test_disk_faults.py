@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from control.data_directory import DataDirectory
-from tools.dev.driver import ROOT, Conversation, Result, run, wait_until
+from tools.dev.driver import ROOT, MasterProcess, Result, run, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -89,7 +89,7 @@ def fill(folder: Path) -> Path:
     return ballast
 
 
-def put_all(conversation: Conversation, client: int, values: dict[str, str]) -> tuple[dict[str, str], list[str]]:
+def put_all(conversation: MasterProcess, client: int, values: dict[str, str]) -> tuple[dict[str, str], list[str]]:
     """Put one by one; returns the puts that were acknowledged, and the errors of the others."""
     acknowledged, errors = {}, []
     for key, value in values.items():
@@ -101,7 +101,7 @@ def put_all(conversation: Conversation, client: int, values: dict[str, str]) -> 
     return acknowledged, errors
 
 
-def store(conversation: Conversation, server: int) -> dict[str, str]:
+def store(conversation: MasterProcess, server: int) -> dict[str, str]:
     output = conversation.do(f"printStore {server}")
     assert output.errors == []
     return dict(line.split(":", 1) for line in output.lines)
@@ -119,7 +119,7 @@ def large(name: str, count: int) -> dict[str, str]:
 def test_a_full_disk_refuses_puts_and_only_puts(disks: Disks, tmp_path: Path, fsync: str) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path), "--fsync", fsync) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path), "--fsync", fsync) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1")
         expected, errors = put_all(conversation, 5, large("a", 5))
         assert errors == []
@@ -153,7 +153,7 @@ def test_a_disk_that_fills_up_by_itself(disks: Disks, tmp_path: Path) -> None:
     """In the middle of a stream of puts to the same few keys, which causes compactions."""
     folder = tmp_path / "server-0"
     disks.small(folder, "size=1m")
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0")
         expected: dict[str, str] = {}
         refused = 0
@@ -176,7 +176,7 @@ def test_join_server_on_a_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
     ballast = fill(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         error = f"joinServer: server 0 could not be started: {folder}/log.0: No space left on device"
         assert conversation.do("joinServer 0") == (b"", [error])
         assert conversation.do("joinServer 1\njoinServer 0").errors == [error]
@@ -189,7 +189,7 @@ def test_join_server_on_a_full_disk(disks: Disks, tmp_path: Path) -> None:
 def test_a_server_with_damage_on_a_full_disk_starts_when_there_is_room(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0")
         expected, errors = put_all(conversation, 5, large("a", 5))
         assert errors == []
@@ -215,7 +215,7 @@ def test_stabilize_onto_a_full_disk(disks: Disks, tmp_path: Path) -> None:
     """It reports the error, the other servers agree, and the missing writes are delivered once there is room."""
     folder = tmp_path / "server-1"
     disks.small(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\njoinClient 6 1\nput 6 k v")
         ballast = fill(folder)
         expected, _ = put_all(conversation, 5, large("a", 5))
@@ -234,7 +234,7 @@ def test_stabilize_onto_a_full_disk(disks: Disks, tmp_path: Path) -> None:
 def test_gossip_onto_a_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-1"
     disks.small(folder)
-    with Conversation("--gossip-interval", "0.01", "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess("--gossip-interval", "0.01", "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1")
         ballast = fill(folder)
         expected, errors = put_all(conversation, 5, large("a", 5))
@@ -249,7 +249,7 @@ def test_the_clock_on_a_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "data"
     disks.small(folder)
     ballast = fill(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(folder)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder)) as conversation:
         error = f"joinServer: server 0 could not be started: {folder}/clock: No space left on device"
         assert conversation.do("joinServer 0\njoinServer 0").errors == [error] * 2
     result = run("joinServer 0\n", "--data-dir", str(folder))
@@ -284,7 +284,7 @@ def test_a_disk_that_fails_to_sync(disks: Disks, tmp_path: Path, fsync: str) -> 
         disks.mount(folder, "-o", "loop,errors=continue", str(image))
 
     mount()
-    with Conversation(*NO_GOSSIP, "--data-dir", str(folder.parent), "--fsync", fsync) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder.parent), "--fsync", fsync) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0\nput 5 before v")
         expected = {"before": "v"}
         ballast = fill(below)
@@ -325,7 +325,7 @@ def test_a_disk_that_cannot_read_a_part_of_a_log(disks: Disks, tmp_path: Path) -
     subprocess.run(["truncate", "--size=8M", str(image)], check=True)
     subprocess.run(["mkfs.ext4", "-q", "-O", "^has_journal", "-N", "64", "-b", "1024", str(image)], check=True)
     disks.mount(folder, "-o", "loop,errors=continue", str(image))
-    with Conversation(*NO_GOSSIP, "--data-dir", str(folder.parent)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder.parent)) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0")
         expected, errors = put_all(conversation, 5, large("a", 300))
         assert errors == []
@@ -389,7 +389,7 @@ def test_a_data_directory_that_is_read_only(disks: Disks, tmp_path: Path) -> Non
 def test_a_server_whose_folder_is_read_only(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
-    with Conversation(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
+    with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nkillServer 0")
         subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
         error = f"joinServer: server 0 could not be started: {folder}/lock: Read-only file system"

@@ -17,8 +17,9 @@ from support.power import Disk
 from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
 from formats.messages import Write
+from formats.wal import StorageError
 from model import Model
-from storage import StorageError, cut_group
+from storage import cut_batch
 from vector_clock import Replica
 
 pytestmark = pytest.mark.long
@@ -238,7 +239,7 @@ def test_a_group_that_was_taken_back_stays_away(folders: Folders) -> None:
         life.put((b"k", b"v"))
         life.put((b"k", b"w"), group=7)
         life.close()
-        cut_group(folder, 7, "always")
+        cut_batch(folder, 7, "always")
     for _ in disk.cuts():
         pass
     for chance in (None, Random(1), Random(2)):

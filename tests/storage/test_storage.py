@@ -18,9 +18,10 @@ import model as model_room
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
+from formats.wal import StorageError
 from model import Model, unpack_delta
 from server import Options, Server
-from storage import Storage, StorageError, cut_group
+from storage import Storage, cut_batch
 from tools.dev.driver import ROOT
 from vector_clock import Replica
 
@@ -89,10 +90,10 @@ def test_a_group_that_was_not_acknowledged_can_be_taken_back(eager: None, folder
             later.do()
         life.put(*some_puts(chance), group=group)
         folder = folders.copy(life.folder)
-        cut_group(folder, group + 1)  # another one: nothing happens
+        cut_batch(folder, group + 1)  # another one: nothing happens
         assert folders.recovered(folder).state() == life.state()
-        cut_group(folder, group)
-        cut_group(folder, group)  # once more: nothing happens
+        cut_batch(folder, group)
+        cut_batch(folder, group)  # once more: nothing happens
         again = folders.recovered(folder)
         assert again.damages == []
         assert again.state() == before
@@ -104,7 +105,7 @@ def test_a_group_with_something_behind_it_stays(folders: Folders) -> None:
     life.put((b"k", b"v"), group=7)
     life.put((b"l", b"v"))
     folder = folders.copy(life.folder)
-    cut_group(folder, 7)
+    cut_batch(folder, 7)
     assert folders.recovered(folder).state() == life.state()
 
 
@@ -115,7 +116,7 @@ def test_a_group_with_something_damaged_behind_it_stays_and_so_does_the_damage(f
     folder = folders.copy(life.folder)
     flip(folder / "log.0", (folder / "log.0").stat().st_size - 1)
     content = (folder / "log.0").read_bytes()
-    cut_group(folder, 7)
+    cut_batch(folder, 7)
     assert (folder / "log.0").read_bytes() == content
 
 
@@ -126,7 +127,7 @@ def test_a_group_is_taken_back_from_before_a_torn_tail(folders: Folders) -> None
     folder = folders.copy(life.folder)
     with (folder / "log.0").open("ab") as log:
         log.write(b"\x9bDk")
-    cut_group(folder, 7)
+    cut_batch(folder, 7)
     again = folders.recovered(folder)
     assert again.damages == []
     assert again.state() == before
@@ -135,7 +136,7 @@ def test_a_group_is_taken_back_from_before_a_torn_tail(folders: Folders) -> None
 def test_where_there_is_no_log_there_is_no_group(folders: Folders) -> None:
     folder = folders.new()
     folder.mkdir()
-    cut_group(folder, 7)
+    cut_batch(folder, 7)
     assert files(folder) == {}
 
 

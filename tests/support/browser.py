@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tools.dev.browser import NoBrowser, launched, started_playwright
+from tools.dev.browser import NoBrowserError, launched, started_playwright
 
 
 @pytest.fixture(scope="session")
@@ -16,7 +16,7 @@ def playwright() -> Iterator[Any]:
     try:
         with started_playwright() as playwright:
             yield playwright
-    except NoBrowser as reason:
+    except NoBrowserError as reason:
         pytest.skip(str(reason))
 
 
@@ -26,7 +26,7 @@ def chromium(playwright: Any) -> Iterator[Any]:
     try:
         with launched(playwright) as browser:
             yield browser
-    except NoBrowser as reason:
+    except NoBrowserError as reason:
         pytest.skip(str(reason))
 
 
@@ -42,5 +42,5 @@ def firefox(playwright: Any, downloads: Path) -> Iterator[Any]:
     try:
         with launched(playwright, "firefox", downloads_path=downloads) as browser:
             yield browser
-    except NoBrowser as reason:
+    except NoBrowserError as reason:
         pytest.skip(str(reason))

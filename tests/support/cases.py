@@ -10,7 +10,7 @@ from random import Random
 from control.grammar import parse
 from tools.grading.case import Case, Question, Settings
 from tools.grading.expected import allowed
-from tools.grading.sandbox import Ran
+from tools.grading.sandbox import RunResult
 from tools.grading.scoring import Mark, mark
 
 SCRIPT = b"""\
@@ -47,7 +47,7 @@ def case(script: bytes = SCRIPT, **settings: object) -> Case:
 
 
 def marked(output: bytes, ending: str = "ended", script: bytes = SCRIPT, **settings: object) -> Mark:
-    return mark(case(script, **settings), Ran(output, b"", ending))
+    return mark(case(script, **settings), RunResult(output, b"", ending))
 
 
 def wrong_lines(found: Mark) -> list[int]:

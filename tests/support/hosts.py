@@ -25,7 +25,7 @@ from support.stranger import Attempt
 from tools.dev.lab import why_not
 
 if TYPE_CHECKING:
-    from tools.dev.lab import Cluster, Host
+    from tools.dev.lab import LabCluster, LabHost
 
 WAYS = ("ssh", "dask")
 
@@ -57,7 +57,7 @@ def _need(*packages: str) -> None:
         pytest.skip(f"no cluster can be had here: {' and '.join(missing)} not installed")
 
 
-def _cluster(way: str) -> AbstractContextManager[Cluster]:
+def _cluster(way: str) -> AbstractContextManager[LabCluster]:
     _need("cryptography", *(["distributed"] if way == "dask" else []))
     if way == "dask":
         from tools.dev.lab_cluster import cluster_in_a_lab
@@ -71,14 +71,14 @@ def _cluster(way: str) -> AbstractContextManager[Cluster]:
 
 
 @pytest.fixture(scope="session")
-def cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """A cluster that tests share: they must leave it as they have found it."""
     with _cluster(request.param) as cluster:
         yield cluster
 
 
 @pytest.fixture
-def fresh_cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def fresh_cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """A cluster that a test may kill, freeze and cut as it likes."""
     with _cluster(request.param) as cluster:
         yield cluster
@@ -96,7 +96,7 @@ class Stranger:
 
     PROGRAM = str(Path(stranger.__file__))
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: LabHost) -> None:
         self._start = (*host.prefix, sys.executable, "-I", self.PROGRAM)
 
     def knock(self, ports: str, seconds: float, certificates: list[tuple[str, str]]) -> list[Attempt]:

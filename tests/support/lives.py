@@ -77,7 +77,7 @@ class Life:
                 self.model.apply(writes, context)
 
     def state(self) -> State:
-        return self.model.writes(), self.model.context.flat()
+        return self.model.writes(), self.model.context.to_wire()
 
     def store(self) -> dict[bytes, bytes]:
         return {write.key: write.value for write in self.model.writes()}
@@ -243,7 +243,9 @@ import sys
 from pathlib import Path
 
 from control.data_directory import DataDirectory
-from storage import Storage, StorageError, cut_group
+from storage import Storage
+from formats.wal import StorageError
+from storage import cut_batch
 
 folder = Path(sys.argv[2])
 try:
@@ -252,7 +254,7 @@ try:
     elif sys.argv[1] == "master":
         DataDirectory(folder)
     else:
-        cut_group(folder, 7)
+        cut_batch(folder, 7)
     print("opened")
 except StorageError as error:
     print(error)

@@ -10,7 +10,7 @@ import shutil
 import signal
 from pathlib import Path
 
-from tools.dev.driver import Conversation, wait_until
+from tools.dev.driver import MasterProcess, wait_until
 
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
 
@@ -30,9 +30,9 @@ class Ground:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def start(self, options: list[str]) -> Conversation:
+    def start(self, options: list[str]) -> MasterProcess:
         """Start a master."""
-        return Conversation(*options)
+        return MasterProcess(*options)
 
     def find(self, name: str) -> Path:
         """Where a file or folder below the directory is."""
@@ -46,7 +46,7 @@ class Story:
         self._lines = lines
         self._ground = ground
         self._options = ["--gossip-interval", "0"]
-        self._conversation: Conversation | None = None
+        self._conversation: MasterProcess | None = None
         self._waiting = b""  # commands to be sent with the next one
 
     def tell(self) -> list[bytes]:
@@ -113,7 +113,7 @@ class Story:
         wait_until(as_expected, f"{line!r} to print {expected!r}")
         return printed
 
-    def _running(self) -> Conversation:
+    def _running(self) -> MasterProcess:
         if self._conversation is None:
             self._conversation = self._ground.start(self._options)
         return self._conversation

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import daadkvs
 from rpc.tracing import read_run
-from tools.dev.browser import NoBrowser, launched, opened, started_playwright
+from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
 from tools.dev.driver import ROOT
 from tools.dev.measure import (
     Row,
@@ -392,7 +392,7 @@ def _rows() -> Iterator[Row]:
         yield Row(f"{what}: size", f"{size:.1f} MB", "", size, "MB", 8.0, False)
         try:
             loaded = min(_load_seconds(page) for _ in range(TRIES))
-        except NoBrowser:
+        except NoBrowserError:
             return
         yield Row(f"{what}: loaded", f"{loaded:.2f} s", "", loaded, "s", 1.0, False)
 

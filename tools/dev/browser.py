@@ -27,27 +27,27 @@ FLAGS = (
 )
 
 
-class NoBrowser(Exception):
+class NoBrowserError(Exception):
     """There is no browser to use; the text says what is missing."""
 
 
 @contextmanager
 def started_playwright() -> Iterator[Any]:
-    """What starts browsers. A process can have only one at a time. Raises NoBrowser."""
+    """What starts browsers. A process can have only one at a time. Raises NoBrowserError."""
     try:
         from playwright.sync_api import sync_playwright  # not at the top: it may be missing
     except ImportError:
-        raise NoBrowser("needs Playwright: pip install -r tests/requirements-browser.txt") from None
+        raise NoBrowserError("needs Playwright: pip install -r tests/requirements-browser.txt") from None
     with sync_playwright() as playwright:
         yield playwright
 
 
 @contextmanager
 def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterator[Any]:
-    """A running browser: "chromium" or "firefox". Raises NoBrowser. *options*: as for Playwright's `launch`."""
+    """A running browser: "chromium" or "firefox". Raises NoBrowserError. *options*: as for Playwright's `launch`."""
     path = next(filter(None, map(shutil.which, NAMES[kind])), None)
     if path is None:
-        raise NoBrowser(f"needs a browser: one of {', '.join(NAMES[kind])}")
+        raise NoBrowserError(f"needs a browser: one of {', '.join(NAMES[kind])}")
     if kind == "firefox":  # the system's; without a channel, Playwright expects a build of its own
         browser = playwright.firefox.launch(executable_path=path, channel="moz-firefox", **options)
     else:
@@ -58,7 +58,7 @@ def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterato
         browser.close()
         if "unknown command" not in str(error):
             raise
-        raise NoBrowser(f"needs a Playwright for {path}: pip install -r tests/requirements-browser.txt") from None
+        raise NoBrowserError(f"needs a Playwright for {path}: pip install -r tests/requirements-browser.txt") from None
     yield browser
     browser.close()
 

@@ -22,7 +22,7 @@ from random import Random
 from typing import NamedTuple
 
 from rpc import tracing
-from tools.dev.driver import Conversation, Output, processes, run_directory, states, wait_until
+from tools.dev.driver import MasterProcess, Output, processes, run_directory, states, wait_until
 
 # -- killing, freezing and waking processes (Jepsen calls who does it a nemesis) ----------------------------
 
@@ -39,7 +39,7 @@ CALM_EVENTS_PER_SECOND = 8
 class Nemesis:
     """Kills, freezes and wakes processes of a run at random instants until `stop` is called."""
 
-    def __init__(self, conversation: Conversation, random: Random, log: list[str], calm: bool) -> None:
+    def __init__(self, conversation: MasterProcess, random: Random, log: list[str], calm: bool) -> None:
         """*calm*: act rarely, and mostly freeze clients."""
         self.kills: Counter[str] = Counter()
         self._conversation = conversation
@@ -127,7 +127,7 @@ BURST = 0.01
 SIZES = {(1, 1): 80, (1, 1000): 10, (1000, 10_000): 8, (10_000, 100_000): 2}
 """(smallest, largest) size of a value -> how often values have such a size."""
 
-GROUP_LIMITS = (None, None, 0, 300, 20_000, 200_000)
+BATCH_LIMITS = (None, None, 0, 300, 20_000, 200_000)
 """With how many bytes a group may answer until it is given up; None for the default."""
 
 
@@ -155,11 +155,11 @@ class Round:
             gossip=self.random.choice(("0", "0.002", "0.02", "1")),
             pipeline=self.random.random() < 0.8,
             keep=self.random.random() < 0.4,
-            limit=self.random.choice(GROUP_LIMITS),
+            limit=self.random.choice(BATCH_LIMITS),
             traced=self.random.random() < 0.5,
             delay=self.random.choice(("0ms", "0ms", "2ms")),
         )
-        self.judge = Judge()
+        self.judge = ChaosChecker()
         self.log: list[str] = []
         self.kills: Counter[str] = Counter()
         self.epochs = EPOCHS
@@ -170,10 +170,10 @@ class Round:
             self._options += ["--delay", self.plan.delay]
         if self.plan.limit is not None:
             self._options += ["--group-limit", str(self.plan.limit)]
-        self._conversation: Conversation
+        self._conversation: MasterProcess
 
     def run(self) -> None:
-        """Run the round. Raises Violation, and AssertionError if something is left behind or hangs."""
+        """Run the round. Raises ViolationError, and AssertionError if something is left behind or hangs."""
         with ExitStack() as stack:
             if self.plan.keep:
                 self._options += ["--data-dir", self._make_folder(stack)]
@@ -191,9 +191,9 @@ class Round:
         """Make a data directory, which *stack* removes."""
         return stack.enter_context(tempfile.TemporaryDirectory(prefix="daadkvs-chaos-"))
 
-    def _start(self) -> Conversation:
+    def _start(self) -> MasterProcess:
         """Start a master."""
-        return Conversation(*self._options)
+        return MasterProcess(*self._options)
 
     def _nemesis(self, calm: bool) -> Nemesis:
         """Begin with the faults of an epoch."""
@@ -254,13 +254,13 @@ class Round:
         errors: dict[int, list[str]] = {}
         for number, error in zip(numbers, output.errors, strict=True):
             if not 1 <= number <= len(lines) + 1:
-                raise Violation(f"this error is about no line: {error}")
+                raise ViolationError(f"this error is about no line: {error}")
             errors.setdefault(number, []).append(error)
         answers = output.stdout.splitlines()
         for number, line in enumerate(lines, 1):
             self.judge.outcome(line, errors.get(number, []), answers)
         if answers:
-            raise Violation(f"no command has asked for {answers}")
+            raise ViolationError(f"no command has asked for {answers}")
 
     def _heal(self) -> None:
         """Wait until all processes can be started."""
@@ -389,11 +389,11 @@ TOPOLOGY_FAILURES = re.compile(
 )
 
 
-class Violation(Exception):
+class ViolationError(Exception):
     """The master printed something that the contract does not allow."""
 
 
-class Judge:
+class ChaosChecker:
     """Knows what was put, acknowledged and seen. Its methods raise Violation if an answer cannot be true."""
 
     def __init__(self) -> None:
@@ -418,7 +418,7 @@ class Judge:
             self._conclude_put(int(words[0]), words[1], words[2], failure)
         elif word == b"get" and failure is None:
             if not answers:
-                raise Violation(f"{line!r} has printed nothing")
+                raise ViolationError(f"{line!r} has printed nothing")
             self._conclude_get(int(words[0]), words[1], answers.pop(0))
 
     def _take_errors(self, line: bytes, errors: list[str]) -> re.Match[str] | None:
@@ -434,7 +434,7 @@ class Judge:
             allowed = FAILURES if line.startswith((b"put", b"get")) else TOPOLOGY_FAILURES
             match = allowed.fullmatch(error)
             if match is None or failure is not None or not error.startswith(line.split()[0].decode()):
-                raise Violation(f"{line!r}: {error}")
+                raise ViolationError(f"{line!r}: {error}")
             failure = match
         return failure
 
@@ -461,21 +461,21 @@ class Judge:
     def _number(self, key: bytes, value: bytes, where: str) -> int:
         known, number = self.puts.get(value, (b"", 0))
         if known != key:
-            raise Violation(f"{where}: {value!r}, which was never put there")
+            raise ViolationError(f"{where}: {value!r}, which was never put there")
         return number
 
     def _conclude_get(self, client: int, key: bytes, answer: bytes) -> None:
         where = f"get {client} {key.decode()}"
         if not answer.startswith(key + b":"):
-            raise Violation(f"{where}: {answer!r}")
+            raise ViolationError(f"{where}: {answer!r}")
         value, seen = answer[len(key) + 1 :], self.seen.get((client, key), 0)
         if value in (b"ERR_KEY", b"ERR_DEP"):
             if bool(seen) != (value == b"ERR_DEP"):
-                raise Violation(f"{where}: {value.decode()}, where the session had seen put {seen}")
+                raise ViolationError(f"{where}: {value.decode()}, where the session had seen put {seen}")
             return
         number = self._number(key, value, where)
         if number < seen:
-            raise Violation(f"{where}: put {number}, where the session had seen put {seen}")
+            raise ViolationError(f"{where}: put {number}, where the session had seen put {seen}")
         self.seen[client, key] = number
 
     def stores(self, stores: dict[int, list[bytes]]) -> None:
@@ -484,14 +484,14 @@ class Judge:
         for server, store in stores.items():
             if store != first:
                 differing = [line[:40] for line in sorted(set(store) ^ set(first))]
-                raise Violation(f"servers {min(stores)} and {server} differ after stabilize: {differing}")
+                raise ViolationError(f"servers {min(stores)} and {server} differ after stabilize: {differing}")
         found = dict(line.split(b":", 1) for line in first)
         if list(found) != sorted(found) or len(found) != len(first):
-            raise Violation(f"printStore is not sorted: {first}")
+            raise ViolationError(f"printStore is not sorted: {first}")
         for key in sorted({*found, *self.acknowledged}):
             number = self._number(key, found[key], "printStore") if key in found else 0
             last = self.acknowledged.get(key, 0)
             if number != last and not (number > last and number in self.uncertain.get(key, ())):
-                raise Violation(f"printStore: {key!r} has put {number}; put {last} had been acknowledged")
+                raise ViolationError(f"printStore: {key!r} has put {number}; put {last} had been acknowledged")
             self.acknowledged[key] = number
         self.uncertain.clear()

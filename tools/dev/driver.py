@@ -3,7 +3,7 @@
 May live here: starting a master, talking to it, and finding and signalling the processes of its run; starting a
 headless browser, and opening pages that must not report any error. May not: what the answers and pages should be.
 
-`run` pipes a script into a master and waits for its end. `Conversation` feeds a running master: `do` returns when its
+`run` pipes a script into a master and waits for its end. `MasterProcess` feeds a running master: `do` returns when its
 commands are done, without sleeping. It sends an unknown word after them, and waits for the error about that word.
 """
 
@@ -83,7 +83,7 @@ class Output(NamedTuple):
         return self.stdout.decode("utf-8", "surrogateescape").splitlines()
 
 
-class Conversation:
+class MasterProcess:
     """A running master. At the end of its `with` block it is ended, and nothing of it may be left."""
 
     def __init__(
@@ -250,7 +250,7 @@ def run_directory(master: int) -> Path | None:
 
 
 def processes(directory: Path) -> dict[str, int]:
-    """Find the processes of a run, as `Conversation.pids` does; the master is not among them."""
+    """Find the processes of a run, as `MasterProcess.pids` does; the master is not among them."""
     found = {}
     for pid, title in titles().items():
         match = re.fullmatch(r"daadkvs (\w+(?: \d+)?) \((\S+)\)", title)

@@ -118,7 +118,7 @@ def _world(pid: int) -> str | None:
 
 
 def only_child(pid: int) -> int:
-    """The process id of the one child of a process, as of the program that a `Host.prefix` has become."""
+    """The process id of the one child of a process, as of the program that a `LabHost.prefix` has become."""
     (child,) = _children(pid)
     return child
 
@@ -158,12 +158,12 @@ class Lab:
             raise LabError(program.stderr.read().decode(errors="replace").strip() or "it ended")
         return program
 
-    def _add(self, name: str, address: str, hosts_file: str) -> Host:
+    def _add(self, name: str, address: str, hosts_file: str) -> LabHost:
         kept = [str(path) for path in _installed() if path.is_relative_to("/tmp")]
         program = self._first(
             ["--mount", "--net", "--uts", "--ipc"], _HOST, name, hosts_file, *kept, inside=self._inside
         )
-        host = Host(self, name, address, only_child(only_child(program.pid)))
+        host = LabHost(self, name, address, only_child(only_child(program.pid)))
         self.wire(f"link add {name} type veth peer name eth0 netns {host.init}", f"link set {name} up")
         host.join()
         host.do("ip", "address", "add", f"{address}/24", "dev", "eth0")
@@ -181,7 +181,7 @@ class Lab:
         """Wait for this program when the lab ends, and so its host."""
         self._started.append(program)
 
-    def __getitem__(self, name: str) -> Host:
+    def __getitem__(self, name: str) -> LabHost:
         return self.hosts[name]
 
     def __enter__(self) -> Self:
@@ -216,7 +216,7 @@ def _installed() -> list[Path]:
     return sorted(folder for folder in folders if not any(other in folder.parents for other in folders))
 
 
-class Host:
+class LabHost:
     """One of the hosts of a lab."""
 
     def __init__(self, lab: Lab, name: str, address: str, init: int) -> None:
@@ -278,7 +278,7 @@ class Host:
         """Mend the cable."""
         self._lab.wire(f"link set {self.name} master bridge")
 
-    def connections_to(self, other: Host) -> list[int]:
+    def connections_to(self, other: LabHost) -> list[int]:
         """The TCP connections with another host, as far as this one knows: of each, how much is not acknowledged."""
         table = Path(f"/proc/{self.init}/net/tcp").read_text()
         address = socket.inet_aton(other.address)[::-1].hex().upper()
@@ -306,7 +306,7 @@ class Host:
 # -- a cluster: hosts that a master can use --------------------------------------------------------------------
 
 
-class Cluster:
+class LabCluster:
     """Hosts on which a master on the driver's host can run servers and clients, in whatever way it gets there."""
 
     def __init__(self, lab: Lab, workers: Iterable[str], driver: str, *others: str) -> None:
@@ -333,7 +333,7 @@ class Cluster:
         """Whether a process belongs to the cluster, and not to a run."""
         raise NotImplementedError
 
-    def leave(self, host: Host) -> None:
+    def leave(self, host: LabHost) -> None:
         """Have a host leave the cluster, with no run on it."""
         raise NotImplementedError
 
@@ -410,7 +410,7 @@ def ssh_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator
         yield SshCluster(lab, workers, "driver")
 
 
-class SshCluster(Cluster):
+class SshCluster(LabCluster):
     """Hosts with an sshd, and a driver whose user can reach them."""
 
     def __init__(self, lab: Lab, workers: Iterable[str], driver: str) -> None:
@@ -437,7 +437,7 @@ class SshCluster(Cluster):
         """Have the driver's user configure ssh in this way, besides what it takes to reach the hosts."""
         self.driver.path(f"{FOLDER}/config").write_text(more + CLIENT.format(folder=FOLDER))
 
-    def start_server(self, host: Host, path: str = PATH) -> None:
+    def start_server(self, host: LabHost, path: str = PATH) -> None:
         """Start the sshd of a host, and have the driver know its key. *path*: where programs are found there."""
         folder = host.path(FOLDER)
         if not (folder / "host_key").exists():
@@ -456,15 +456,15 @@ class SshCluster(Cluster):
         """Also what serves a connection: where its cable was cut, sshd waits for long before it gives it up."""
         return process.title.startswith("sshd: ")
 
-    def leave(self, host: Host) -> None:
+    def leave(self, host: LabHost) -> None:
         host.signal(self.server(host), signal.SIGKILL)
 
-    def server(self, host: Host) -> int:
+    def server(self, host: LabHost) -> int:
         """The process id of a host's sshd, outside of the lab."""
         (found,) = [each.pid for each in host.processes() if _SERVER.search(each.title)]
         return found
 
-    def connection(self, host: Host) -> int:
+    def connection(self, host: LabHost) -> int:
         """The process id of the sshd that serves the connection of a run, outside of the lab."""
         found = [each.pid for each in host.processes() if re.match(r"sshd: \S+@notty", each.title)]
         return found[0]

@@ -28,9 +28,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from checking.history.verdict import check
-from tools.dev.chaos import Nemesis, Round, Violation, wake
-from tools.dev.driver import Conversation, Result, run, wait_until
-from tools.dev.lab import Cluster, Host, Lab, Process, only_child
+from tools.dev.chaos import Nemesis, Round, ViolationError, wake
+from tools.dev.driver import MasterProcess, Result, run, wait_until
+from tools.dev.lab import Lab, LabCluster, LabHost, Process, only_child
 
 PORT = 8786
 """Where the scheduler listens."""
@@ -45,16 +45,16 @@ _WORKER = re.compile(r"^dask worker \[|multiprocessing\.spawn")
 
 
 @contextmanager
-def cluster_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[DaskCluster]:
+def cluster_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[LabDaskCluster]:
     """A running cluster with these workers in a lab of its own. *others*: hosts with no part in it. Raises LabError."""
     workers = [*workers]
     with Lab(["driver", "head", *workers, *others]) as lab:
-        cluster = DaskCluster(lab, "head", workers, "driver")
+        cluster = LabDaskCluster(lab, "head", workers, "driver")
         cluster.start()
         yield cluster
 
 
-class DaskCluster(Cluster):
+class LabDaskCluster(LabCluster):
     """A scheduler on one host, and a worker with its nanny on each of some others."""
 
     def __init__(self, lab: Lab, head: str, workers: Iterable[str], driver: str) -> None:
@@ -73,7 +73,7 @@ class DaskCluster(Cluster):
     def is_own(self, process: Process) -> bool:
         return _DASK.search(process.title) is not None
 
-    def _certify(self, host: Host) -> Files:
+    def _certify(self, host: LabHost) -> Files:
         return self.authority.certify(host.name, host.address, host.path("/tmp/tls"), "/tmp/tls")
 
     def start(self) -> None:
@@ -86,11 +86,11 @@ class DaskCluster(Cluster):
             self.await_worker(host, 0)
         self.has_started()
 
-    def registrations(self, host: Host) -> int:
+    def registrations(self, host: LabHost) -> int:
         """How many workers of a host have been registered so far, one after another."""
         return _told(host).count("Registered to:")
 
-    def await_worker(self, host: Host, registrations: int) -> None:
+    def await_worker(self, host: LabHost, registrations: int) -> None:
         """Wait until a host has had more *registrations*: its nanny starts a new worker where one has died.
 
         If the nanny has ended as well, both are started again.
@@ -99,10 +99,10 @@ class DaskCluster(Cluster):
             self._start_worker(host)
         self._await(host, "Registered to:", registrations + 1)
 
-    def _start_worker(self, host: Host) -> None:
+    def _start_worker(self, host: LabHost) -> None:
         self._start(host, "worker", self.address, "--host", host.address, "--name", host.name, "--nthreads", "1")
 
-    def _start(self, host: Host, kind: str, *words: str) -> None:
+    def _start(self, host: LabHost, kind: str, *words: str) -> None:
         authority, certificate, key = self._files[host.name]
         self._programs[host.name] = host.start(
             sys.executable, "-m", "dask", kind, *words, "--dashboard-address", "127.0.0.1:0",
@@ -110,31 +110,31 @@ class DaskCluster(Cluster):
             log=_LOG,
         )  # fmt: skip
 
-    def _await(self, host: Host, text: str, times: int) -> None:
+    def _await(self, host: LabHost, text: str, times: int) -> None:
         def found() -> bool:
             assert self._programs[host.name].poll() is None, f"Dask has ended on {host.name}: {_told(host)}"
             return _told(host).count(text) >= times
 
         wait_until(found, f"{text!r} of Dask on {host.name}", START_SECONDS, 0.05)
 
-    def leave(self, host: Host) -> None:
+    def leave(self, host: LabHost) -> None:
         host.signal(self.nanny(host), signal.SIGKILL)
         wait_until(lambda: not host.processes(), "the end of the worker, which its nanny takes along")
 
     # -- its processes -------------------------------------------------------------------------------------
 
-    def nanny(self, host: Host) -> int:
+    def nanny(self, host: LabHost) -> int:
         """The process id of a worker's nanny, outside of the lab."""
         (found,) = [each.pid for each in host.processes() if self.is_own(each) and each.pid == each.session]
         return found
 
-    def worker(self, host: Host) -> int:
+    def worker(self, host: LabHost) -> int:
         """The process id of a host's worker, outside of the lab."""
         (found,) = [each.pid for each in host.processes() if _WORKER.search(each.title)]
         return found
 
 
-def _told(host: Host) -> str:
+def _told(host: LabHost) -> str:
     """What Dask has logged on a host."""
     return host.path(_LOG).read_text(errors="replace")
 
@@ -142,12 +142,12 @@ def _told(host: Host) -> str:
 # -- a master in a lab --------------------------------------------------------------------------------------
 
 
-def run_on(cluster: Cluster, script: str | bytes, *options: str, timeout: float = 60.0) -> Result:
+def run_on(cluster: LabCluster, script: str | bytes, *options: str, timeout: float = 60.0) -> Result:
     """Pipe a script into a master on the driver's host, and wait for its end."""
     return run(script, *cluster.options, *options, prefix=cluster.prefix, timeout=timeout)
 
 
-def ports(cluster: Cluster) -> str:
+def ports(cluster: LabCluster) -> str:
     """All ports of a cluster's hosts that accept connections from the network, but for its own, a line each."""
     return "".join(
         f"{host.address} {listening.port}\n"
@@ -157,10 +157,10 @@ def ports(cluster: Cluster) -> str:
     )
 
 
-class ClusterConversation(Conversation):
+class LabMasterProcess(MasterProcess):
     """A running master. At the end of its `with` block it is ended, and nothing of it may be left on any host."""
 
-    def __init__(self, cluster: Cluster, *options: str) -> None:
+    def __init__(self, cluster: LabCluster, *options: str) -> None:
         self.cluster = cluster
         super().__init__(*cluster.options, *options, prefix=cluster.prefix)
 
@@ -169,7 +169,7 @@ class ClusterConversation(Conversation):
         """The process id of the master, outside of the lab."""
         return only_child(self.process.pid)
 
-    def where(self) -> dict[str, tuple[Host, int]]:
+    def where(self) -> dict[str, tuple[LabHost, int]]:
         """The processes of the run: name, as "server 3" or "agent alpha" -> host, and process id outside of the lab."""
         found = {}
         for host in self.cluster.hosts:
@@ -188,7 +188,7 @@ class ClusterConversation(Conversation):
         host.signal(pid, signum)
         wait_until(lambda: not host.closing(), f"other hosts that know what {name} has closed")
 
-    def on(self, host: Host) -> set[str]:
+    def on(self, host: LabHost) -> set[str]:
         """The names of the run's processes on a host."""
         return {name for name, (where, _) in self.where().items() if where is host}
 
@@ -300,12 +300,12 @@ RUNS = count(1)
 class ClusterNemesis(Nemesis):
     """Also kills workers and agents, and cuts cables: one host at a time."""
 
-    def __init__(self, conversation: ClusterConversation, random: Random, log: list[str], calm: bool) -> None:
-        assert isinstance(conversation.cluster, DaskCluster)
+    def __init__(self, conversation: LabMasterProcess, random: Random, log: list[str], calm: bool) -> None:
+        assert isinstance(conversation.cluster, LabDaskCluster)
         self._cluster = conversation.cluster
         self._where = conversation.where
         self._hosts_part = HOST_EVENTS[calm]
-        self._cut: list[tuple[float, Host]] = []  # (when to mend its cable, host)
+        self._cut: list[tuple[float, LabHost]] = []  # (when to mend its cable, host)
         self.settled = 0.0
         """From when on no host is lost any more because of a cable that was cut."""
         self.without_worker: dict[str, int] = {}
@@ -320,18 +320,18 @@ class ClusterNemesis(Nemesis):
         event = self._random.choice((self._kill_worker, self._kill_agent, self._cut_cable, self._cut_cable))
         event(host)
 
-    def _kill_worker(self, host: Host) -> None:
+    def _kill_worker(self, host: LabHost) -> None:
         workers = [process.pid for process in host.processes() if process.title.startswith("dask worker [")]
         if workers and host.name not in self.without_worker:
             self.without_worker[host.name] = self._cluster.registrations(host)
             self._hit(f"worker {host.name}", workers[0], 0.0)
 
-    def _kill_agent(self, host: Host) -> None:
+    def _kill_agent(self, host: LabHost) -> None:
         for name, (where, pid) in self._where().items():
             if where is host and name.startswith("agent"):
                 self._hit(name, pid, 0.0)
 
-    def _cut_cable(self, host: Host) -> None:
+    def _cut_cable(self, host: LabHost) -> None:
         seconds = self._random.choice(CUTS_SECONDS)
         host.cut()
         self.kills["cable"] += 1
@@ -352,20 +352,20 @@ class ClusterRound(Round):
     The history of its last master must be valid as well.
     """
 
-    def __init__(self, seed: int, cluster: DaskCluster) -> None:
+    def __init__(self, seed: int, cluster: LabDaskCluster) -> None:
         super().__init__(seed)
         self.plan = self.plan._replace(keep=True, traced=False)
         self._cluster = cluster
         self._nemeses: list[ClusterNemesis] = []
         self._options += ["--host-timeout", str(HOST_TIMEOUT_SECONDS)]
-        self._conversation: ClusterConversation
+        self._conversation: LabMasterProcess
 
     def _make_folder(self, stack: ExitStack) -> str:
         return f"/tmp/home/chaos-{next(RUNS)}"
 
-    def _start(self) -> Conversation:
+    def _start(self) -> MasterProcess:
         self._nemeses.clear()
-        return ClusterConversation(self._cluster, *self._options, "--history", "/tmp/home/history")
+        return LabMasterProcess(self._cluster, *self._options, "--history", "/tmp/home/history")
 
     def _nemesis(self, calm: bool) -> Nemesis:
         self._nemeses.append(ClusterNemesis(self._conversation, self.random, self.log, calm))
@@ -377,7 +377,7 @@ class ClusterRound(Round):
             verdict = check(self._cluster.driver.path("/tmp/home/history"))
             self.judge.counts[f"histories that are {verdict.verdict}"] += 1
             if verdict.verdict == "invalid":
-                raise Violation(f"the history is invalid: {verdict.why}")
+                raise ViolationError(f"the history is invalid: {verdict.why}")
         return left
 
     def _heal(self) -> None:

@@ -26,11 +26,11 @@ OBSERVER = 900
 """The client that gets the keys of `FENCE`."""
 
 
-class Mismatch(AssertionError):
+class PredictionError(AssertionError):
     """The master printed what the contract does not allow."""
 
 
-class Fault(Exception):
+class FaultError(Exception):
     """The command is an error."""
 
 
@@ -48,7 +48,7 @@ class Oracle:
         self.answers: deque[bytes] = deque()
 
     def step(self, line: bytes) -> bool:
-        """Carry out a line; returns whether it is an error. Raises Mismatch.
+        """Carry out a line; returns whether it is an error. Raises PredictionError.
 
         What the line has printed is taken from `answers`.
         """
@@ -71,12 +71,12 @@ class Oracle:
             else:
                 command, count = commands.get(words[0], (None, 0))
                 if command is None or len(words) != count + 1:
-                    raise Fault
+                    raise FaultError
                 if words[0] == b"get":
                     command(number(words[1]), words[2])
                 else:
                     command(*map(number, words[1:]))
-        except Fault:
+        except FaultError:
             return True
         if self.gossip:
             self.spread()
@@ -86,7 +86,7 @@ class Oracle:
 
     def join_server(self, server: int) -> None:
         if server in self.clients or server in self.running:
-            raise Fault
+            raise FaultError
         self.links |= {frozenset((server, other)) for other in self.running}
         self.running.add(server)
         self.stores.setdefault(server, {})
@@ -98,7 +98,7 @@ class Oracle:
 
     def join_client(self, client: int, server: int) -> None:
         if client in self.stores:
-            raise Fault
+            raise FaultError
         self.check_running(server)
         connections = self.clients.setdefault(client, [])
         if server not in connections:
@@ -125,12 +125,12 @@ class Oracle:
 
     def check_running(self, server: int) -> None:
         if server not in self.running:
-            raise Fault
+            raise FaultError
 
     def check_ends(self, first: int, second: int) -> None:
         known = self.stores.keys() | self.clients.keys()
         if not known >= {first, second} or first == second or self.clients.keys() >= {first, second}:
-            raise Fault
+            raise FaultError
 
     # -- what moves writes ---------------------------------------------------------------------------------
 
@@ -173,12 +173,12 @@ class Oracle:
     def usable(self, client: int) -> list[int]:
         servers = [server for server in self.clients.get(client, ()) if server in self.running]
         if not servers:
-            raise Fault
+            raise FaultError
         return servers
 
     def put(self, line: bytes, words: list[bytes]) -> None:
         if len(words) < 4:
-            raise Fault
+            raise FaultError
         match = re.match(rb"[ \t]*put[ \t]+[0-9]+[ \t]+[^ \t]+[ \t]+(.*?)[ \t]*\r?\n?\Z", line, re.DOTALL)
         client = number(words[1])
         assert match is not None
@@ -203,7 +203,9 @@ class Oracle:
         matching = [(server, write) for server, write in candidates if self.values[write] == answer]
         if not matching:
             allowed = {self.values[write] for _, write in candidates}
-            raise Mismatch(f"get {client} {key!r}: {answer!r}; allowed: {allowed}, having seen {self.values[seen]!r}")
+            raise PredictionError(
+                f"get {client} {key!r}: {answer!r}; allowed: {allowed}, having seen {self.values[seen]!r}"
+            )
         if len(matching) == 1:
             server, write = matching[0]
             self.stores[server][key] = {write}
@@ -212,7 +214,7 @@ class Oracle:
     def next_answer(self, key: bytes) -> bytes:
         answer = self.answers.popleft() if self.answers else b"(nothing)"
         if not answer.startswith(key + b":"):
-            raise Mismatch(f"{answer!r} instead of a value of {key!r}")
+            raise PredictionError(f"{answer!r} instead of a value of {key!r}")
         return answer[len(key) + 1 :]
 
     def print_store(self, server: int) -> None:
@@ -225,26 +227,26 @@ class Oracle:
             if value not in writes and NOTHING in store[key]:
                 value = b"ERR_KEY"  # the line is that of another key
             if value not in writes:
-                raise Mismatch(f"printStore {server}: {following!r}, but {key!r} has one of {writes}")
+                raise PredictionError(f"printStore {server}: {following!r}, but {key!r} has one of {writes}")
             store[key] = {writes[value]}
             if writes[value] != NOTHING:
                 self.answers.popleft()
 
     def check_end(self) -> None:
-        """Check that nothing else was printed. Raises Mismatch."""
+        """Check that nothing else was printed. Raises PredictionError."""
         if self.answers:
-            raise Mismatch(f"no command has asked for {self.answers}")
+            raise PredictionError(f"no command has asked for {self.answers}")
 
 
 def number(word: bytes) -> int:
-    """Return the id that a word is. Raises Fault."""
+    """Return the id that a word is. Raises FaultError."""
     if not re.fullmatch(rb"[0-9]{1,18}", word):
-        raise Fault
+        raise FaultError
     return int(word)
 
 
 def check(script: list[bytes], stdout: bytes, stderr: str, status: int, gossip: bool) -> Oracle:
-    """Compare what a master printed for a script with what it may print. Raises Mismatch."""
+    """Compare what a master printed for a script with what it may print. Raises PredictionError."""
     oracle = Oracle(gossip)
     *answers, rest = stdout.split(b"\n")
     oracle.answers.extend(answers)
@@ -253,21 +255,23 @@ def check(script: list[bytes], stdout: bytes, stderr: str, status: int, gossip: 
         try:
             if oracle.step(line):
                 wrong.append(index)
-        except Mismatch as mismatch:
-            raise Mismatch(f"line {index}: {mismatch}") from None
+        except PredictionError as mismatch:
+            raise PredictionError(f"line {index}: {mismatch}") from None
     oracle.check_end()
     if rest:
-        raise Mismatch(f"the last line has no end: {rest!r}")
+        raise PredictionError(f"the last line has no end: {rest!r}")
     errors = stderr.splitlines()
     if len(errors) != len(wrong):
         reported = {match[0] for match in (re.match(r"error: line \d+", error) for error in errors) if match}
         differing = reported ^ {f"error: line {index}" for index in wrong}
-        raise Mismatch(f"{len(errors)} errors instead of {len(wrong)}; they differ in {sorted(differing)}: {stderr}")
+        raise PredictionError(
+            f"{len(errors)} errors instead of {len(wrong)}; they differ in {sorted(differing)}: {stderr}"
+        )
     for error, index in zip(errors, wrong, strict=True):
         if not error.startswith(f"error: line {index}: "):
-            raise Mismatch(f"{error!r} instead of an error in line {index}: {script[index - 1]!r}")
+            raise PredictionError(f"{error!r} instead of an error in line {index}: {script[index - 1]!r}")
     if status != bool(wrong):
-        raise Mismatch(f"exit status {status}")
+        raise PredictionError(f"exit status {status}")
     return oracle
 
 

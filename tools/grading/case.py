@@ -28,7 +28,7 @@ CONFLICTS = ("last put", "any, but everywhere the same")
 CREDITS = ("answers", "script")
 
 
-class BadSetting(ValueError):
+class SettingError(ValueError):
     """A setting that there isn't, or that can't be so; the text says what."""
 
 
@@ -37,13 +37,13 @@ class Changeable:
     """Settings with defaults, of which a teacher may give some."""
 
     def changed(self, given: Mapping[str, Any]) -> Self:
-        """These settings, with others in the place of some. Raises BadSetting."""
+        """These settings, with others in the place of some. Raises SettingError."""
         known = {one.name for one in fields(self)}
         changes = {}
         for name, value in given.items():
             name = name.replace("-", "_")
             if name not in known:
-                raise BadSetting(f"there is no setting {name!r}; there are {', '.join(sorted(known))}")
+                raise SettingError(f"there is no setting {name!r}; there are {', '.join(sorted(known))}")
             changes[name] = _checked(name, value, getattr(self, name))
         return replace(self, **changes)
 
@@ -102,29 +102,29 @@ _CHOICES = {"visibility": VISIBILITIES, "order": ORDERS, "conflicts": CONFLICTS,
 
 
 def _checked(name: str, value: Any, example: Any) -> Any:
-    """The value, as it is kept. Raises BadSetting."""
+    """The value, as it is kept. Raises SettingError."""
     if name in _CHOICES and value not in _CHOICES[name]:
-        raise BadSetting(f"{name} is one of {', '.join(map(repr, _CHOICES[name]))}, not {value!r}")
+        raise SettingError(f"{name} is one of {', '.join(map(repr, _CHOICES[name]))}, not {value!r}")
     if type(example) is tuple:
         if type(value) is not list or any(type(one) is not str for one in value):
-            raise BadSetting(f"{name} is a list of strings, not {value!r}")
+            raise SettingError(f"{name} is a list of strings, not {value!r}")
         return tuple(value)
     if type(example) is float and type(value) is int:
         value = float(value)
     if type(value) is not type(example):
         kinds = {float: "a number", int: "a whole number", bool: "true or false", str: "a string"}
-        raise BadSetting(f"{name} is {kinds[type(example)]}, not {value!r}")
+        raise SettingError(f"{name} is {kinds[type(example)]}, not {value!r}")
     least = {"points": 0.0, "timeout": 0.001, "build_timeout": 0.001, "runs": 1, "per_line": 0.0}.get(name)
     if least is not None and not least <= value < 1e6:
         bound = "less than a million" if value >= 1e6 else f"at least {least:g}"
-        raise BadSetting(f"{name} is {bound}, not {value!r}")
+        raise SettingError(f"{name} is {bound}, not {value!r}")
     if name == "pattern" and value:
         try:
             groups = set(re.compile(value).groupindex)
         except re.error as error:
-            raise BadSetting(f"the pattern {value!r} is no regular expression: {error}") from None
+            raise SettingError(f"the pattern {value!r} is no regular expression: {error}") from None
         if "value" not in groups:
-            raise BadSetting(f"the pattern {value!r} lacks the group (?P<value>…)")
+            raise SettingError(f"the pattern {value!r} lacks the group (?P<value>…)")
     return value
 
 
@@ -143,7 +143,7 @@ class SettingsFile:
     submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def of_test(self, name: str, lines: list[bytes]) -> Settings:
-        """The settings of the script with these lines. Raises BadSetting.
+        """The settings of the script with these lines. Raises SettingError.
 
         What stands in [tests.NAME] counts more than the script's own header, and that more than [defaults].
         """
@@ -155,25 +155,25 @@ _OF_SUBMISSIONS = {one.name for one in fields(Rules)} - {one.name for one in fie
 
 
 def read_tables(tables: dict[str, Any]) -> SettingsFile:
-    """What the tables of the file say. All is checked now, so that a mistake is told once. Raises BadSetting."""
+    """What the tables of the file say. All is checked now, so that a mistake is told once. Raises SettingError."""
     unknown = tables.keys() - {"defaults", "tests", "submissions"}
     if unknown:
         known = "[defaults], [tests.NAME] and [submissions.NAME]"
-        raise BadSetting(f"there are tables {known}, but no {sorted(unknown)[0]!r}")
+        raise SettingError(f"there are tables {known}, but no {sorted(unknown)[0]!r}")
     named: dict[str, dict[str, Any]] = {}
     for kind, settings in (("tests", Settings()), ("submissions", Rules())):
         table = tables.get(kind, {})
         if not isinstance(table, dict) or not all(isinstance(one, dict) for one in table.values()):
-            raise BadSetting(f"settings stand in tables [{kind}.NAME]")
+            raise SettingError(f"settings stand in tables [{kind}.NAME]")
         for name, given in table.items():
             try:
                 settings.changed(given)
-            except BadSetting as error:
-                raise BadSetting(f"{kind.removesuffix('s')} {name!r}: {error}") from None
+            except SettingError as error:
+                raise SettingError(f"{kind.removesuffix('s')} {name!r}: {error}") from None
         named[kind] = {composed(name): given for name, given in table.items()}
     defaults = tables.get("defaults", {})
     if not isinstance(defaults, dict):
-        raise BadSetting("[defaults] is a table")
+        raise SettingError("[defaults] is a table")
     rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _OF_SUBMISSIONS}
     others = {name: value for name, value in defaults.items() if name not in rules}
     return SettingsFile(Settings().changed(others), named["tests"], Rules().changed(rules), named["submissions"])
@@ -197,7 +197,7 @@ def _header(lines: list[bytes]) -> dict[str, Any]:
     try:
         return tomllib.loads("\n".join(found))
     except tomllib.TOMLDecodeError as error:
-        raise BadSetting(f"its header is not TOML: {error}") from None
+        raise SettingError(f"its header is not TOML: {error}") from None
 
 
 def start_file(names: Iterable[str]) -> str:
@@ -413,7 +413,7 @@ class Case:
         }
 
     @staticmethod
-    def from_plain(plain: Mapping[str, Any]) -> Case:
+    def from_dict(plain: Mapping[str, Any]) -> Case:
         """A case from what `plain` has made of it."""
         questions = [Question(line, fed, from_text(text), _bytes(key)) for line, fed, text, key in plain["questions"]]
         steps = [

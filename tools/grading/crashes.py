@@ -21,7 +21,7 @@ from __future__ import annotations
 import re
 
 from tools.grading.case import Case
-from tools.grading.sandbox import Ran
+from tools.grading.sandbox import RunResult
 
 _TRACEBACK = "Traceback (most recent call last):\n"
 
@@ -41,7 +41,7 @@ _PRIVATE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<
 _LONGEST = 200
 
 
-def crash_of(case: Case, ran: Ran) -> str:
+def crash_of(case: Case, ran: RunResult) -> str:
     """How a program has crashed, in a sentence; empty if it hasn't."""
     if ran.ending != "ended" or ran.status == 0:
         return ""
@@ -56,7 +56,7 @@ def crash_of(case: Case, ran: Ran) -> str:
     return ""
 
 
-def notes_of_ending(ran: Ran, crash: str) -> list[str]:
+def notes_of_ending(ran: RunResult, crash: str) -> list[str]:
     """How a program has ended, a sentence each. *crash*: what `crash_of` says."""
     notes = [crash] if crash else []
     if ran.ending == "time":
@@ -77,7 +77,7 @@ def notes_of_ending(ran: Ran, crash: str) -> list[str]:
     return notes
 
 
-def notes_of_stderr(ran: Ran) -> list[str]:
+def notes_of_stderr(ran: RunResult) -> list[str]:
     """What it said on stderr, where Python and others say why they have failed."""
     lines = last_words(ran.stderr)
     return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []

@@ -48,14 +48,14 @@ MAX_CASES = 200_000
 """How many cases are followed for all keys of a script; that takes some seconds."""
 
 
-class BadExpectation(ValueError):
+class ExpectationError(ValueError):
     """An expected output doesn't fit its script, or it can't be said what the script prints."""
 
 
 def allowed(lines: Sequence[bytes], conflicts: str = CONFLICTS[0]) -> tuple[Allowed, list[int]]:
     """What a script may print, however gossip runs, and the numbers of its lines that are errors.
 
-    Raises BadExpectation where that is too much to find out.
+    Raises ExpectationError where that is too much to find out.
     """
     plan = make_plan(_joined(lines))
     return _by_key(plan, any_order=conflicts != CONFLICTS[0]), sorted(plan.errors)
@@ -69,7 +69,7 @@ def allowed_by_output(
     reference: Allowed,
     keyless: bool = False,
 ) -> Allowed:
-    """What a script may print where its expected output is given. Raises BadExpectation.
+    """What a script may print where its expected output is given. Raises ExpectationError.
 
     *reference*: what it may print otherwise; it tells where the answer of a printStore ends if that isn't plain.
     *keyless*: whether answers may lack their keys.
@@ -79,19 +79,21 @@ def allowed_by_output(
     said, others = with_keys(printed, keys, frozenset([*ERRORS, *(put.value for put in puts)] if keyless else ()))
     matched = match(questions, said, reference, free=True)
     for line in (*others, *matched.extra):
-        raise BadExpectation(f"no command of the script prints {to_text(line)!r}, or not at this place")
+        raise ExpectationError(f"no command of the script prints {to_text(line)!r}, or not at this place")
     put_in = {put.key + b":" + put.value: put.line for put in reversed(puts)}
     whole = []
     for question, answer in zip(questions, matched.answers, strict=True):
         if answer is None:
-            raise BadExpectation(f"the answer to line {question.line} is missing: {to_text(question.text)}")
+            raise ExpectationError(f"the answer to line {question.line} is missing: {to_text(question.text)}")
         errors = [question.key + b":" + error for error in ERRORS] if question.key is not None else []
         for line in answer:
             if line not in errors and put_in.get(line, question.line) >= question.line:
-                raise BadExpectation(f"line {question.line} can't print {to_text(line)!r}: nobody has put that by then")
+                raise ExpectationError(
+                    f"line {question.line} can't print {to_text(line)!r}: nobody has put that by then"
+                )
         whole.append(dict(with_keys(answer, keys)[0]))
         if len(whole[-1]) < len(answer):
-            raise BadExpectation(
+            raise ExpectationError(
                 f"line {question.line} can't print several values of one key: {to_text(question.text)}"
             )
     return Allowed.only(whole)
@@ -164,7 +166,7 @@ def _anywhere(group: Iterable[int], stores: _Stores) -> int:
 
 
 def _by_key(plan: Plan, any_order: bool) -> Allowed:
-    """All that may be printed about each key. Raises BadExpectation where that is too much."""
+    """All that may be printed about each key. Raises ExpectationError where that is too much."""
     about: dict[bytes, list[_Event]] = {}
     common: list[_Event] = [*_links(plan)]
     steps: dict[int, dict[bytes, Step]] = {}  # by line
@@ -247,7 +249,7 @@ class _Follower:
         self.left = most
 
     def follow(self, events: Sequence[_Event]) -> Iterator[tuple[int, Step]]:
-        """The step of each question, with its line. Raises BadExpectation."""
+        """The step of each question, with its line. Raises ExpectationError."""
         states = [frozenset([_FIRST])]  # each has all cases that are possible after certain answers
         groups: tuple[frozenset[int], ...] = ()
         for event, following, self._later in zip(events, _following(events), _showing_later(events), strict=True):
@@ -336,11 +338,11 @@ class _Follower:
     def _case(self, order: _Order, stores: _Stores, seen: _Seen) -> _Case:
         """A case after gossip may have run, without the writes that nobody has or has seen.
 
-        Raises BadExpectation if there are too many.
+        Raises ExpectationError if there are too many.
         """
         self.left -= 1
         if self.left < 0:
-            raise BadExpectation(
+            raise ExpectationError(
                 "it can print too many different outputs, depending on how gossip runs and which of several concurrent "
                 "puts stands; it needs a stabilize between its puts and gets"
             )

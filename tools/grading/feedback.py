@@ -24,7 +24,7 @@ from pathlib import Path
 
 from control.explain import unbound
 from formats.text import shown
-from rpc.tracing import NoTrace, read_run
+from rpc.tracing import TraceError, read_run
 from tools.grading.case import Case, from_text
 from tools.grading.reporters import printable, summary
 from tools.grading.scoring import NOTHING, CaseResult, Difference, SubmissionResult
@@ -60,7 +60,7 @@ def story_of(case: Case) -> Story | None:
                 check=False,
             )
             return tell(read_run(trace))
-        except (NoTrace, OSError, subprocess.TimeoutExpired):
+        except (TraceError, OSError, subprocess.TimeoutExpired):
             return None
 
 

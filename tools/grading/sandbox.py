@@ -126,7 +126,7 @@ class Input(NamedTuple):
     """After these lines, by position, something has to be printed first; that is given up after some pauses."""
 
 
-class Ran(NamedTuple):
+class RunResult(NamedTuple):
     """What came of a program."""
 
     stdout: bytes
@@ -143,7 +143,7 @@ class Ran(NamedTuple):
     """Where it could meet what is another run's: folders for temporary files, and "the network"."""
 
 
-def run(program: Program, given: Input) -> Ran:
+def run(program: Program, given: Input) -> RunResult:
     """Run a program, and wait for its end; blocks for a little more than its time limit at most.
 
     The caller must be a subreaper with one thread and no other children: all are ended.
@@ -185,7 +185,7 @@ class _Running:
         self._began = self._ended = time.monotonic()
         self._deadline = self._began + self._limits.seconds
         self._next_look = self._began + _LOOK_SECONDS
-        self._ending = ""  # as in `Ran`; empty while it runs
+        self._ending = ""  # as in `RunResult`; empty while it runs
         self._status = 0
         self._left = 0
 
@@ -242,10 +242,10 @@ class _Running:
         for fd in [*self._open]:
             self._close(fd)
 
-    def result(self) -> Ran:
+    def result(self) -> RunResult:
         """What came of it."""
         seconds = round(self._ended - self._began, 3)
-        return Ran(bytes(self._output), bytes(self._stderr), self._ending, self._status, seconds, self._left)
+        return RunResult(bytes(self._output), bytes(self._stderr), self._ending, self._status, seconds, self._left)
 
     def _write(self, data: bytes) -> None:
         """Write input, and take output meanwhile."""

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from tools.grading.case import Answer, Case, to_text
 from tools.grading.crashes import crash_of, notes_of_ending, notes_of_stderr
 from tools.grading.matching import lines_lost, match, read_lines, with_keys
-from tools.grading.sandbox import Input, Limits, Ran
+from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.submissions import Submission
 from tools.grading.workers import Job, Workers
 
@@ -60,7 +60,7 @@ class Mark(NamedTuple):
         return self.gained / self.total
 
 
-def mark(case: Case, ran: Ran) -> Mark:
+def mark(case: Case, ran: RunResult) -> Mark:
     """Judge what came of a run."""
     crash = crash_of(case, ran)
     lines = read_lines(ran.stdout, case.settings.pattern)
@@ -322,7 +322,7 @@ class Grader:
                 job = Job(token, *whole, given, limits, submission.warm)
                 yield from [job] * case.settings.runs
 
-    def _mark(self, number: int, ran: Ran, pattern: str) -> Mark:
+    def _mark(self, number: int, ran: RunResult, pattern: str) -> Mark:
         """*pattern*: what is used in place of the case's own, if it isn't empty."""
         case = self._cases[number]
         found = mark(_with_pattern(case, pattern), ran)

@@ -25,7 +25,7 @@ from typing import TypeVar
 
 from tools.grading.case import Rules
 from tools.grading.crashes import last_words
-from tools.grading.sandbox import Input, Limits, Ran
+from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.workers import ROOT, Job, Workers
 
 T = TypeVar("T")
@@ -42,7 +42,7 @@ _MOST_NAMED = 4
 _KEPT_CHARACTERS = 20_000
 
 
-class NoSubmission(Exception):
+class SubmissionError(Exception):
     """There is nothing to grade; the text says why."""
 
 
@@ -68,19 +68,19 @@ class Submission:
 
 
 def by_command(text: str, python: str | None = None) -> Submission:
-    """The program that a command starts, in which paths count from the current folder. Raises NoSubmission."""
+    """The program that a command starts, in which paths count from the current folder. Raises SubmissionError."""
     words = _words(text)
     found = [os.path.abspath(word) if os.path.exists(word) else word for word in words]
     found[0] = words[0] if shutil.which(words[0]) and "/" not in words[0] else os.path.abspath(words[0])
     program = Path(found[0])
     if not shutil.which(found[0]):
         if not program.is_file():
-            raise NoSubmission("no such program")
+            raise SubmissionError("no such program")
         if program.suffix != ".py":
-            raise NoSubmission(f"it is not executable; chmod +x {shlex.quote(words[0])} makes it so")
+            raise SubmissionError(f"it is not executable; chmod +x {shlex.quote(words[0])} makes it so")
         found = [python or plain_python(), *found]
     elif "/" in found[0] and (why := _why_not(program)):
-        raise NoSubmission(f"it can't be started: {why}")
+        raise SubmissionError(f"it can't be started: {why}")
     named = [word for word in words if os.path.exists(word)] or words
     own = [os.path.realpath(os.path.join(ROOT, name)) for name in ("master", "master.py")]
     is_own = os.path.realpath(found[0]) in own  # our own master starts warm, in less than half of the time
@@ -109,7 +109,7 @@ def _after(step: Callable[[Submission, T], Submission], submission: Submission, 
         return submission
     try:
         return step(submission, given)
-    except NoSubmission as error:
+    except SubmissionError as error:
         return replace(submission, problem=str(error))
 
 
@@ -117,12 +117,12 @@ def _received(submission: Submission, folder: Path) -> Submission:
     """Copy and unpack it."""
     path, rules = submission.origin, submission.rules
     if path is None or not path.exists():
-        raise NoSubmission("no such submission")
+        raise SubmissionError("no such submission")
     _copy(path, folder)
     folder = _opened(folder, " ".join((rules.master, rules.build, *rules.files)))
     missing = [name for name in rules.files if not glob(name, root_dir=folder)]
     if missing:
-        raise NoSubmission(f"it lacks {' and '.join(missing)}")
+        raise SubmissionError(f"it lacks {' and '.join(missing)}")
     return replace(submission, folder=folder)
 
 
@@ -135,7 +135,7 @@ def _building(submission: Submission, number: int, limits: Limits) -> Job:
     return Job(number, command, submission.folder, None, Input(()), limits, builds=True)
 
 
-def _built(submission: Submission, ran: Ran) -> Submission:
+def _built(submission: Submission, ran: RunResult) -> Submission:
     """Look at how building it has ended."""
     submission = replace(submission, built=ran.stdout.decode("utf-8", "replace")[-_KEPT_CHARACTERS:])
     if ran.ending == "ended" and ran.status == 0:
@@ -151,13 +151,13 @@ def _ready(submission: Submission, python: str | None) -> Submission:
     words = _words(submission.rules.master) if submission.rules.master else ()
     folder = submission.folder or Path()
     if words and "/" not in words[0] and not shutil.which(words[0]):
-        raise NoSubmission(f"there is no program {words[0]} on this machine")
+        raise SubmissionError(f"there is no program {words[0]} on this machine")
     wanted = _wanted(folder, words)
     if not wanted:
         return replace(submission, command=words)
     found, meant = next(((found, name) for name in wanted if (found := _spelled(folder, name))), ("", ""))
     if not found:
-        raise NoSubmission(_missing(submission.origin, folder, wanted))
+        raise SubmissionError(_missing(submission.origin, folder, wanted))
     notes = [] if found == meant else [f"{found} was taken for {meant}."]
     if words and words[0] not in wanted:  # an interpreter runs it
         command = [found if word in wanted else word for word in words]
@@ -165,7 +165,7 @@ def _ready(submission: Submission, python: str | None) -> Submission:
         command = [python or plain_python(), found, *words[1:]]
     else:
         if why := _why_not(folder / found):
-            raise NoSubmission(f"{found} can't be started: {why}")
+            raise SubmissionError(f"{found} can't be started: {why}")
         if not os.access(folder / found, os.X_OK) and not (folder / found).is_symlink():
             (folder / found).chmod(0o755)
             notes.append(f"{found} is not executable, and was started all the same.")
@@ -180,20 +180,20 @@ def _words(text: str) -> tuple[str, ...]:
     try:
         words = tuple(shlex.split(text))
     except ValueError as error:
-        raise NoSubmission(f"the command {text!r}: {error}") from None
+        raise SubmissionError(f"the command {text!r}: {error}") from None
     if not words:
-        raise NoSubmission("the command is empty")
+        raise SubmissionError("the command is empty")
     return words
 
 
 def choose_python(name: str) -> str:
     """The path of an interpreter for submissions. If it is in a virtual environment, that is activated for them.
 
-    Raises NoSubmission.
+    Raises SubmissionError.
     """
     found = shutil.which(name)
     if not found:
-        raise NoSubmission(f"{name}: there is no such Python")
+        raise SubmissionError(f"{name}: there is no such Python")
     folder = Path(found).absolute().parent
     if (folder.parent / "pyvenv.cfg").exists():
         os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
@@ -217,9 +217,9 @@ def _copy(path: Path, folder: Path) -> None:
             folder.mkdir()
             shutil.copy2(path, folder)
     except shutil.Error as error:
-        raise NoSubmission(f"not all of it can be read: {error.args[0][0][0]}") from error
+        raise SubmissionError(f"not all of it can be read: {error.args[0][0][0]}") from error
     except OSError as error:
-        raise NoSubmission(f"it can't be read: {error.strerror}") from error
+        raise SubmissionError(f"it can't be read: {error.strerror}") from error
 
 
 def _opened(folder: Path, named: str) -> Path:
@@ -247,14 +247,14 @@ def _unpacked(path: Path, folder: Path) -> Path:
         with zipfile.ZipFile(path) as archive:
             files = archive.infolist()
             if sum(file.file_size for file in files) > _MOST_UNPACKED:
-                raise NoSubmission(f"{path.name} would unpack to more than {_MOST_UNPACKED >> 20} MiB")
+                raise SubmissionError(f"{path.name} would unpack to more than {_MOST_UNPACKED >> 20} MiB")
             folder.mkdir()
             for file in files:
                 made = Path(archive.extract(file, folder))
                 mode = file.external_attr >> 16 & 0o777  # which Windows doesn't write
                 made.chmod(0o755 if made.is_dir() or not mode else mode | 0o600)
     except (zipfile.BadZipFile, zlib.error, NotImplementedError, RuntimeError, OSError) as error:
-        raise NoSubmission(f"{path.name} can't be unpacked: {error}") from error
+        raise SubmissionError(f"{path.name} can't be unpacked: {error}") from error
     return folder
 
 
@@ -325,7 +325,7 @@ def _why_not_by(folder: Path, line: str) -> str:
 # -- the class ---------------------------------------------------------------------------------------------
 
 
-class NoRoster(Exception):
+class RosterError(Exception):
     """The file can't be used; the text says why."""
 
 
@@ -343,19 +343,19 @@ def names_of(paths: Sequence[Path]) -> dict[Path, str]:
 
 
 def read_class(path: Path) -> dict[str, str]:
-    """The names of students by what their submissions are called, from a CSV file. Raises NoRoster."""
-    from formats.text import NotText, clean  # not at the top: Gradescope doesn't have it
+    """The names of students by what their submissions are called, from a CSV file. Raises RosterError."""
+    from formats.text import NotTextError, clean  # not at the top: Gradescope doesn't have it
 
     try:
         text = clean(path.read_bytes()).decode()
     except OSError as error:
-        raise NoRoster(f"{path}: {error.strerror}") from error
-    except (NotText, UnicodeDecodeError) as error:
-        raise NoRoster(f"{path}: it is no CSV file in UTF-8") from error
+        raise RosterError(f"{path}: {error.strerror}") from error
+    except (NotTextError, UnicodeDecodeError) as error:
+        raise RosterError(f"{path}: it is no CSV file in UTF-8") from error
     header = text.partition("\n")[0]
     rows = csv.DictReader(io.StringIO(text), delimiter=max(",;\t", key=header.count))
     if not {"submission", "name"} <= set(rows.fieldnames or ()):
-        raise NoRoster(f"{path}: it needs columns named submission and name in its first line")
+        raise RosterError(f"{path}: it needs columns named submission and name in its first line")
     return {row["submission"]: row["name"] or row["submission"] for row in rows if row["submission"]}
 
 

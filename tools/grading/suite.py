@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from control.grammar import CommandError, parse
-from formats.text import NotText, clean, unseen
-from tools.grading.case import BadSetting, Case, Question, Rules, SettingsFile, composed, read_tables, start_file
-from tools.grading.expected import BadExpectation, allowed, allowed_by_output
+from formats.text import NotTextError, clean, unseen
+from tools.grading.case import Case, Question, Rules, SettingError, SettingsFile, composed, read_tables, start_file
+from tools.grading.expected import ExpectationError, allowed, allowed_by_output
 
 FILE = "tests.toml"
 SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
@@ -35,7 +35,7 @@ _OUTPUT_FOLDERS = ("out", "output", "outputs", "ans", "answers", "expected")
 _INPUT_FOLDERS = ("in", "input", "inputs")
 
 
-class NoSuite(Exception):
+class SuiteError(Exception):
     """The folder can't be used at all; the text says why."""
 
 
@@ -56,7 +56,7 @@ class Suite(NamedTuple):
         return rules.changed(self.exceptions.get(composed(submission), {}))
 
 
-class _BadTest(Exception):
+class _BadTestError(Exception):
     """This test is left out; the text says why."""
 
 
@@ -70,7 +70,7 @@ class _Files(NamedTuple):
 
 
 def _files(folder: Path) -> _Files:
-    """Tell scripts from expected outputs. Raises NoSuite."""
+    """Tell scripts from expected outputs. Raises SuiteError."""
     files = [path for path in _entries(folder) if path.is_file() and path.name.lower() != FILE]
     scripts = {
         name: path for path in files if path.suffix in SUFFIXES for name in (composed(path.stem), composed(path.name))
@@ -90,7 +90,7 @@ def _files(folder: Path) -> _Files:
     if not outputs:
         endings = ", ".join(filter(None, SUFFIXES))
         meant = f"; is it {inputs[0]} that you mean?" if inputs else ""
-        raise NoSuite(f"{folder}: no scripts there; their names end in {endings} or nothing{meant}")
+        raise SuiteError(f"{folder}: no scripts there; their names end in {endings} or nothing{meant}")
     beside = _entries(folder.resolve().parent) if folder.resolve().name.lower() in _INPUT_FOLDERS else []
     for path in _entries(folder) + beside:
         if path.is_dir() and path.name.lower() in _OUTPUT_FOLDERS:
@@ -99,18 +99,18 @@ def _files(folder: Path) -> _Files:
 
 
 def _entries(folder: Path) -> list[Path]:
-    """What is in a folder, but for hidden files. Raises NoSuite."""
+    """What is in a folder, but for hidden files. Raises SuiteError."""
     try:
         return sorted(path for path in folder.iterdir() if not path.name.startswith("."))
     except OSError as error:
-        raise NoSuite(f"{folder}: {error.strerror}") from error
+        raise SuiteError(f"{folder}: {error.strerror}") from error
 
 
 def _has_commands(path: Path) -> bool:
     """Whether any line of a file is a command; one that can't be read is named with the scripts."""
     try:
         lines = clean(path.read_bytes()).splitlines()
-    except (OSError, NotText):
+    except (OSError, NotTextError):
         return True
     for line in lines:
         try:
@@ -124,7 +124,7 @@ def _has_commands(path: Path) -> bool:
 def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any] | None = None) -> Suite:
     """The tests of a folder. *only*: their names, if not all; *overrides*: settings that count most.
 
-    Raises NoSuite where none can be had.
+    Raises SuiteError where none can be had.
     """
     files, problems = _files(folder)
     given = _settings_file(folder)
@@ -138,14 +138,14 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
             continue
         try:
             if name in cases:
-                raise _BadTest("another script has the same name")
+                raise _BadTestError("another script has the same name")
             cases[name] = _read_case(path, outputs, given, overrides or {})
         except OSError as error:
             problems.append(f"{path}: {error.strerror}")
-        except (_BadTest, BadSetting, BadExpectation, NotText) as error:
+        except (_BadTestError, SettingError, ExpectationError, NotTextError) as error:
             problems.append(f"{path}: {error}")
     if not cases:
-        raise NoSuite("\n".join(problems) or f"{folder}: no test is left")
+        raise SuiteError("\n".join(problems) or f"{folder}: no test is left")
     return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions)
 
 
@@ -154,29 +154,29 @@ def _settings_file(folder: Path) -> SettingsFile:
     if not found:
         return SettingsFile()
     if len(found) > 1:
-        raise NoSuite(f"{folder}: there are {' and '.join(path.name for path in found)}, but only one can count")
+        raise SuiteError(f"{folder}: there are {' and '.join(path.name for path in found)}, but only one can count")
     path = found[0]
     try:
         text = clean(path.read_bytes()).decode()
     except UnicodeDecodeError as error:
-        raise NoSuite(f"{path}: it is not UTF-8") from error
-    except NotText as error:
-        raise NoSuite(f"{path}: {error}") from error
+        raise SuiteError(f"{path}: it is not UTF-8") from error
+    except NotTextError as error:
+        raise SuiteError(f"{path}: {error}") from error
     except OSError as error:
-        raise NoSuite(f"{path}: {error.strerror}") from error
+        raise SuiteError(f"{path}: {error.strerror}") from error
     try:
         return read_tables(tomllib.loads(text))
     except tomllib.TOMLDecodeError as error:
         hidden = next(filter(None, map(unseen, text.encode().split(b"\n"))), "")
         why = f"; it contains {hidden}, which nobody sees" if hidden else ""
-        raise NoSuite(f"{path}: {error}{why}") from error
-    except BadSetting as error:
-        raise NoSuite(f"{path}: {error}") from error
+        raise SuiteError(f"{path}: {error}{why}") from error
+    except SettingError as error:
+        raise SuiteError(f"{path}: {error}") from error
 
 
 def _read_case(path: Path, outputs: list[Path], given: SettingsFile, overrides: dict[str, Any]) -> Case:
     if len(outputs) > 1:
-        raise _BadTest(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
+        raise _BadTestError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
     lines = clean(path.read_bytes()).split(b"\n")[:-1]
     settings = given.of_test(composed(path.stem), lines).changed(overrides)
     numbers, questions, keys, errors = _commands(lines, settings.comments)
@@ -184,15 +184,15 @@ def _read_case(path: Path, outputs: list[Path], given: SettingsFile, overrides: 
     errors += [(line, "it can't be carried out") for line in refused if line not in dict(errors)]
     if errors and not settings.errors:
         line, why = min(errors)
-        raise _BadTest(f"line {line} is an error ({why}); a test that wants it says `errors = true`")
+        raise _BadTestError(f"line {line} is an error ({why}); a test that wants it says `errors = true`")
     questions = [question for question in questions if question.line not in dict(errors)]
     keys |= {question.key for question in questions if question.key is not None}
     if outputs:
         try:
             output = clean(outputs[0].read_bytes())
             right = allowed_by_output(output, lines, questions, frozenset(keys), right, settings.keyless)
-        except BadExpectation as error:
-            raise _BadTest(f"{outputs[0].name} doesn't fit it: {error}") from None
+        except ExpectationError as error:
+            raise _BadTestError(f"{outputs[0].name} doesn't fit it: {error}") from None
     script = tuple(lines[number - 1] for number in numbers)
     return Case(composed(path.stem), script, tuple(numbers), tuple(questions), frozenset(keys), right, settings)
 
@@ -226,11 +226,11 @@ def _commands(
 
 
 def write_start_file(folder: Path) -> Path:
-    """Write a tests.toml to begin with, unless there is one; returns its path. Raises NoSuite."""
+    """Write a tests.toml to begin with, unless there is one; returns its path. Raises SuiteError."""
     path, start = folder / FILE, start_file(composed(script.stem) for script in _files(folder).outputs)
     try:
         with path.open("x", encoding="utf-8") as file:
             file.write(start)
     except OSError as error:
-        raise NoSuite(f"{path}: {error.strerror}") from error
+        raise SuiteError(f"{path}: {error.strerror}") from error
     return path

@@ -30,7 +30,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from tools.grading import isolation
 from tools.grading.isolation import TEMPORARY, become_subreaper, end_descendants, end_with_parent, private_folders
-from tools.grading.sandbox import VARIABLES, Input, Limits, Own, Program, Ran, run
+from tools.grading.sandbox import VARIABLES, Input, Limits, Own, Program, RunResult, run
 
 ENDING = (signal.SIGINT, signal.SIGTERM)
 """The signals that end a grader. They are blocked in a worker until it can deal with them."""
@@ -115,12 +115,12 @@ class Workers:
             self._part_with(fd)
         remove(self.folder)
 
-    def run(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, Ran]]:
+    def run(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, RunResult]]:
         """Run all jobs; yields each with what came of it, in the order in which they end."""
         waiting = iter(jobs)
         under_way: dict[int, Job] = {}
         idle = list(self._workers)
-        done: list[tuple[Job, Ran]] = []
+        done: list[tuple[Job, RunResult]] = []
         poller = select.poll()
         while True:
             while len(under_way) < self._number and (job := next(waiting, None)) is not None:
@@ -143,7 +143,7 @@ class Workers:
                     idle.append(fd)
                 except (EOFError, OSError):
                     self._part_with(fd)
-                    ran = Ran(b"", b"", "lost")
+                    ran = RunResult(b"", b"", "lost")
                 done.append((under_way.pop(fd), ran))
 
     @property
@@ -245,7 +245,7 @@ class _Room:
         be_master: Own = module.be_master
         return be_master
 
-    def run(self, job: Job, isolated: bool) -> Ran:
+    def run(self, job: Job, isolated: bool) -> RunResult:
         """Run a job in it."""
         work, scratch = self.folder / "submission", self.folder / "tmp"
         try:
@@ -266,7 +266,7 @@ class _Room:
                 work.rename(job.folder)
             return ran._replace(shared=() if own or job.builds else tuple(shared))
         except OSError as error:
-            return Ran(b"", b"", "failed", error.errno or 1)
+            return RunResult(b"", b"", "failed", error.errno or 1)
 
     def _prepare(self, job: Job, work: Path, scratch: Path) -> None:
         for folder, contents in ((scratch, None), (work, job.folder)):

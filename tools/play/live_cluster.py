@@ -190,7 +190,7 @@ class Live:
 
     def _carry_out(self, run: Run, age: int) -> None:
         """Carry out the lines in one cluster. Raises DaadkvsError if that has ended."""
-        cluster = Cluster(run)
+        cluster = LiveCluster(run)
         done = self._repeat(cluster, age)
         while True:
             with self._changed:
@@ -219,7 +219,7 @@ class Live:
                     self._touch(entry, **found, state=DONE, changes=[*entry["changes"], change])
                     self._changed.notify_all()
 
-    def _repeat(self, cluster: Cluster, age: int) -> int:
+    def _repeat(self, cluster: LiveCluster, age: int) -> int:
         """Carry out the lines that are known from the cluster before; returns their number. Raises DaadkvsError."""
         with self._changed:
             known = [] if self._is_over(age) else [entry for entry in self._entries if entry["state"] == DONE]
@@ -242,7 +242,7 @@ def _entry(line: str) -> Entry:
     return {"text": line, "state": QUEUED, "changes": [], "revision": 0}
 
 
-class Cluster:
+class LiveCluster:
     """A run, and what the page knows of it."""
 
     def __init__(self, run: Run) -> None:

@@ -30,7 +30,7 @@ from typing import Any
 from control import grammar
 from control.script_reader import script_path
 from daadkvs import DaadkvsError, Run
-from formats.text import NotText
+from formats.text import NotTextError
 from tools.play import lessons
 from tools.play.live_cluster import BEGINNING, Live
 
@@ -67,7 +67,7 @@ REPORT_POLICY = "sandbox allow-scripts allow-downloads allow-popups; frame-ances
 """A report is one file with scripts in it. It gets an origin of its own, so that they reach nothing here."""
 
 
-class Refused(Exception):
+class RequestError(Exception):
     """A request can't be carried out. The text says why. (To a browser, what a user has mistyped is no error.)"""
 
     def __init__(self, status: HTTPStatus, text: str) -> None:
@@ -103,17 +103,17 @@ class Site(ThreadingHTTPServer):
         return f"http://{self.name}/#ticket={self._ticket}"
 
     def open(self, script: bytes) -> None:
-        """Begin with a script, which gets a first line that says how to run it. Raises NotText."""
+        """Begin with a script, which gets a first line that says how to run it. Raises NotTextError."""
         text = lessons.headed(script, self.live.gossips)
         self.live.write(_lines(text), stepwise=lessons.is_stepwise(text))
 
     def redeem(self, ticket: str) -> str:
-        """The secret, for the ticket. Raises Refused."""
+        """The secret, for the ticket. Raises RequestError."""
         expected, is_right = self._ticket, False
         if expected is not None and hmac.compare_digest(ticket.encode(), expected.encode()):
             self._ticket, is_right = None, True
         if not is_right:
-            raise Refused(HTTPStatus.FORBIDDEN, "this address has been used; open the one that the terminal shows")
+            raise RequestError(HTTPStatus.FORBIDDEN, "this address has been used; open the one that the terminal shows")
         return self.secret
 
     def handle_error(self, request: Any, client_address: Any) -> None:
@@ -143,7 +143,7 @@ class _Request(BaseHTTPRequestHandler):
         try:
             self._check_origin()
             body, kind, headers = carry_out()
-        except Refused as refusal:
+        except RequestError as refusal:
             status, headers, kind = refusal.status, {"Connection": "close"}, "application/json"
             body = json.dumps({"refused": str(refusal)}).encode()
         self.send_response(status)
@@ -155,10 +155,10 @@ class _Request(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def _check_origin(self) -> None:
-        """Raises Refused for a request of another page, or under another name."""
+        """Raises RequestError for a request of another page, or under another name."""
         site, origin = self.server, self.headers.get("Origin")
         if self.headers.get("Host") != site.name or origin not in (None, f"http://{site.name}"):
-            raise Refused(HTTPStatus.FORBIDDEN, "this page is open to nobody else")
+            raise RequestError(HTTPStatus.FORBIDDEN, "this page is open to nobody else")
 
     def _get(self) -> tuple[bytes, str, dict[str, str]]:
         name = self.path.partition("?")[0]
@@ -168,7 +168,7 @@ class _Request(BaseHTTPRequestHandler):
             return b"", "image/x-icon", {"Cross-Origin-Resource-Policy": "cross-origin"}
         part = PARTS.get(name.removeprefix("/") or "play.html")
         if part is None:
-            raise Refused(HTTPStatus.NOT_FOUND, "there is nothing here")
+            raise RequestError(HTTPStatus.NOT_FOUND, "there is nothing here")
         return part.read_bytes(), TYPES[part.suffix], {}
 
     def _report(self) -> bytes:
@@ -177,20 +177,20 @@ class _Request(BaseHTTPRequestHandler):
             try:
                 self.server.live.report(str(path))
             except DaadkvsError as error:
-                raise Refused(HTTPStatus.CONFLICT, str(error)) from error
+                raise RequestError(HTTPStatus.CONFLICT, str(error)) from error
             return path.read_bytes()
 
     def _post(self) -> tuple[bytes, str, dict[str, str]]:
         size = self.headers.get("Content-Length", "")
         if not size.isdecimal() or int(size) > LARGEST_REQUEST:
-            raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "this is too large")
+            raise RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "this is too large")
         body = self.rfile.read(int(size))
         try:
             answer = self._carry_out(self.path, body if self.path == "/open" else json.loads(body))
-        except NotText as error:
-            raise Refused(HTTPStatus.OK, f"{error}") from error
+        except NotTextError as error:
+            raise RequestError(HTTPStatus.OK, f"{error}") from error
         except (ValueError, TypeError, LookupError, AttributeError) as error:
-            raise Refused(HTTPStatus.BAD_REQUEST, f"not understood: {error}") from error
+            raise RequestError(HTTPStatus.BAD_REQUEST, f"not understood: {error}") from error
         return json.dumps(answer).encode(), "application/json", {}
 
     def _carry_out(self, path: str, asked: Any) -> Any:
@@ -198,7 +198,7 @@ class _Request(BaseHTTPRequestHandler):
         if path == "/ticket":
             return {"secret": site.redeem(str(asked["ticket"]))}
         if not hmac.compare_digest(self.headers.get("Daadkvs-Secret", "").encode(), site.secret.encode()):
-            raise Refused(HTTPStatus.FORBIDDEN, "open the address that the terminal shows")
+            raise RequestError(HTTPStatus.FORBIDDEN, "open the address that the terminal shows")
         site.last_sign = time.monotonic()
         match path:
             case "/hello":
@@ -219,14 +219,14 @@ class _Request(BaseHTTPRequestHandler):
             case "/solution":
                 solution = lessons.solution_of(live.lines())
                 if solution is None:
-                    raise Refused(HTTPStatus.OK, "this script is about no exercise")
+                    raise RequestError(HTTPStatus.OK, "this script is about no exercise")
                 site.open(solution)
             case "/new":
                 site.open(BEGINNING)
             case "/open":
                 site.open(asked)
             case _:
-                raise Refused(HTTPStatus.NOT_FOUND, "there is nothing here")
+                raise RequestError(HTTPStatus.NOT_FOUND, "there is nothing here")
         return {}
 
 
@@ -236,14 +236,14 @@ def _lines(text: str) -> list[str]:
 
 
 def _checked(line: str) -> str:
-    """A line that somebody wants to be carried out. Raises Refused for one that means nothing: it stays out."""
+    """A line that somebody wants to be carried out. Raises RequestError for one that means nothing: it stays out."""
     (line,) = _lines(line.strip(" \t\r\n"))
     raw = line.encode()
     try:
         grammar.parse(raw)
     except grammar.CommandError as error:
         advice = grammar.mend(raw)
-        raise Refused(HTTPStatus.OK, f"{error}; {advice}" if advice else f"{error}") from error
+        raise RequestError(HTTPStatus.OK, f"{error}; {advice}" if advice else f"{error}") from error
     return line
 
 
@@ -267,7 +267,7 @@ def play(script: str | None, port: int, gossip_interval: float, show: Callable[[
             return _fail(f"port {port}: {error.strerror}")
         try:
             site.open(beginning)
-        except NotText as error:
+        except NotTextError as error:
             return _fail(f"{script}: {error}")
         print(f"{site.address}\nis the page, on this machine only. Ctrl-C ends the cluster.", flush=True)
         threading.Thread(target=site.serve_forever, daemon=True).start()

@@ -25,7 +25,7 @@ COUNTING_STEPS = 40_000
 """How long outputs are counted: about a second. After that, the page says that there are more than were found."""
 
 
-class Mismatch(Exception):
+class MismatchError(Exception):
     """A file does not belong to the run; the text says so."""
 
 
@@ -36,7 +36,7 @@ def assess_history(story: Story, history: Path) -> dict[str, Any]:
     issued = {done.timestamp for done in story.operations if done.put}
     for entry in entries.values():
         if entry["f"] == "put" and entry["type"] == "ok" and entry.get("timestamp") not in issued:
-            raise Mismatch(f"{history}: this is the history of another run")
+            raise MismatchError(f"{history}: this is the history of another run")
     places = _places(story, entries)
     lines = [
         {"event": found.event if found else None, "where": found.where if found else "", "text": _brief(entries[line])}
@@ -111,7 +111,7 @@ def assess_script(story: Story, script: Path) -> dict[str, Any] | None:
     ran = {_number(line.where): line for line in story.lines if line.where}
     for number, line in ran.items():
         if not 0 < number <= len(raw) or line.text not in ("", shown(raw[number - 1].strip())):
-            raise Mismatch(f"{script}: this is not the script of that run")
+            raise MismatchError(f"{script}: this is not the script of that run")
     story.lines = _with_comments(story.lines, raw, ran)
     if len(ran) > MOST_COMMANDS:
         return None

@@ -26,10 +26,10 @@ from typing import Any
 import msgpack
 
 import router
-from formats.messages import Operation, Stored, Value, Write, outcome_from_flat
+from formats.messages import Operation, Stored, Value, Write, outcome_from_wire
 from formats.text import shown
 from model import seen_after, unpack_delta
-from rpc.tracing import Event, with_vector_clocks
+from rpc.tracing import TraceEvent, with_vector_clocks
 from tools.report.explanations import Reasons, say
 from tools.report.story import (
     MASTER,
@@ -51,9 +51,9 @@ PRINTED_BYTES = 20_000
 """How many bytes of a command's output are shown."""
 
 
-def tell(traces: Mapping[str, Iterable[Event]]) -> Story:
+def tell(traces: Mapping[str, Iterable[TraceEvent]]) -> Story:
     """Tell the story of a run from the events of each process."""
-    return _Teller(traces).story
+    return StoryBuilder(traces).story
 
 
 def _name_order(process: str) -> tuple[int, int]:
@@ -61,10 +61,10 @@ def _name_order(process: str) -> tuple[int, int]:
     return ("master", "client", "server").index(kind), int(ident or 0)
 
 
-class _Teller:
+class StoryBuilder:
     """Goes through all events once."""
 
-    def __init__(self, traces: Mapping[str, Iterable[Event]]) -> None:
+    def __init__(self, traces: Mapping[str, Iterable[TraceEvent]]) -> None:
         names = sorted(traces, key=_name_order)
         self.story = Story(processes=names)
         self._process = {name: index for index, name in enumerate(names)}
@@ -93,7 +93,7 @@ class _Teller:
         self._last_answer: dict[tuple[int, int], int] = {}  # (server, neighbour) -> message
         self._tell(with_vector_clocks({name: traces[name] for name in names}))
 
-    def _tell(self, events: Iterator[tuple[str, Event, dict[str, int]]]) -> None:
+    def _tell(self, events: Iterator[tuple[str, TraceEvent, dict[str, int]]]) -> None:
         start = time = None
         for name, event, new in events:
             time = event.time
@@ -221,7 +221,7 @@ class _Teller:
         self.story.messages.append(Message(sent, received, sys.intern(details["name"]), answer))
         if answer and details["name"] == "pull":
             self._last_answer[moment.process, sender] = len(self.story.messages) - 1
-        if details["name"] in ("execute", "execute_group"):
+        if details["name"] in ("execute", "execute_batch"):
             self._on_operation_message(len(self.story.messages) - 1, sender, moment)
 
     def _on_operation_message(self, message: int, sender: int, moment: StoryEvent) -> None:
@@ -262,7 +262,7 @@ class _Teller:
         before = self._before[moment.process] = {}
         first = len(self.story.events)
         for (key, value, timestamp), flat in zip(operations, outcomes, strict=True):
-            outcome = outcome_from_flat(flat)
+            outcome = outcome_from_wire(flat)
             number = self._begun.get(timestamp)
             if number is None:
                 continue

@@ -38,7 +38,7 @@ from typing import Any
 
 from control.explain import line_of
 from formats.text import capital
-from rpc.tracing import Event, with_vector_clocks
+from rpc.tracing import TraceEvent, with_vector_clocks
 from tools.report.story import ScriptLine, Story
 
 PARTS = Path(__file__).resolve().parent / "page"
@@ -375,7 +375,7 @@ SHIVIZ_PARSER = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"
 """The regular expression by which ShiViz reads the log, of which it is the first line."""
 
 
-def shiviz(traces: Mapping[str, Iterable[Event]]) -> Iterator[str]:
+def shiviz(traces: Mapping[str, Iterable[TraceEvent]]) -> Iterator[str]:
     """Return the lines of a log for ShiViz: the parser, an empty line (for one execution), and two for each event."""
     yield SHIVIZ_PARSER
     yield ""
@@ -386,7 +386,7 @@ def shiviz(traces: Mapping[str, Iterable[Event]]) -> Iterator[str]:
         yield _event_line(event)
 
 
-def _event_line(event: Event) -> str:
+def _event_line(event: TraceEvent) -> str:
     """Describe an event in one line."""
     text = event.name
     for name, value in event.details.items():

@@ -106,7 +106,7 @@ class _Drawing:
     @staticmethod
     def _is_shown(message: Message) -> bool:
         """Puts, gets, and what has brought a server something."""
-        return message.name in ("execute", "execute_group") or bool(message.writes)
+        return message.name in ("execute", "execute_batch") or bool(message.writes)
 
     def _has_mark(self, moment: StoryEvent) -> bool:
         return moment.kind in self._shown

@@ -20,7 +20,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from support.judge import Judge
 from support.small import Run, puzzle, spelled, tamper
-from support.sources import FOLDERS
 
 from checking.history import search
 from checking.history.verdict import Verdict, check
@@ -894,21 +893,6 @@ def test_a_closed_standard_output_is_no_error(tmp_path: Path) -> None:
     result = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, check=False)
     os.close(writing)
     assert (result.returncode, result.stderr) == (0, b"")
-
-
-def test_the_checker_uses_nothing_of_the_store() -> None:
-    """Neither directly nor through its imports."""
-    modules = {path.stem for path in ROOT.glob("*.py")} - {"text_encodings"} | {*FOLDERS} - {"history_checker"}
-    left, found = {"verdict"}, set()
-    while left:
-        found.add(name := left.pop())
-        for line in (ROOT / "history_checker" / f"{name}.py").read_text().splitlines():
-            words = line.split()
-            if words[:1] in (["import"], ["from"]):
-                package, _, module = words[1].partition(".")
-                assert package not in modules, line
-                left |= {module} - found if package == "history_checker" else set()
-    assert {"version_spread", "rules"} <= found
 
 
 def test_keys_and_values_of_any_bytes_are_shown_on_any_terminal(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ from checking.outcomes.render import page, schedule_of, text
 from checking.outcomes.schedules import play
 from scripts.workload import TOPOLOGIES, Plan, Sizes, Workload
 from tools.dev.browser import opened
-from tools.dev.driver import ROOT, Conversation, run
+from tools.dev.driver import ROOT, MasterProcess, run
 
 RUNS_OF_A_SEED = 5
 TINY_OF_A_SEED = 25
@@ -80,7 +80,7 @@ def test_real_runs_print_what_is_among_the_outcomes(interval: str, pytestconfig:
     differing = runs = undecided = 0
     for seed in range(pytestconfig.getoption("--seeds")):
         random = Random(f"{interval} {seed}")
-        with Conversation("--gossip-interval", interval) as conversation:
+        with MasterProcess("--gossip-interval", interval) as conversation:
             for number in range(RUNS_OF_A_SEED):
                 script = only_shifted((tiny_script if number % 3 else middling_script)(random), 2000 * number)
                 stdout, errors, numbers, sent = b"", [], [], 0
@@ -125,7 +125,7 @@ def test_a_server_that_really_dies_prints_what_is_among_the_outcomes() -> None:
     assert found.is_complete
     for line in range(6, len(lines) + 1):
         for server in (0, 1):
-            with Conversation("--gossip-interval", "0.002") as conversation:
+            with MasterProcess("--gossip-interval", "0.002") as conversation:
                 printed = conversation.do("\n".join(lines[: line - 1])).stdout
                 conversation.signal(f"server {server}", signal.SIGKILL)
                 printed += conversation.do("\n".join(lines[line - 1 :])).stdout

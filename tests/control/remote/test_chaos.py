@@ -13,11 +13,11 @@ import pytest
 pytestmark = pytest.mark.long
 
 if TYPE_CHECKING:
-    from tools.dev.lab_cluster import DaskCluster
+    from tools.dev.lab_cluster import LabDaskCluster
 
 
 @pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)
-def test_chaos_on_several_hosts(fresh_cluster: DaskCluster, pytestconfig: pytest.Config) -> None:
+def test_chaos_on_several_hosts(fresh_cluster: LabDaskCluster, pytestconfig: pytest.Config) -> None:
     from tools.dev.chaos import EPOCHS, run_rounds
     from tools.dev.lab_cluster import ClusterRound
 

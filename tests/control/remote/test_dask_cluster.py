@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from tools.dev.lab_cluster import DaskCluster
+    from tools.dev.lab_cluster import LabDaskCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", ["dask"], indirect=True)]
 
@@ -29,24 +29,24 @@ with Client(address, security=security) as client:
 """
 
 
-def idle(cluster: DaskCluster) -> tuple[int, bool]:
+def idle(cluster: LabDaskCluster) -> tuple[int, bool]:
     """How many workers an adaptive cluster would end now, and whether --idle-timeout counts."""
     files = cluster.options[3::2]
     workers, is_idle = json.loads(cluster.driver.do(sys.executable, "-c", ASKING, cluster.address, *files))
     return len(workers), is_idle
 
 
-def test_hosts_are_not_idle(cluster: DaskCluster) -> None:
-    from tools.dev.lab_cluster import ClusterConversation
+def test_hosts_are_not_idle(cluster: LabDaskCluster) -> None:
+    from tools.dev.lab_cluster import LabMasterProcess
 
     assert idle(cluster) == (3, True)
-    with ClusterConversation(cluster) as conversation:
+    with LabMasterProcess(cluster) as conversation:
         assert conversation.do("joinServer 0") == (b"", [])
         assert idle(cluster) == (0, False)
     assert idle(cluster) == (3, True)
 
 
-def test_a_machine_that_has_vanished_just_before(cluster: DaskCluster) -> None:
+def test_a_machine_that_has_vanished_just_before(cluster: LabDaskCluster) -> None:
     """Dask still lists its worker, for half a minute: a master that takes longer to begin does not hear of it."""
     from tools.dev.lab_cluster import run_on
 

@@ -19,13 +19,13 @@ import pytest
 from support.hosts import WAYS
 from support.terminal import Terminal
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, Conversation, Output, command, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
 
 pytestmark = pytest.mark.long
 
 if TYPE_CHECKING:
-    from tools.dev.lab import Cluster, Host, SshCluster
-    from tools.dev.lab_cluster import ClusterConversation, DaskCluster
+    from tools.dev.lab import LabCluster, LabHost, SshCluster
+    from tools.dev.lab_cluster import LabDaskCluster, LabMasterProcess
 
 PLACES = "0: alpha\n1: beta\n2: gamma\n10: alpha\n11: beta\n12: gamma\n"
 
@@ -84,12 +84,12 @@ def is_tried_often(test: pytest.Function) -> bool:
     return name in OFTEN[test.callspec.params["fresh_cluster"]] and others in ([], ["worker"], [1])
 
 
-def master(cluster: Cluster, *options: str) -> ClusterConversation:
+def master(cluster: LabCluster, *options: str) -> LabMasterProcess:
     """A master with three servers and three clients, which keeps their stores."""
-    from tools.dev.lab_cluster import ClusterConversation
+    from tools.dev.lab_cluster import LabMasterProcess
 
     cluster.driver.path("/tmp/home/places").write_text(PLACES)
-    conversation = ClusterConversation(
+    conversation = LabMasterProcess(
         cluster, "--gossip-interval", "0", "--host-timeout", "1", "--timeout", "3",
         "--data-dir", "/tmp/home/data", "--place", "/tmp/home/places", *options,
     )  # fmt: skip
@@ -98,22 +98,22 @@ def master(cluster: Cluster, *options: str) -> ClusterConversation:
     return conversation
 
 
-def beta(cluster: Cluster) -> Host:
+def beta(cluster: LabCluster) -> LabHost:
     return next(host for host in cluster.workers if host.name == "beta")
 
 
-def agent(conversation: ClusterConversation, host: Host) -> int:
+def agent(conversation: LabMasterProcess, host: LabHost) -> int:
     """The process id of the agent of a host."""
     (found,) = [pid for name, (where, pid) in conversation.where().items() if where is host and "agent" in name]
     return found
 
 
-def await_end(conversation: ClusterConversation, host: Host) -> None:
+def await_end(conversation: LabMasterProcess, host: LabHost) -> None:
     """Wait until nothing of the run is left on a host."""
     wait_until(lambda: not conversation.on(host), f"the end of the run's processes on {host.name}")
 
 
-def kill(conversation: ClusterConversation) -> None:
+def kill(conversation: LabMasterProcess) -> None:
     """Kill the master by SIGKILL, and wait for its end."""
     os.kill(conversation.master, signal.SIGKILL)
     assert conversation.process.wait(60) == -signal.SIGKILL
@@ -124,7 +124,7 @@ def deaths(errors: list[str]) -> list[str]:
     return sorted(found[0] for error in errors if (found := re.findall(r"(?:server|client) \d+(?= died)", error)))
 
 
-def check_the_others_go_on(conversation: ClusterConversation) -> None:
+def check_the_others_go_on(conversation: LabMasterProcess) -> None:
     """Check that server 1 and client 11 count as died, once, and that all others do their work."""
     output = conversation.do("get 10 a\nput 12 c 3\nstabilize\nget 10 c\nprintStore 0")
     assert output.stdout == b"a:1\nc:3\na:1\nc:3\n"
@@ -136,7 +136,7 @@ def check_the_others_go_on(conversation: ClusterConversation) -> None:
     )
 
 
-def check_beta_comes_back(conversation: ClusterConversation) -> None:
+def check_beta_comes_back(conversation: LabMasterProcess) -> None:
     """Check that server 1 can be revived on its host, with what it had on its disk."""
     assert conversation.do("joinServer 1\njoinClient 11 1\nprintStore 1") == (b"a:1\nb:only-there\n", [])
     assert {"server 1", "watchdog 1", "client 11"} <= conversation.on(beta(conversation.cluster))
@@ -146,13 +146,13 @@ def check_beta_comes_back(conversation: ClusterConversation) -> None:
 # -- the master and its end ----------------------------------------------------------------------------------
 
 
-def test_the_master_is_killed(fresh_cluster: Cluster) -> None:
+def test_the_master_is_killed(fresh_cluster: LabCluster) -> None:
     with master(fresh_cluster) as conversation:
         kill(conversation)
 
 
 @pytest.mark.parametrize("hosts", [1, 2, 3])
-def test_the_master_is_killed_while_agents_start(fresh_cluster: Cluster, hosts: int) -> None:
+def test_the_master_is_killed_while_agents_start(fresh_cluster: LabCluster, hosts: int) -> None:
     """It is killed as soon as there is something of the run on so many hosts."""
     from tools.dev.lab import only_child
 
@@ -170,20 +170,20 @@ def test_the_master_is_killed_while_agents_start(fresh_cluster: Cluster, hosts: 
 
 
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
-def test_the_master_is_ended_by_a_signal(fresh_cluster: Cluster, signum: signal.Signals) -> None:
+def test_the_master_is_ended_by_a_signal(fresh_cluster: LabCluster, signum: signal.Signals) -> None:
     with master(fresh_cluster) as conversation:
         os.kill(conversation.master, signum)
         assert conversation.process.wait(60) == 128 + signum
 
 
-def test_the_master_is_killed_while_its_cable_is_cut(fresh_cluster: Cluster) -> None:
+def test_the_master_is_killed_while_its_cable_is_cut(fresh_cluster: LabCluster) -> None:
     with master(fresh_cluster) as conversation:
         fresh_cluster.driver.cut()
         kill(conversation)
         conversation.await_nothing()
 
 
-def test_the_master_is_killed_while_another_host_is_cut_off(fresh_cluster: Cluster) -> None:
+def test_the_master_is_killed_while_another_host_is_cut_off(fresh_cluster: LabCluster) -> None:
     with master(fresh_cluster) as conversation:
         beta(fresh_cluster).cut()
         kill(conversation)
@@ -195,7 +195,7 @@ def test_the_master_is_killed_while_another_host_is_cut_off(fresh_cluster: Clust
 
 @with_dask
 @pytest.mark.parametrize("victim", ["worker", "nanny", "both"])
-def test_a_worker_is_killed(fresh_cluster: DaskCluster, victim: str) -> None:
+def test_a_worker_is_killed(fresh_cluster: LabDaskCluster, victim: str) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         assert conversation.do(ONLY_THERE) == (b"", [])
@@ -211,7 +211,7 @@ def test_a_worker_is_killed(fresh_cluster: DaskCluster, victim: str) -> None:
 
 
 @with_dask
-def test_the_worker_and_the_master_are_killed_together(fresh_cluster: DaskCluster) -> None:
+def test_the_worker_and_the_master_are_killed_together(fresh_cluster: LabDaskCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.signal(fresh_cluster.worker(host), signal.SIGKILL)
@@ -220,7 +220,7 @@ def test_the_worker_and_the_master_are_killed_together(fresh_cluster: DaskCluste
 
 @with_dask
 @pytest.mark.parametrize("victim", ["worker", "nanny"])
-def test_a_worker_is_frozen(fresh_cluster: DaskCluster, victim: str) -> None:
+def test_a_worker_is_frozen(fresh_cluster: LabDaskCluster, victim: str) -> None:
     """Nothing depends on it: the agent starts processes, and ends with the master."""
     host = beta(fresh_cluster)
     pid = fresh_cluster.worker(host) if victim == "worker" else fresh_cluster.nanny(host)
@@ -230,7 +230,7 @@ def test_a_worker_is_frozen(fresh_cluster: DaskCluster, victim: str) -> None:
 
 
 @with_dask
-def test_the_scheduler_is_killed(fresh_cluster: DaskCluster) -> None:
+def test_the_scheduler_is_killed(fresh_cluster: LabDaskCluster) -> None:
     """Dask has its workers end, and so all hosts are lost."""
     with master(fresh_cluster) as conversation:
         for process in fresh_cluster.head.processes():
@@ -245,7 +245,7 @@ def test_the_scheduler_is_killed(fresh_cluster: DaskCluster) -> None:
 
 @with_dask
 @pytest.mark.parametrize("how", ["frozen", "cut off"])
-def test_the_scheduler_does_not_answer(fresh_cluster: DaskCluster, how: str) -> None:
+def test_the_scheduler_does_not_answer(fresh_cluster: LabDaskCluster, how: str) -> None:
     """A run that has its agents needs it no more."""
     head = fresh_cluster.head
     with master(fresh_cluster) as conversation:
@@ -258,7 +258,7 @@ def test_the_scheduler_does_not_answer(fresh_cluster: DaskCluster, how: str) -> 
 
 
 @with_dask
-def test_the_scheduler_comes_back(fresh_cluster: DaskCluster) -> None:
+def test_the_scheduler_comes_back(fresh_cluster: LabDaskCluster) -> None:
     """A connection to it that has failed is not used again."""
     host, head = beta(fresh_cluster), fresh_cluster.head
     with master(fresh_cluster) as conversation:
@@ -308,20 +308,20 @@ def test_sshd_is_killed(fresh_cluster: SshCluster) -> None:
 # -- agents --------------------------------------------------------------------------------------------------
 
 
-def test_the_process_that_removes_files_is_killed(fresh_cluster: Cluster) -> None:
+def test_the_process_that_removes_files_is_killed(fresh_cluster: LabCluster) -> None:
     """It is there for the case that the master is killed."""
     with master(fresh_cluster) as conversation:
         os.kill(conversation.pids()["spawner driver"], signal.SIGKILL)
         assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_the_process_that_removes_files_is_frozen(fresh_cluster: Cluster) -> None:
+def test_the_process_that_removes_files_is_frozen(fresh_cluster: LabCluster) -> None:
     with master(fresh_cluster) as conversation:
         os.kill(conversation.pids()["spawner driver"], signal.SIGSTOP)
         assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_an_agent_is_killed(fresh_cluster: Cluster) -> None:
+def test_an_agent_is_killed(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         assert conversation.do(ONLY_THERE) == (b"", [])
@@ -331,7 +331,7 @@ def test_an_agent_is_killed(fresh_cluster: Cluster) -> None:
         check_beta_comes_back(conversation)
 
 
-def test_the_run_is_ended_while_a_host_gets_another_agent(fresh_cluster: Cluster) -> None:
+def test_the_run_is_ended_while_a_host_gets_another_agent(fresh_cluster: LabCluster) -> None:
     """The master does not know that agent yet."""
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
@@ -345,7 +345,7 @@ def test_the_run_is_ended_while_a_host_gets_another_agent(fresh_cluster: Cluster
         wait_until(lambda: len(host.processes()) <= without, "the end of what was started on beta", 5)
 
 
-def test_ctrl_c_while_a_host_gets_another_agent(fresh_cluster: Cluster, tmp_path: Path) -> None:
+def test_ctrl_c_while_a_host_gets_another_agent(fresh_cluster: LabCluster, tmp_path: Path) -> None:
     """The agent is ended, since nobody waits for it any more; the next join has another."""
     from tools.dev.lab import only_child
 
@@ -371,7 +371,7 @@ def test_ctrl_c_while_a_host_gets_another_agent(fresh_cluster: Cluster, tmp_path
     wait_until(lambda: not fresh_cluster.others(), "the end of all", 5)
 
 
-def test_an_agent_is_frozen_and_others_are_not_waited_for(fresh_cluster: Cluster) -> None:
+def test_an_agent_is_frozen_and_others_are_not_waited_for(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.signal(agent(conversation, host), signal.SIGSTOP)
@@ -379,7 +379,7 @@ def test_an_agent_is_frozen_and_others_are_not_waited_for(fresh_cluster: Cluster
         assert output == (b"b:2\n", ["joinClient: server 99 is not running"])
 
 
-def test_an_agent_is_frozen(fresh_cluster: Cluster) -> None:
+def test_an_agent_is_frozen(fresh_cluster: LabCluster) -> None:
     """What runs on its host goes on. It is needed to start something, and is killed by force at the end."""
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
@@ -387,7 +387,7 @@ def test_an_agent_is_frozen(fresh_cluster: Cluster) -> None:
         assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_an_agent_is_frozen_and_something_is_to_be_started(fresh_cluster: Cluster) -> None:
+def test_an_agent_is_frozen_and_something_is_to_be_started(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.signal(agent(conversation, host), signal.SIGSTOP)
@@ -396,7 +396,7 @@ def test_an_agent_is_frozen_and_something_is_to_be_started(fresh_cluster: Cluste
         assert output.errors
 
 
-def test_an_agent_is_frozen_and_the_master_is_killed(fresh_cluster: Cluster) -> None:
+def test_an_agent_is_frozen_and_the_master_is_killed(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.signal(agent(conversation, host), signal.SIGSTOP)
@@ -421,10 +421,10 @@ def test_an_agent_reaps_what_has_lost_its_parent(fresh_cluster: SshCluster) -> N
 
 @pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGSTOP])
 @pytest.mark.parametrize("victim", ["server 1", "client 11", "watchdog 1"])
-def test_one_process_is_killed_or_frozen(fresh_cluster: Cluster, victim: str, signum: signal.Signals) -> None:
+def test_one_process_is_killed_or_frozen(fresh_cluster: LabCluster, victim: str, signum: signal.Signals) -> None:
     """What a user sees is the same as on one machine."""
 
-    def told(conversation: Conversation) -> Output:
+    def told(conversation: MasterProcess) -> Output:
         conversation.signal(victim, signum)
         if victim == "watchdog 1" and signum == signal.SIGKILL:
             wait_until(lambda: "server 1" not in conversation.pids(), "the end of server 1")
@@ -432,7 +432,7 @@ def test_one_process_is_killed_or_frozen(fresh_cluster: Cluster, victim: str, si
             "put 11 b 1\nkillServer 1\njoinServer 1\njoinClient 11 1\nput 11 b 2\nstabilize\nget 10 b"
         )
 
-    with Conversation("--gossip-interval", "0", "--timeout", "3") as here:
+    with MasterProcess("--gossip-interval", "0", "--timeout", "3") as here:
         assert here.do(BEGIN) == (b"", [])
         expected = told(here)
     assert expected.stdout == b"b:2\n"
@@ -443,7 +443,7 @@ def test_one_process_is_killed_or_frozen(fresh_cluster: Cluster, victim: str, si
 # -- cables --------------------------------------------------------------------------------------------------
 
 
-def test_a_cable_is_cut(fresh_cluster: Cluster) -> None:
+def test_a_cable_is_cut(fresh_cluster: LabCluster) -> None:
     """The host is lost: here its servers and clients count as died, and there they end by themselves."""
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
@@ -464,10 +464,10 @@ def test_a_cable_is_cut(fresh_cluster: Cluster) -> None:
         assert joined == (b"a:1\nb:only-there\n", [])
 
 
-def test_a_client_is_to_be_started_on_a_host_that_is_cut_off(fresh_cluster: Cluster) -> None:
-    from tools.dev.lab_cluster import ClusterConversation
+def test_a_client_is_to_be_started_on_a_host_that_is_cut_off(fresh_cluster: LabCluster) -> None:
+    from tools.dev.lab_cluster import LabMasterProcess
 
-    with ClusterConversation(fresh_cluster, "--host-timeout", "1", "--timeout", "3") as conversation:
+    with LabMasterProcess(fresh_cluster, "--host-timeout", "1", "--timeout", "3") as conversation:
         conversation.do("stabilize")
         beta(fresh_cluster).cut()
         output = conversation.do("joinServer 0\njoinClient 7 0\njoinClient 8 0\njoinClient 9 0\nput 7 a b")
@@ -479,7 +479,7 @@ def test_a_client_is_to_be_started_on_a_host_that_is_cut_off(fresh_cluster: Clus
         assert found == {"client 8": "gamma", "client 9": "alpha"}
 
 
-def test_a_cable_is_cut_while_nothing_is_asked(fresh_cluster: Cluster) -> None:
+def test_a_cable_is_cut_while_nothing_is_asked(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.cut()
@@ -487,7 +487,7 @@ def test_a_cable_is_cut_while_nothing_is_asked(fresh_cluster: Cluster) -> None:
         check_the_others_go_on(conversation)
 
 
-def test_a_host_is_lost_and_servers_elsewhere_keep_no_connection_to_it(fresh_cluster: Cluster) -> None:
+def test_a_host_is_lost_and_servers_elsewhere_keep_no_connection_to_it(fresh_cluster: LabCluster) -> None:
     """Nobody tells them, since the cable is never mended."""
     host = beta(fresh_cluster)
     alpha = next(other for other in fresh_cluster.workers if other.name == "alpha")
@@ -501,7 +501,7 @@ def test_a_host_is_lost_and_servers_elsewhere_keep_no_connection_to_it(fresh_clu
         assert conversation.do("get 10 a").stdout == b"a:1\n"
 
 
-def test_a_cable_is_cut_for_a_moment(fresh_cluster: Cluster) -> None:
+def test_a_cable_is_cut_for_a_moment(fresh_cluster: LabCluster) -> None:
     """What is sent meanwhile arrives later."""
     host = beta(fresh_cluster)
     with master(fresh_cluster, "--host-timeout", "20") as conversation:
@@ -511,7 +511,7 @@ def test_a_cable_is_cut_for_a_moment(fresh_cluster: Cluster) -> None:
         assert conversation.do("stabilize\nget 10 b") == (b"b:2\nb:2\n", [])
 
 
-def test_a_host_is_lost_and_the_run_ends(fresh_cluster: Cluster) -> None:
+def test_a_host_is_lost_and_the_run_ends(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
     with master(fresh_cluster) as conversation:
         host.cut()
@@ -519,7 +519,7 @@ def test_a_host_is_lost_and_the_run_ends(fresh_cluster: Cluster) -> None:
         conversation.await_nothing()
 
 
-def test_a_host_is_lost_and_cleanup_ends_the_run(fresh_cluster: Cluster) -> None:
+def test_a_host_is_lost_and_cleanup_ends_the_run(fresh_cluster: LabCluster) -> None:
     """It names the host of which nobody can tell whether anything is left there."""
     with master(fresh_cluster) as conversation:
         beta(fresh_cluster).cut()
@@ -533,7 +533,7 @@ def test_a_host_is_lost_and_cleanup_ends_the_run(fresh_cluster: Cluster) -> None
         conversation.await_nothing()
 
 
-def test_a_host_is_lost_in_the_middle_of_a_group(fresh_cluster: Cluster) -> None:
+def test_a_host_is_lost_in_the_middle_of_a_group(fresh_cluster: LabCluster) -> None:
     """What its server has logged of the group was never acknowledged: it isn't there when the server is revived."""
     host = beta(fresh_cluster)
     with master(fresh_cluster, "--timeout", "60", "--host-timeout", "5") as conversation:
@@ -554,7 +554,7 @@ def test_a_host_is_lost_in_the_middle_of_a_group(fresh_cluster: Cluster) -> None
         assert conversation.do("stabilize\nprintStore 1") == (b"a:1\nother:there\n", [])
 
 
-def await_logged(cluster: Cluster, server: int, value: bytes) -> None:
+def await_logged(cluster: LabCluster, server: int, value: bytes) -> None:
     """Wait until a server has a value in its log."""
     folders = [host.path(f"/tmp/home/data/server-{server}") for host in cluster.workers]
     logs = [path for folder in folders for path in folder.glob("log.*")]
@@ -564,7 +564,7 @@ def await_logged(cluster: Cluster, server: int, value: bytes) -> None:
 # -- what is lost with a host --------------------------------------------------------------------------------
 
 
-def test_a_later_run_does_not_start_a_server_elsewhere(fresh_cluster: Cluster) -> None:
+def test_a_later_run_does_not_start_a_server_elsewhere(fresh_cluster: LabCluster) -> None:
     """Where a kept store is on a host that is missing, the join says so; on its host, the server has its store."""
     from tools.dev.lab_cluster import run_on
 
@@ -586,7 +586,7 @@ def test_a_later_run_does_not_start_a_server_elsewhere(fresh_cluster: Cluster) -
     [("ssh", "the folder is gone"), ("dask", "the folder is gone"), ("ssh", "another machine has the name")],
     indirect=["fresh_cluster"],
 )
-def test_a_kept_store_is_not_replaced_by_an_empty_one(fresh_cluster: Cluster, how: str) -> None:
+def test_a_kept_store_is_not_replaced_by_an_empty_one(fresh_cluster: LabCluster, how: str) -> None:
     from tools.dev.lab_cluster import run_on
 
     host = beta(fresh_cluster)

@@ -10,7 +10,7 @@ from control.data_directory import DataDirectory
 from control.remote.host import natural
 from control.remote.placement import Places
 from control.remote.ssh_hosts import host_names
-from storage import StorageError
+from formats.wal import StorageError
 
 
 def test_ids_and_ranges_are_placed_and_the_last_line_counts() -> None:

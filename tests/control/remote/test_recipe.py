@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tools.dev.driver import ROOT, run, wait_until
-from tools.dev.lab import Host, Lab
+from tools.dev.lab import Lab, LabHost
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("clusters_can_be_had")]
 
@@ -39,7 +39,7 @@ def in_shell(commands: str) -> tuple[str, ...]:
     return *ENVIRONMENT, "bash", "-euc", commands
 
 
-def start_dask(host: Host, commands: str, until: str) -> None:
+def start_dask(host: LabHost, commands: str, until: str) -> None:
     host.start(*in_shell(commands), log="/tmp/log")
     log = host.path("/tmp/log")
     wait_until(lambda: until in log.read_text(), f"{until!r} on {host.name}")

@@ -18,29 +18,29 @@ pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", WAYS, indirec
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tools.dev.lab import Cluster
-    from tools.dev.lab_cluster import ClusterConversation
+    from tools.dev.lab import LabCluster
+    from tools.dev.lab_cluster import LabMasterProcess
 
 
-def conversation_on(cluster: Cluster, *options: str) -> ClusterConversation:
-    from tools.dev.lab_cluster import ClusterConversation
+def conversation_on(cluster: LabCluster, *options: str) -> LabMasterProcess:
+    from tools.dev.lab_cluster import LabMasterProcess
 
-    return ClusterConversation(cluster, *options)
+    return LabMasterProcess(cluster, *options)
 
 
-def run_on(cluster: Cluster, script: str | bytes, *options: str) -> Result:
+def run_on(cluster: LabCluster, script: str | bytes, *options: str) -> Result:
     from tools.dev import lab_cluster
 
     return lab_cluster.run_on(cluster, script, *options)
 
 
-def hosts_of(conversation: ClusterConversation) -> dict[str, str]:
+def hosts_of(conversation: LabMasterProcess) -> dict[str, str]:
     """Server or client -> host."""
     found = conversation.where()
     return {name: host.name for name, (host, _) in found.items() if name.startswith(("server", "client"))}
 
 
-def test_processes_take_turns_over_the_hosts_and_stay_where_they_are(cluster: Cluster) -> None:
+def test_processes_take_turns_over_the_hosts_and_stay_where_they_are(cluster: LabCluster) -> None:
     with conversation_on(cluster) as conversation:
         conversation.do("joinServer 5\njoinServer 3\njoinClient 10 5\njoinServer 4\njoinClient 11 3")
         placed = {
@@ -62,7 +62,7 @@ joinServer 8
 """
 
 
-def test_joins_that_fail_take_no_turn_and_leave_no_process(cluster: Cluster) -> None:
+def test_joins_that_fail_take_no_turn_and_leave_no_process(cluster: LabCluster) -> None:
     with conversation_on(cluster) as conversation:
         assert len(conversation.do(JOINS_THAT_FAIL).errors) == 4
         placed = {"server 0": "alpha", "client 6": "beta", "server 5": "gamma", "server 8": "alpha"}
@@ -72,12 +72,12 @@ def test_joins_that_fail_take_no_turn_and_leave_no_process(cluster: Cluster) -> 
         assert kinds == ["agent"] * 3 + ["client"] + ["server"] * 3 + ["spawner"] + ["watchdog"] * 3
 
 
-def test_a_run_that_ends_with_joins_that_fail(cluster: Cluster) -> None:
+def test_a_run_that_ends_with_joins_that_fail(cluster: LabCluster) -> None:
     result = run_on(cluster, "joinServer 0\njoinClient 5 1\njoinClient 6 1\njoinClient 7 1\n")
     assert (result.stdout, len(result.errors), result.status) == (b"", 3, 1)
 
 
-def test_a_file_says_who_is_where(cluster: Cluster) -> None:
+def test_a_file_says_who_is_where(cluster: LabCluster) -> None:
     cluster.driver.path("/tmp/home/places").write_text("# all but one\n0-99: gamma\n1: alpha\n7: delta\n")
     with conversation_on(cluster, "--place", "/tmp/home/places") as conversation:
         output = conversation.do("joinServer 0\njoinServer 1\njoinServer 7\njoinClient 10 0\njoinClient 100 0")
@@ -90,7 +90,7 @@ def test_a_file_says_who_is_where(cluster: Cluster) -> None:
         }  # fmt: skip
 
 
-def test_status_tells_the_hosts(cluster: Cluster) -> None:
+def test_status_tells_the_hosts(cluster: LabCluster) -> None:
     result = run_on(cluster, "joinServer 0\njoinServer 1\njoinClient 5 1\nstatus\n", "--json")
     status = json.loads(result.stdout.splitlines()[-1])["status"]
     assert [server["host"] for server in status["servers"]] == ["alpha", "beta"]
@@ -107,13 +107,13 @@ with daadkvs.Run(*sys.argv[1:]) as run:
 """
 
 
-def test_status_tells_the_hosts_in_python(cluster: Cluster) -> None:
+def test_status_tells_the_hosts_in_python(cluster: LabCluster) -> None:
     command = [*cluster.prefix, "env", f"PYTHONPATH={ROOT}", sys.executable, "-c", FROM_PYTHON, *cluster.options]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
     assert done.stdout == "{0: 'alpha', 5: 'beta'} [[0]]\n"
 
 
-def test_the_tour_prints_the_same_bytes(cluster: Cluster) -> None:
+def test_the_tour_prints_the_same_bytes(cluster: LabCluster) -> None:
     script = (ROOT / "examples" / "tour.txt").read_bytes()
     assert run_on(cluster, script) == run(script)
 
@@ -134,7 +134,7 @@ printStore 2
 """
 
 
-def test_a_run_leaves_its_traces_and_its_history(cluster: Cluster) -> None:
+def test_a_run_leaves_its_traces_and_its_history(cluster: LabCluster) -> None:
     home = cluster.driver.path("/tmp/home")
     result = run_on(cluster, SCRIPT, "--trace", "/tmp/home/trace", "--history", "/tmp/home/history")
     assert (result.stdout, result.stderr, result.status) == (b"colour:blue\ncolour:blue\n", "", 0)
@@ -151,7 +151,7 @@ def test_a_run_leaves_its_traces_and_its_history(cluster: Cluster) -> None:
                 assert numbers[event.details["by"], event.details["number"]].time < event.time
 
 
-def test_the_masters_trace_has_the_events_of_one_machine(cluster: Cluster, tmp_path: Path) -> None:
+def test_the_masters_trace_has_the_events_of_one_machine(cluster: LabCluster, tmp_path: Path) -> None:
     """But an agent is asked for the store of a server that is revived, and at the end for its traces."""
     script = SCRIPT.replace("killServer 2\njoinServer 2\n", "")
     alike = ("--no-pipeline", "--gossip-interval", "0", "--trace")

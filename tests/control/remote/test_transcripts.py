@@ -16,12 +16,12 @@ import pytest
 from support.hosts import in_all_ways
 from support.transcripts import Ground, Story
 
-from tools.dev.driver import Conversation
+from tools.dev.driver import MasterProcess
 
 pytestmark = pytest.mark.long
 
 if TYPE_CHECKING:
-    from tools.dev.lab import Cluster
+    from tools.dev.lab import LabCluster
 
 TRANSCRIPTS = sorted((Path(__file__).parents[2] / "transcripts").glob("*.txt"))
 
@@ -34,14 +34,14 @@ NUMBERS = count(1)
 class ClusterGround(Ground):
     """The hosts of a cluster; each has a folder of this name of its own."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: LabCluster) -> None:
         super().__init__(Path(f"/tmp/home/story-{next(NUMBERS)}"))
         self._cluster = cluster
 
-    def start(self, options: list[str]) -> Conversation:
-        from tools.dev.lab_cluster import ClusterConversation
+    def start(self, options: list[str]) -> MasterProcess:
+        from tools.dev.lab_cluster import LabMasterProcess
 
-        return ClusterConversation(self._cluster, *options)
+        return LabMasterProcess(self._cluster, *options)
 
     def find(self, name: str) -> Path:
         """Where a file or folder of a server is, on the one host that has it."""
@@ -56,7 +56,7 @@ class ClusterGround(Ground):
 
 
 @pytest.fixture
-def ground(cluster: Cluster) -> Iterator[ClusterGround]:
+def ground(cluster: LabCluster) -> Iterator[ClusterGround]:
     ground = ClusterGround(cluster)
     yield ground
     ground.clear()

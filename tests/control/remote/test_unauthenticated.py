@@ -10,7 +10,7 @@ from support.hosts import Stranger, in_all_ways
 pytestmark = pytest.mark.long
 
 if TYPE_CHECKING:
-    from tools.dev.lab import Cluster
+    from tools.dev.lab import LabCluster
 
 BEGIN = "".join(f"joinServer {ident}\n" for ident in range(3)) + "".join(f"joinClient 1{i} {i}\n" for i in range(3))
 
@@ -20,7 +20,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture
-def certificates(cluster: Cluster) -> list[tuple[str, str]]:
+def certificates(cluster: LabCluster) -> list[tuple[str, str]]:
     """On the stranger's host: one of an unknown authority, and one of Dask's, if there is Dask; none is the run's."""
     from tools.dev.lab_cluster import Authority
 
@@ -31,10 +31,10 @@ def certificates(cluster: Cluster) -> list[tuple[str, str]]:
     return [(f"/tmp/{name}/me.pem", f"/tmp/{name}/me.key") for name in found]
 
 
-def test_a_stranger_gets_nothing(cluster: Cluster, certificates: list[tuple[str, str]]) -> None:
-    from tools.dev.lab_cluster import ClusterConversation, ports
+def test_a_stranger_gets_nothing(cluster: LabCluster, certificates: list[tuple[str, str]]) -> None:
+    from tools.dev.lab_cluster import LabMasterProcess, ports
 
-    with ClusterConversation(cluster, "--gossip-interval", "0") as conversation:
+    with LabMasterProcess(cluster, "--gossip-interval", "0") as conversation:
         assert conversation.do(BEGIN) == (b"", [])
         knocked = ports(cluster)
         assert len(knocked.splitlines()) >= 3
@@ -45,10 +45,10 @@ def test_a_stranger_gets_nothing(cluster: Cluster, certificates: list[tuple[str,
     assert ports(cluster) == ""
 
 
-def test_a_siege_keeps_nobody_waiting(cluster: Cluster) -> None:
-    from tools.dev.lab_cluster import ClusterConversation, ports
+def test_a_siege_keeps_nobody_waiting(cluster: LabCluster) -> None:
+    from tools.dev.lab_cluster import LabMasterProcess, ports
 
-    with ClusterConversation(cluster, "--gossip-interval", "0", "--timeout", "60") as conversation:
+    with LabMasterProcess(cluster, "--gossip-interval", "0", "--timeout", "60") as conversation:
         assert conversation.do(BEGIN) == (b"", [])
         with Stranger(cluster.lab["stranger"]).besiege(ports(cluster), 50) as siege:
             try:
@@ -71,9 +71,9 @@ def test_a_siege_keeps_nobody_waiting(cluster: Cluster) -> None:
         assert output == (b"a:1\na:1\n", [])
 
 
-def test_without_an_engine_nothing_listens_on_the_network(cluster: Cluster) -> None:
-    from tools.dev.driver import Conversation
+def test_without_an_engine_nothing_listens_on_the_network(cluster: LabCluster) -> None:
+    from tools.dev.driver import MasterProcess
 
-    with Conversation("--gossip-interval", "0", prefix=cluster.driver.prefix) as conversation:
+    with MasterProcess("--gossip-interval", "0", prefix=cluster.driver.prefix) as conversation:
         assert conversation.do(BEGIN + "put 10 a 1\nstabilize\nget 12 a") == (b"a:1\n", [])
         assert cluster.driver.listening() == []

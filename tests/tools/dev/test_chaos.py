@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tools.dev.chaos import Round, Violation, run_rounds
-from tools.dev.driver import Conversation, Output
+from tools.dev.chaos import Round, ViolationError, run_rounds
+from tools.dev.driver import MasterProcess, Output
 
 pytestmark = pytest.mark.long
 
@@ -48,7 +48,7 @@ Played = tuple[Output, list[int], dict[int, list[bytes]]]
 @pytest.fixture(scope="module")
 def played() -> Played:
     """What a real master prints for a script, the lines with errors, and the stores afterwards."""
-    with Conversation("--gossip-interval", "0") as conversation:
+    with MasterProcess("--gossip-interval", "0") as conversation:
         output = conversation.do(SCRIPT)
         return (
             output,
@@ -58,7 +58,7 @@ def played() -> Played:
 
 
 def judge(output: Output, numbers: list[int], stores: dict[int, list[bytes]]) -> None:
-    """Raises Violation."""
+    """Raises ViolationError."""
     this = Round(0)
     for line in SCRIPT.splitlines():
         if line.startswith(b"put"):
@@ -95,7 +95,7 @@ def replaced(right: bytes, wrong: bytes) -> Callable[[bytes], bytes]:
 )
 def test_the_judge_notices_a_falsified_answer(played: Played, tamper: Callable[[bytes], bytes]) -> None:
     output, numbers, stores = played
-    with pytest.raises(Violation):
+    with pytest.raises(ViolationError):
         judge(output._replace(stdout=tamper(output.stdout)), numbers, stores)
 
 
@@ -112,7 +112,7 @@ def test_the_judge_notices_a_falsified_answer(played: Played, tamper: Callable[[
 )
 def test_the_judge_notices_an_impossible_error(played: Played, number: int, error: str) -> None:
     output, numbers, stores = played
-    with pytest.raises(Violation):
+    with pytest.raises(ViolationError):
         judge(output._replace(errors=[*output.errors, error]), [*numbers, number], stores)
 
 
@@ -127,7 +127,7 @@ def test_the_judge_notices_an_impossible_error(played: Played, number: int, erro
     ],
 )
 def test_the_judge_notices_a_falsified_store(played: Played, stores: dict[int, list[bytes]]) -> None:
-    with pytest.raises(Violation):
+    with pytest.raises(ViolationError):
         judge(played[0], played[1], stores)
 
 

@@ -16,10 +16,10 @@ import pytest
 from support.hosts import WORKERS
 
 from tools.dev.driver import ROOT, wait_until
-from tools.dev.lab import Host, Lab, Listening
+from tools.dev.lab import Lab, LabHost, Listening
 
 if TYPE_CHECKING:
-    from tools.dev.lab_cluster import DaskCluster
+    from tools.dev.lab_cluster import LabDaskCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("hosts_can_be_had")]
 
@@ -58,7 +58,7 @@ def lab() -> Iterator[Lab]:
         yield lab
 
 
-def answer(host: Host) -> None:
+def answer(host: LabHost) -> None:
     host.start(sys.executable, "-Iuc", ANSWERING, host.address, log="/tmp/log")
     wait_until(host.listening, "the program that listens")
 
@@ -149,7 +149,7 @@ with Client(address, security=security) as client:
 
 
 @with_dask
-def test_dask_runs_on_each_host(cluster: DaskCluster) -> None:
+def test_dask_runs_on_each_host(cluster: LabDaskCluster) -> None:
     options = cluster.options
     files = [options[options.index(word) + 1] for word in ("--tls-ca", "--tls-cert", "--tls-key")]
     answers = json.loads(cluster.driver.do(sys.executable, "-c", ASKING, cluster.address, *files))
@@ -159,13 +159,13 @@ def test_dask_runs_on_each_host(cluster: DaskCluster) -> None:
 
 
 @with_dask
-def test_dask_listens_on_the_network_at_ports_of_its_hosts_only(cluster: DaskCluster) -> None:
+def test_dask_listens_on_the_network_at_ports_of_its_hosts_only(cluster: LabDaskCluster) -> None:
     listening = [(host.address, port) for host in [cluster.head, *cluster.workers] for port in host.listening()]
     assert len(listening) == 1 + 2 * len(WORKERS)
     assert all(port.address == address for address, port in listening)
 
 
 @with_dask
-def test_nobody_listens_where_nothing_runs(cluster: DaskCluster) -> None:
+def test_nobody_listens_where_nothing_runs(cluster: LabDaskCluster) -> None:
     assert cluster.driver.listening() == []
     assert socket.gethostname() not in ("driver", *WORKERS)

@@ -14,8 +14,8 @@ from support.every import every_output_of_any_order
 from checking.outcomes.analysis import outcomes
 from tools.grading import expected
 from tools.grading.case import CONFLICTS, Allowed, Case
-from tools.grading.expected import BadExpectation, allowed, allowed_by_output
-from tools.grading.sandbox import Ran
+from tools.grading.expected import ExpectationError, allowed, allowed_by_output
+from tools.grading.sandbox import RunResult
 from tools.grading.scoring import Mark, mark
 
 PEERS = Path(__file__).resolve().parents[2] / "support" / "peers"
@@ -46,7 +46,7 @@ def test_all_that_daadkvs_may_print_is_right(conflicts: str) -> None:
         script = small_script(Random(seed), 3, (b"a", b"b"))
         found = outcomes(script, limit=100).stdouts
         one = case(script, conflicts=conflicts)
-        assert all(mark(one, Ran(stdout, b"", "ended")).right for stdout in found), script
+        assert all(mark(one, RunResult(stdout, b"", "ended")).right for stdout in found), script
         several += len(found) > 1
     assert several > 10
 
@@ -104,7 +104,7 @@ def test_many_concurrent_puts_may_stand() -> None:
         ("35 36 38 37", 3),
     ):
         printed = b"".join(b"k:v%s\n" % number.encode() for number in output.split())
-        assert mark(one, Ran(printed, b"", "ended")).gained == gained, output
+        assert mark(one, RunResult(printed, b"", "ended")).gained == gained, output
 
 
 def test_a_put_is_later_than_what_its_server_has() -> None:
@@ -143,7 +143,7 @@ def test_writes_that_nobody_sees_any_more_do_not_add_up() -> None:
     one = case(script + b"stabilize\nprintStore 2", conflicts=ANY)
     lines = [line for number in range(10) for line in (b"k:a%d" % number, b"k:b%d" % number)]
     for last, gained in ((b"k:a9", 21), (b"k:b9", 21), (b"k:a8", 20), (b"k:b8", 20)):
-        assert mark(one, Ran(b"\n".join([*lines, last]), b"", "ended")).gained == gained, last
+        assert mark(one, RunResult(b"\n".join([*lines, last]), b"", "ended")).gained == gained, last
 
 
 @pytest.mark.long
@@ -223,7 +223,7 @@ def test_one_mistake_costs_one_answer_whatever_gossip_does() -> None:
         if len(right) > 1:
             one, place = case(script, conflicts=random.choice(CONFLICTS)), random.randrange(len(right))
             for instead in ([], [right[place][:2] + b"wrong"], [right[place], b"b:extra"]):
-                found = mark(one, Ran(b"\n".join([*right[:place], *instead, *right[place + 1 :]]), b"", "ended"))
+                found = mark(one, RunResult(b"\n".join([*right[:place], *instead, *right[place + 1 :]]), b"", "ended"))
                 assert found.gained >= found.total - 1, (script, right, place, instead)
 
 
@@ -245,7 +245,7 @@ def test_a_script_that_can_print_far_too_much_is_refused() -> None:
         *(b"joinClient %d %d" % (n + 5, n) for n in range(5)),
     ]
     script += [line for n in range(12) for line in (b"put %d k v%d" % (5 + n % 5, n), b"get %d k" % (5 + (n + 1) % 5))]
-    with pytest.raises(BadExpectation, match="too many different outputs"):
+    with pytest.raises(ExpectationError, match="too many different outputs"):
         allowed(script, ANY)
 
 
@@ -261,8 +261,8 @@ def test_a_given_output_is_what_is_right() -> None:
     """Whatever Daadkvs prints. The order of its stores counts, too."""
     output = RIGHT.replace(b"a:red\nb:big\nc:ERR_KEY", b"b:big\na:red\nc:ERR_DEP")
     one = replace(case(), allowed=given_output(output))
-    assert mark(one, Ran(output, b"", "ended")) == Mark(True, 6, 6)
-    assert mark(one, Ran(RIGHT, b"", "ended")).gained == 4
+    assert mark(one, RunResult(output, b"", "ended")) == Mark(True, 6, 6)
+    assert mark(one, RunResult(RIGHT, b"", "ended")).gained == 4
 
 
 @pytest.mark.parametrize(
@@ -280,6 +280,6 @@ def test_a_given_output_is_what_is_right() -> None:
     ],
 )
 def test_a_given_output_that_does_not_fit_is_refused(output: bytes, why: str) -> None:
-    with pytest.raises(BadExpectation) as refused:
+    with pytest.raises(ExpectationError) as refused:
         given_output(output)
     assert str(refused.value) == why

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tools.grading.feedback import explain
-from tools.grading.sandbox import Ran
+from tools.grading.sandbox import RunResult
 from tools.grading.scoring import mark
 from tools.grading.suite import read_suite
 
@@ -30,7 +30,7 @@ def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[t
     """The reasons for each difference."""
     (folder / "script.txt").write_text(script)
     (case,) = read_suite(folder).cases
-    return [difference.why for difference in mark(explain(case), Ran(output.encode(), b"", ending)).differences]
+    return [difference.why for difference in mark(explain(case), RunResult(output.encode(), b"", ending)).differences]
 
 
 def test_a_value_is_explained_by_who_has_put_it(tmp_path: Path) -> None:

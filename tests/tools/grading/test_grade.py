@@ -21,7 +21,7 @@ import pytest
 from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
 from tools.grading.case import Allowed
 from tools.grading.isolation import _LISTS_CHILDREN, descendants
-from tools.grading.suite import NoSuite, read_suite
+from tools.grading.suite import SuiteError, read_suite
 
 PEERS = ROOT / "tests" / "support" / "peers"
 
@@ -237,7 +237,7 @@ def test_folders_of_inputs_and_outputs_are_named(tests: Path) -> None:
     assert read_suite(scripts).problems == (
         f"{tests.parent}/output: not used; an expected output stands beside its script, as NAME.out",
     )
-    with pytest.raises(NoSuite, match=f"is it {scripts} that you mean?"):
+    with pytest.raises(SuiteError, match=f"is it {scripts} that you mean?"):
         read_suite(tests.parent)
 
 
@@ -245,7 +245,7 @@ def test_settings_count_in_whatever_letter_case_their_file_is_named(tests: Path)
     (tests / "Tests.toml").write_text("[defaults]\npoints = 3\n")
     assert [case.settings.points for case in read_suite(tests).cases] == [3, 3]
     (tests / "tests.toml").write_text("[defaults]\npoints = 2\n")
-    with pytest.raises(NoSuite, match=r"there are Tests.toml and tests.toml, but only one can count"):
+    with pytest.raises(SuiteError, match=r"there are Tests.toml and tests.toml, but only one can count"):
         read_suite(tests)
 
 

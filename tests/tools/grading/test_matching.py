@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from support.cases import RIGHT, SCRIPT, case, marked, small_script, wrong_lines
 
 from checking.outcomes.analysis import outcomes
-from tools.grading.case import BadSetting, Case, Settings
+from tools.grading.case import Case, SettingError, Settings
 from tools.grading.matching import match, read_lines, with_keys
-from tools.grading.sandbox import Ran
+from tools.grading.sandbox import RunResult
 from tools.grading.scoring import Mark, mark
 
 STARTS = b"joinServer 0\njoinClient 5 0\nput 5 a x"
@@ -29,7 +29,7 @@ KeyError: 'a'
 
 
 def crashed(output: bytes, script: bytes, status: int = 1, stderr: bytes = TRACEBACK, **settings: object) -> Mark:
-    return mark(case(script, **settings), Ran(output, stderr, "ended", status))
+    return mark(case(script, **settings), RunResult(output, stderr, "ended", status))
 
 
 # -- whose answer a line is --------------------------------------------------------------------------------
@@ -156,7 +156,7 @@ def test_what_is_right_with_keys_is_right_without() -> None:
         one = case(script, pattern=KEYLESS)
         for stdout in outcomes(script, limit=10).stdouts:
             bare = b"\n".join(line.partition(b":")[2] for line in stdout.splitlines())
-            assert mark(one, Ran(bare, b"", "ended")).right, (script, bare)
+            assert mark(one, RunResult(bare, b"", "ended")).right, (script, bare)
 
 
 def test_a_master_that_does_not_end_keeps_its_answers() -> None:
@@ -309,7 +309,7 @@ def test_a_long_output_that_is_right_gets_everything() -> None:
 def test_a_case_comes_back_from_json() -> None:
     script = b"joinServer 0\njoinClient 5 0\nput 5 \xff\xfe caf\xe9\nget 5 \xff\xfe\nprintStore 0"
     one = case(script, tags=["a", "b"], points=2)
-    assert Case.from_plain(json.loads(json.dumps(one.plain()))) == one
+    assert Case.from_dict(json.loads(json.dumps(one.plain()))) == one
 
 
 @pytest.mark.parametrize(
@@ -334,6 +334,6 @@ def test_a_case_comes_back_from_json() -> None:
     ],
 )
 def test_a_wrong_setting_is_refused(given_settings: dict[str, object], why: str) -> None:
-    with pytest.raises(BadSetting) as refused:
+    with pytest.raises(SettingError) as refused:
         Settings().changed(given_settings)
     assert str(refused.value).startswith(why)

@@ -19,7 +19,7 @@ from support.pages import axe, report, use
 from support.scripts import FAULTS, generated
 
 from tools.dev.browser import opened
-from tools.dev.driver import ROOT, Conversation, run
+from tools.dev.driver import ROOT, MasterProcess, run
 
 SCRIPT = ROOT / "examples" / "2-sessions.txt"
 SIZES = {"laptop": (1280, 800), "monitor": (1920, 1080), "telephone": (390, 844)}
@@ -490,7 +490,7 @@ def test_a_quiz(lesson: Path, chromium: Any) -> None:
 
 @pytest.mark.long
 def test_gets_that_printed_nothing_are_not_asked_about(tmp_path: Path, chromium: Any) -> None:
-    with Conversation("--gossip-interval", "0", "--trace", str(tmp_path / "trace")) as conversation:
+    with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path / "trace")) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v")
         os.kill(conversation.pids()["server 0"], signal.SIGKILL)
         conversation.do("get 5 k")

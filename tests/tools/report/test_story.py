@@ -19,7 +19,7 @@ from support.terminal import Terminal
 from formats.text import shown
 from rpc import tracing
 from rpc.tracing import read_run
-from tools.dev.driver import ROOT, Conversation, run
+from tools.dev.driver import ROOT, MasterProcess, run
 from tools.report.builder import tell
 from tools.report.html_page import SHIVIZ_PARSER, differences, shiviz
 from tools.report.story import Story, StoryOperation
@@ -341,7 +341,7 @@ def test_a_write_that_comes_twice_is_no_older_one(tmp_path: Path) -> None:
 
 
 def test_a_server_that_is_killed_from_outside_is_in_the_story(tmp_path: Path) -> None:
-    with Conversation("--gossip-interval", "0", "--trace", str(tmp_path)) as conversation:
+    with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
         os.kill(conversation.pids()["server 0"], signal.SIGKILL)
         conversation.do("get 5 k\ncreateConnection 5 1\nget 5 k")
@@ -357,7 +357,7 @@ def test_a_server_that_is_killed_from_outside_is_in_the_story(tmp_path: Path) ->
 
 
 def test_a_get_that_finds_a_server_dead_does_not_say_that_it_could_have_answered(tmp_path: Path) -> None:
-    with Conversation("--gossip-interval", "0", "--trace", str(tmp_path)) as conversation:
+    with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1\nput 5 k v")
         os.kill(conversation.pids()["server 0"], signal.SIGKILL)
         assert conversation.do("get 5 k").lines == ["k:ERR_DEP"]
@@ -429,7 +429,7 @@ def test_who_had_it_and_why_it_cannot_answer(then: str, why: list[str], tmp_path
 @pytest.mark.parametrize("other", [False, True], ids=["the only copy", "another one is down"])
 def test_a_lost_copy_explains_an_err_dep(other: bool, tmp_path: Path) -> None:
     stores = tmp_path / "stores"
-    with Conversation("--gossip-interval", "0", "--data-dir", str(stores), "--trace", str(tmp_path / "t")) as master:
+    with MasterProcess("--gossip-interval", "0", "--data-dir", str(stores), "--trace", str(tmp_path / "t")) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
         if other:
             master.do("stabilize\nkillServer 1")
@@ -460,7 +460,7 @@ def test_the_stores_of_an_earlier_run_are_in_the_story(tmp_path: Path) -> None:
 
 
 def test_a_run_that_is_killed_leaves_a_trace(tmp_path: Path) -> None:
-    with Conversation("--trace", str(tmp_path)) as conversation:
+    with MasterProcess("--trace", str(tmp_path)) as conversation:
         conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v")
         conversation.process.send_signal(signal.SIGKILL)
         conversation.process.wait()

@@ -48,7 +48,7 @@ def main(source: Path, root: Path) -> int:
         if place.exists():
             place.chmod(mode)
     prepared = json.loads((source / PREPARED).read_text("utf-8"))
-    cases = [Case.from_plain(plain) for plain in prepared["cases"]]
+    cases = [Case.from_dict(plain) for plain in prepared["cases"]]
     limits, rules = Limits(**prepared["limits"]), Rules().changed(prepared["rules"])
     students = _students(metadata)
     for name, given in prepared["exceptions"].items():
