@@ -1,0 +1,38 @@
+"""The description of a mutant, and the commands that should detect one."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+SIMULATOR = ("scripts/simulate.py", "--schedules", "4000", "--no-shrink")
+
+
+def pytest_run(*arguments: str) -> tuple[str, ...]:
+    """A run of some tests."""
+    return ("-m", "pytest", "-x", "--tb=line", "--hypothesis-profile=unshrunk", *arguments)
+
+
+def given_up(which: str, seeds: int) -> tuple[str, ...]:
+    """A run of random scripts whose groups are given up."""
+    return pytest_run(
+        "tests/master/test_aborted_batches.py", "-k", f"random_scripts and {which}", "--seeds", str(seeds)
+    )
+
+
+PUZZLES = pytest_run("tests/checking/history/test_checker.py", "-k", "puzzles")
+
+RELAYS = pytest_run("tests/checking/history/test_checker.py", "-k", "relay")
+
+OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "tiny_scripts_have", "--seeds", "24")
+
+
+class Mutant(NamedTuple):
+    """A mistake: *right* in *file* becomes *wrong*."""
+
+    name: str
+    file: str
+    right: str
+    wrong: str
+    catcher: tuple[str, ...] = SIMULATOR
+    differential: tuple[str, ...] = ()
+    """A second catcher: random scripts that real processes run in several ways."""
