@@ -37,7 +37,7 @@ from tools.play.live_cluster import BEGINNING, Live
 HERE = Path(__file__).resolve().parent / "page"
 REPORT = HERE.parent.parent / "report" / "page"
 
-SHARED = ("elements.js", "diagram.css", "base-and-dark-mode.css")
+SHARED = ("elements.js", "diagram.css", "base.css")
 """The parts that are those of reports."""
 
 PARTS = {path.name: path for path in (*HERE.iterdir(), *(REPORT / name for name in SHARED))}

@@ -51,7 +51,7 @@ MODULES = (
 )
 """The modules of the page, each after those that it imports."""
 
-STYLES = ("base-and-dark-mode.css", "layout-and-toolbar.css", "panels.css", "print.css")
+STYLES = ("base.css", "layout-and-toolbar.css", "panels.css", "print.css")
 """The styles of the page around the diagram; a later one overrides an earlier one."""
 
 IMPORT = re.compile(r"^import [^;]*;\n", re.MULTILINE)

@@ -71,7 +71,9 @@ def test_a_host_needs_nothing_but_python(code: Code, is_same: bool, tmp_path: Pa
 
 def test_what_is_wrong_is_told_in_one_line_and_nothing_is_left(code: Code, monkeypatch: pytest.MonkeyPatch) -> None:
     """Terms without anything in them: the agent ends, but it has been imported by then."""
-    monkeypatch.setattr(sys, "path", [entry for entry in sys.path if entry != str(bundle.ROOT)])
+    monkeypatch.setattr(
+        sys, "path", [entry for entry in sys.path if Path(entry) not in (bundle.ROOT, bundle.ROOT / "tests")]
+    )
     said: list[str] = []
     mark = "0123456789ab"
     bootstrap.deliver(pickle.dumps((*code, b"{}", mark)), said.append, lambda: True)

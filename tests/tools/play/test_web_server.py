@@ -76,7 +76,9 @@ def test_what_is_not_understood_is_refused_and_changes_nothing(path: str, body: 
 
 def test_a_ticket_counts_once(tmp_path: Path) -> None:
     """What the browser is called with can be seen by others."""
-    program = "from play import web_server; web_server.play(None, 0, 0.0, lambda address: print(address, flush=True))"
+    program = (
+        "from tools.play import web_server; web_server.play(None, 0, 0.0, lambda address: print(address, flush=True))"
+    )
     with played(tmp_path, program=program) as play:
         assert play.process.stdout is not None
         opened = next(line for line in play.process.stdout if "#ticket=" in line)
@@ -193,7 +195,7 @@ def test_the_cluster_ends_with_the_program(signum: signal.Signals, tmp_path: Pat
 
 @pytest.mark.long
 def test_a_cluster_that_nobody_looks_at_ends(tmp_path: Path) -> None:
-    program = "from play import web_server; web_server.ALONE_SECONDS = 1.5; web_server.play(None, 0, 0.0, str)"
+    program = "from tools.play import web_server; web_server.ALONE_SECONDS = 1.5; web_server.play(None, 0, 0.0, str)"
     with played(tmp_path, program=program) as play:
         play.until_done(BEGUN)
         cluster = play.cluster()
