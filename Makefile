@@ -80,7 +80,7 @@ lock: .venv/ready
 	@$(INSTALL) -r scripts/requirements-lock.txt >&2
 	@eval "set -- $$words" && lock() { out=$$1; shift; echo "locking $$out …" >&2; $(COMPILE) "$$@" -o "$$out"; } \
 		&& lock scripts/requirements-lock.txt --group lock "$$@" \
-		&& lock requirements.txt pyproject.toml --group asked "$$@" \
+		&& lock requirements.txt pyproject.toml --extra test "$$@" \
 		&& lock requirements-dev.txt -c requirements.txt pyproject.toml --extra test --extra check --extra grading "$$@" \
 		&& lock tests/requirements-browser.txt -c requirements-dev.txt pyproject.toml --extra browser "$$@" \
 		&& lock tests/requirements-notebook.txt -c requirements-dev.txt pyproject.toml --extra notebook "$$@" \
