@@ -1,151 +1,238 @@
-"""Text as people save it, and its clean form: UTF-8 whose lines end in LF.
+"""Text handling: read files however they were saved, and make arbitrary bytes safe to display.
 
-May live here: marks, encodings, line ends, characters that nobody sees. May not: what a line means; files.
+The *clean form* of a text is UTF-8 with LF line endings and no byte-order mark (BOM). Nothing is guessed: UTF-16 and
+UTF-32 are recognized by their BOM, and formats other than plain text by their signature.
 
-An ordinary file gives what a clean one gives, however it was saved. Nothing is guessed: another encoding than UTF-8 is
-known by the mark that the file begins with, and what is no text at all by its first bytes.
+This module uses only the standard library, because the Gradescope autograder includes it.
 """
 
 from __future__ import annotations
 
 import codecs
+import errno
+import os
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
 from typing import BinaryIO
 
+# -- decoding ----------------------------------------------------------------------------------------------
+
 MARK = codecs.BOM_UTF8
-"""What some editors write at the beginning of a file. Where files are put together, it stands within."""
+"""The UTF-8 byte-order mark. In concatenated files it can start any line."""
 
-_ENCODINGS = (  # the longer marks first: that of UTF-32 begins like that of UTF-16
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
+CTRL_Z = b"\x1a"
+"""The end-of-file character of DOS."""
 
-_NO_TEXT = (
-    (rb"\{\\rtf", "a document in Rich Text Format"),
-    (rb"PK\x03\x04", "a zip archive, or a document of Word or another word processor"),
-    (rb"\xd0\xcf\x11\xe0", "a document of Word"),
-    (rb"\x1f\x8b", "compressed by gzip"),
-    (rb"%PDF-", "a PDF document"),
-    (rb"(?i)\s*<(?:!doctype\s+html|html)\b", "a page in HTML"),
-)
-_FIRST_BYTES = 64
-"""As many bytes tell what a file is."""
+_ENCODINGS = {  # longest first: the BOM of UTF-32-LE starts with the BOM of UTF-16-LE
+    codecs.BOM_UTF32_LE: "utf-32-le",
+    codecs.BOM_UTF32_BE: "utf-32-be",
+    codecs.BOM_UTF16_LE: "utf-16-le",
+    codecs.BOM_UTF16_BE: "utf-16-be",
+}
 
-_MAY_BE_OTHER = re.compile(rb"[\xff\xfe\x00{P\xd0\x1f%<\s]")
-"""How a text may begin about which its first bytes decide."""
-
-BLANK = rb"(?:[ \t\v\f]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)"
-"""A pattern for one character that looks like a blank, in UTF-8."""
-
-_UNSEEN = re.compile(BLANK + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf")
-"""The same, and characters without any width. (Those that join letters are left out: words and emoji need them.)"""
-
-
-def may_hide(data: bytes) -> bool:
-    """Whether it is worth looking for such characters: whether there is any byte of them."""
-    return not data.isascii() or b"\f" in data or b"\v" in data
-
-
-_ACTING = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
-
-
-def visible(text: str) -> str:
-    """The text as it can be shown anywhere: what would act on a terminal, or is no XML, is escaped, as in \\x1b."""
-    return _ACTING.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
+_SIGNATURES = {
+    rb"\{\\rtf": "a Rich Text Format document",
+    rb"PK\x03\x04": "a zip archive or a Word document",
+    rb"\xd0\xcf\x11\xe0": "a Word document",
+    rb"\x1f\x8b": "a gzip file",
+    rb"%PDF-": "a PDF document",
+    rb"(?i)\s*<(?:!doctype\s+html|html)\W": "an HTML page",
+}
+_SIGNATURE_BYTES = 64
 
 
 class NotTextError(Exception):
-    """What should be text is something else, which the message names."""
+    """The input is not plain text. The message says what it is instead."""
 
 
 class Decoder:
-    """Turns the bytes of a text into UTF-8, piece by piece."""
+    """An incremental converter from any supported encoding to UTF-8."""
 
     def __init__(self) -> None:
-        self._held = b""
+        self._undecided: bytes | None = b""  # the first bytes, until the encoding is known
         self._decoder: codecs.IncrementalDecoder | None = None
-        self._is_known = False
+        self._head = b""  # the start of the decoded text
 
     def decode(self, data: bytes, final: bool = False) -> bytes:
-        """The next bytes in UTF-8. Raises NotTextError.
-
-        The first few may be held back until there are enough to tell what they are, but never a whole line.
-        """
-        if not self._is_known:
-            data = self._held + data
-            if not final and len(data) < _FIRST_BYTES and b"\n" not in data and _MAY_BE_OTHER.match(data):
-                self._held = data
+        """Convert the next chunk. Raises NotTextError as soon as a signature is complete."""
+        if self._undecided is not None:
+            data = self._undecided + data
+            if not final and any(mark.startswith(data) for mark in _ENCODINGS):
+                self._undecided = data
                 return b""
-            self._held, self._is_known = b"", True
-            data = self._begin(data)
-        if self._decoder is None:
-            return data
-        return self._decoder.decode(data, final).encode("utf-8", "surrogatepass")
-
-    def _begin(self, data: bytes) -> bytes:
-        for pattern, what in _NO_TEXT:
-            if re.match(pattern, data):
-                raise NotTextError(f"this is {what}, and no plain text; save it as plain text")
-        for mark, encoding in _ENCODINGS:
-            if data.startswith(mark):
-                self._decoder = codecs.getincrementaldecoder(encoding)("replace")
-                return data[len(mark) :]
+            self._undecided = None
+            data = self._detect_encoding(data)
+        if self._decoder is not None:
+            data = self._decoder.decode(data, final).encode("utf-8", "surrogatepass")
+        if len(self._head) < _SIGNATURE_BYTES:
+            self._check_signature(data, final)
         return data
 
+    def _detect_encoding(self, data: bytes) -> bytes:
+        """Choose the decoder, and return the data without its UTF-16 or UTF-32 BOM."""
+        for mark, encoding in _ENCODINGS.items():
+            if data.startswith(mark):
+                self._decoder = codecs.getincrementaldecoder(encoding)("replace")
+                return data.removeprefix(mark)
+        return data
 
-def lines_of(file: BinaryIO) -> Iterator[bytes]:
-    """The lines of a text with their ends, in its clean form; the last may have none. Raises NotTextError, OSError."""
-    decoder, rest = Decoder(), b""
-    while True:
-        data = file.read(1 << 20)
-        *whole, rest = (rest + decoder.decode(data, not data)).split(b"\n")
-        for line in whole:
-            yield line.removesuffix(b"\r").removeprefix(MARK) + b"\n"
-        if not data:
-            break
-    if rest := rest.removesuffix(b"\x1a"):
-        yield rest.removeprefix(MARK)
+    def _check_signature(self, data: bytes, final: bool) -> None:
+        head = (self._head + data).removeprefix(MARK)
+        if head[:1].isspace():  # any amount of whitespace may precede an HTML page
+            head = b" " + head.lstrip()
+        self._head = head[:_SIGNATURE_BYTES]
+        for pattern, kind in _SIGNATURES.items():
+            if re.match(pattern, self._head + b"\n" if final else self._head):
+                raise NotTextError(f"this is {kind}; save it as plain text")
 
 
 def clean(data: bytes) -> bytes:
-    """The clean form of a whole text: UTF-8 without marks, in which each line ends in LF. Raises NotTextError."""
-    data = Decoder().decode(data, final=True).removesuffix(b"\x1a")  # Ctrl-Z, with which DOS ended files
+    """Return the clean form of a whole text, in which the last line also ends in LF. Raises NotTextError."""
+    data = Decoder().decode(data, final=True).removesuffix(CTRL_Z)
     data = data.replace(b"\r\n", b"\n") if b"\n" in data else data.replace(b"\r", b"\n")
     data = data.removeprefix(MARK).replace(b"\n" + MARK, b"\n")
     return data if not data or data.endswith(b"\n") else data + b"\n"
 
 
+# -- reading files -----------------------------------------------------------------------------------------
+
+MAX_FILE_BYTES = 128 << 20
+"""The default size limit for a file that is read into memory. A script with the largest value fits."""
+
+MAX_LINE_BYTES = 512 << 20
+"""The default size limit for one line of a file. The largest value fits, even if JSON escapes every byte."""
+
+_CHUNK_BYTES = 1 << 20
+
+
+class TooLargeError(OSError):
+    """A file or a line exceeds its size limit. `strerror` states the limit."""
+
+
+def _too_large(subject: str, limit: int, file: BinaryIO) -> TooLargeError:
+    size = f"{limit} bytes" if limit % (1 << 20) else f"{limit >> 20} MiB"
+    return TooLargeError(errno.EFBIG, f"{subject} is larger than the limit of {size}", getattr(file, "name", None))
+
+
+def read_file(path: str | os.PathLike[str], limit: int = MAX_FILE_BYTES) -> bytes:
+    """Read a file of at most *limit* bytes. Raises OSError, including TooLargeError."""
+    with open(path, "rb") as file:
+        return read_stream(file, limit)
+
+
+def read_stream(file: BinaryIO, limit: int = MAX_FILE_BYTES) -> bytes:
+    """Read the rest of an open file or pipe, at most *limit* bytes. Raises OSError, including TooLargeError."""
+    data = bytearray()
+    while chunk := file.read(_CHUNK_BYTES):
+        data += chunk
+        if len(data) > limit:
+            raise _too_large("the file", limit, file)
+    return bytes(data)
+
+
+def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
+    """Yield the lines of a file in clean form, each with its LF unless the file ends in the middle of it.
+
+    Raises NotTextError and OSError, including TooLargeError for a line of more than *limit* bytes.
+    """
+    decoder = Decoder()
+    line = bytearray()
+    number = 1
+    while True:
+        chunk = file.read(_CHUNK_BYTES)
+        for index, part in enumerate(decoder.decode(chunk, final=not chunk).split(b"\n")):
+            if index:  # an LF came before this part
+                yield _drain(line).removesuffix(b"\r").removeprefix(MARK) + b"\n"
+                number += 1
+            line += part
+            if len(line) > limit:
+                raise _too_large(f"line {number}", limit, file)
+        if not chunk:
+            break
+    rest = _drain(line).removesuffix(CTRL_Z)
+    if number == 1:  # there is no LF at all, so lines may end in CR
+        *lines, rest = rest.split(b"\r")
+        yield from (part.removeprefix(MARK) + b"\n" for part in lines)
+    if rest := rest.removeprefix(MARK):
+        yield rest
+
+
+def _drain(buffer: bytearray) -> bytes:
+    """Empty a buffer and return its contents."""
+    data = bytes(buffer)
+    buffer.clear()
+    return data
+
+
+# -- invisible characters ----------------------------------------------------------------------------------
+
+BLANK = rb"(?:[ \t\v\f]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)"
+"""A pattern for one Unicode whitespace character in UTF-8, other than CR and LF."""
+
+_INVISIBLE = re.compile(BLANK + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf")
+"""Whitespace and zero-width characters. Joiners are left out, because some languages and emoji need them."""
+
+
+def may_hide(data: bytes) -> bool:
+    """Check quickly whether the data could contain an invisible character other than space and tab."""
+    return not data.isascii() or b"\f" in data or b"\v" in data
+
+
 def unseen(data: bytes) -> str:
-    """The name of the first character that nobody sees, but for space and tab; empty if there is none."""
+    """Name the first invisible character other than space and tab, or return "" if there is none."""
     if not may_hide(data):
         return ""
-    for found in _UNSEEN.finditer(data):
-        if found[0] not in b" \t":
-            character = found[0].decode()
+    for match in _INVISIBLE.finditer(data):
+        if match[0] not in b" \t":
+            character = match[0].decode()
             return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
     return ""
 
 
+# -- display -----------------------------------------------------------------------------------------------
+
+_UNSAFE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
+
 SHOWN_BYTES = 200
-"""How many bytes of a key or a value are shown."""
+"""How much of a key or value `shown` displays by default."""
 
 
-def shown(data: bytes, most: int = SHOWN_BYTES) -> str:
-    """Return a key, a value or a line as text: what is no UTF-8 or acts on a terminal is escaped; it may be cut."""
-    text = visible(data[:most].decode("utf-8", "backslashreplace"))
-    return text if len(data) <= most else f"{text}… ({len(data)} bytes)"
+def visible(text: str) -> str:
+    """Escape the characters that control a terminal or are invalid in XML, as in \\x1b. Keep tabs and newlines."""
+    return _UNSAFE.sub(lambda match: match[0].encode("unicode_escape").decode(), text)
+
+
+def printable(text: str | bytes, limit: int = 60, ellipsis: str = "...") -> str:
+    """Escape and shorten arbitrary input for a one-line message.
+
+    Invalid UTF-8 and unprintable characters become backslash escapes. The result has at most *limit* characters,
+    including the *ellipsis*.
+    """
+    if isinstance(text, bytes):
+        text = text[: 4 * (limit + 1)].decode("utf-8", "backslashreplace")  # a character has at most four bytes
+    text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text[: limit + 1])
+    return text if len(text) <= limit else text[: limit - len(ellipsis)] + ellipsis
+
+
+def shown(data: bytes, limit: int = SHOWN_BYTES, multiline: bool = False) -> str:
+    """Format a key or value for display: its first *limit* bytes, followed by its size if it is longer.
+
+    Unlike `printable`, this keeps tabs, joiners and Unicode spaces, so that users see their data as they wrote it.
+    Newlines are escaped unless *multiline* is true.
+    """
+    text = visible(data[:limit].decode("utf-8", "backslashreplace"))
+    if not multiline:
+        text = text.replace("\n", "\\n")
+    return text if len(data) <= limit else f"{text}… ({len(data)} bytes)"
 
 
 def listed(names: Iterable[str]) -> str:
-    """List names in a sentence."""
+    """Join names as in "a, b and c"."""
     names = list(names)
     return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
 
 
-def capital(name: str) -> str:
-    """Return a text as the beginning of a sentence."""
-    return name[:1].upper() + name[1:]
+def capital(text: str) -> str:
+    """Capitalize the first letter and leave the rest unchanged."""
+    return text[:1].upper() + text[1:]
