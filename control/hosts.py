@@ -1,10 +1,7 @@
-"""The hosts of a run: on which machine each process is, and what the master has done there.
+"""The interface to the machines of a run, and its implementation for the local machine.
 
-May live here: what a host can be asked for, and the one host of a run without an engine: this machine. May not: other
-machines (control/remote/); what follows from the death of a process (control/supervisor.py).
-
-Whatever depends on the id of a process, or on a folder or file of a server, is done on the host of that process, and
-therefore goes through these methods.
+Process ids and file paths only have a meaning on one machine, so everything that uses them goes through a `Host`.
+control/remote/ implements the same interface over ssh and Dask.
 """
 
 from __future__ import annotations
@@ -22,7 +19,7 @@ from storage import cut_batch, folder_of, holds_store
 
 
 class EngineError(Exception):
-    """The cluster of an engine, or a host of it, can't be used; the text says why."""
+    """The remote hosts, or one of them, can't be used."""
 
 
 def lacking(error: ImportError, option: str) -> EngineError:
@@ -32,71 +29,68 @@ def lacking(error: ImportError, option: str) -> EngineError:
 
 
 class Host(Protocol):
-    """A machine on which processes of the run are."""
+    """A machine that runs servers and clients."""
 
     @property
     def name(self) -> str:
-        """What users call it; empty for the machine of a run without an engine."""
+        """The name shown to users; empty for the local host."""
 
     @property
     def is_lost(self) -> bool:
-        """Whether it can't be reached any more, so that all its processes count as dead."""
+        """Whether the host has become unreachable. All its processes are then considered dead."""
 
-    def start(self, role: str, ident: int, name: str) -> tuple[int, str]:
-        """Start the "watchdog" of a server or a "client"; returns its process id and address.
+    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+        """Start a "watchdog" or a "client" and return its pid and address.
 
-        No other process of the run has the same *name*. Raises Failure, Interrupted; then no process remains.
+        *name* must be unique in the run. Raises CallError or CallInterruptedError, leaving no process behind.
         """
 
     def new_address(self, name: str) -> str:
-        """Where a server is to listen; its watchdog then says where it does."""
+        """Return an address for a new server to listen on. Its watchdog reports the actual address."""
 
     def connect(self, address: str, timeout: float) -> transport.Remote:
-        """A connection to a process on this host; it ends when the host is lost. Raises Failure."""
+        """Connect to a process on this host. The connection closes if the host is lost. Raises CallError."""
 
-    def kill(self, pid: int, patience: float) -> bool:
-        """Kill a process of this run; returns whether it was gone within *patience* seconds, or can't be reached."""
+    def kill(self, pid: int, timeout: float) -> bool:
+        """Kill a process of this run. Return True if it exits within *timeout* seconds or the host is lost."""
 
     def activity(self, pid: int) -> tuple[int, bool]:
-        """What a process of this run does (`process_table.activity`); (0, False) if the host does not answer."""
+        """Return `process_table.activity` for a process, or (0, False) if the host doesn't answer."""
 
-    def folder(self, server: int) -> str:
-        """The path of the folder with a server's store, on this host."""
+    def find_network_fault(self, address: str) -> str:
+        """Describe which other host can't reach the live server at *address*; return "" if there is none."""
 
-    def has_store(self, server: int) -> bool:
-        """Whether there is anything in that folder. Raises OSError, Failure."""
+    def folder(self, server_id: int) -> str:
+        """Return the path of a server's store on this host."""
 
-    def cut_batch(self, server: int, group: int, fsync: str) -> None:
-        """Take a group back from the log of a server that has ended (`storage.cut_batch`).
+    def has_store(self, server_id: int) -> bool:
+        """Return whether the server's folder has any files. Raises OSError, CallError."""
 
-        Raises StorageError, and Failure if the host can't be asked.
-        """
+    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
+        """Remove a batch from a dead server's log. Raises StorageError, or CallError if the host doesn't answer."""
 
 
 class Hosts(Protocol):
     """All hosts of a run."""
 
-    def of_server(self, ident: int) -> Host:
-        """Where a server is to be started: where its store is, or, without one, where it is its turn.
+    def of_server(self, server_id: int) -> Host:
+        """Choose the host for a server: the one with its store, if it has one. Raises CommandError."""
 
-        Raises CommandError if that host is not there.
-        """
-
-    def of_client(self, ident: int) -> Host:
-        """Where a client is to be started. Raises CommandError if there is no host."""
+    def of_client(self, client_id: int) -> Host:
+        """Choose the host for a client. Raises CommandError."""
 
     def lost_one(self) -> bool:
-        """Whether a host has been lost since this was last asked."""
+        """Return whether a host has been lost since the previous call."""
 
-    def keep_place(self, ident: int) -> None:
-        """Have a server that has been started stay on its host, also in later runs. Raises StorageError."""
+    def keep_place(self, server_id: int) -> None:
+        """Record the host of a server that has started, for revivals and later runs. Raises StorageError."""
 
     def end(self) -> None:
-        """End what is left of the run on all hosts, remove its files there, and fetch its traces. Blocks."""
+        """Fetch the traces, stop the remaining processes and remove the run's files on all hosts. Blocks."""
 
 
 def load_roles() -> Roles:
-    """Import what the spawner forks. Only the spawner calls this: the master must start fast."""
+    """Import the entry points that the fork server runs. The master itself never loads them."""
     import client
     import watchdog
 
@@ -104,20 +98,20 @@ def load_roles() -> Roles:
 
 
 class LocalHost:
-    """The one host of a run without an engine. It is `Host` and `Hosts`."""
+    """The only host of a run without `--hosts` or `--engine`. Implements both `Host` and `Hosts`."""
 
     name = ""
     is_lost = False
 
     def __init__(
-        self, data_directory: Path | None, timeout: float, run: RunDirectory, elsewhere: Mapping[int, str]
+        self, data_directory: Path | None, timeout: float, run: RunDirectory, remote_stores: Mapping[int, str]
     ) -> None:
-        """Start the run's first process, the spawner. Raises OSError. Forks, so no thread may have been started.
+        """Start the fork server. This forks, so call it before starting any thread. Raises OSError.
 
-        *elsewhere*: server id -> the host on which an earlier run has left its store, if that was another machine.
+        *remote_stores* maps server ids to the other machines on which earlier runs left their stores.
         """
         self._run = run
-        self._elsewhere = elsewhere
+        self._remote_stores = remote_stores
         self._stores = data_directory or run.make_stores()
         check_length(self._stores)
         transport.check_place(run.path)
@@ -128,8 +122,8 @@ class LocalHost:
             self.end()
             raise
 
-    def start(self, role: str, ident: int, name: str) -> tuple[int, str]:
-        return self._spawner.start(role, ident, name)
+    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+        return self._spawner.start(role, node_id, name)
 
     def new_address(self, name: str) -> str:
         return transport.new_address(self._run.path, name)
@@ -137,33 +131,36 @@ class LocalHost:
     def connect(self, address: str, timeout: float) -> transport.Remote:
         return transport.Remote(address, timeout)
 
-    def kill(self, pid: int, patience: float) -> bool:
-        return self._spawner.kill(pid, patience)
+    def kill(self, pid: int, timeout: float) -> bool:
+        return self._spawner.kill(pid, timeout)
 
     def activity(self, pid: int) -> tuple[int, bool]:
         return process_table.activity(pid)
 
-    def folder(self, server: int) -> str:
-        return str(folder_of(self._stores, server))
+    def find_network_fault(self, address: str) -> str:
+        return ""
 
-    def has_store(self, server: int) -> bool:
-        return holds_store(folder_of(self._stores, server))
+    def folder(self, server_id: int) -> str:
+        return str(folder_of(self._stores, server_id))
 
-    def cut_batch(self, server: int, group: int, fsync: str) -> None:
-        cut_batch(folder_of(self._stores, server), group, fsync)
+    def has_store(self, server_id: int) -> bool:
+        return holds_store(folder_of(self._stores, server_id))
 
-    def of_server(self, ident: int) -> Host:
-        if ident in self._elsewhere:
-            raise CommandError(f"its store is on host {self._elsewhere[ident]}, which takes --hosts or --engine")
+    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
+        cut_batch(folder_of(self._stores, server_id), batch, fsync)
+
+    def of_server(self, server_id: int) -> Host:
+        if server_id in self._remote_stores:
+            raise CommandError(f"its store is on host {self._remote_stores[server_id]}, which takes --hosts or --engine")
         return self
 
-    def of_client(self, ident: int) -> Host:
+    def of_client(self, client_id: int) -> Host:
         return self
 
     def lost_one(self) -> bool:
         return False
 
-    def keep_place(self, ident: int) -> None:
+    def keep_place(self, server_id: int) -> None:
         pass
 
     def end(self) -> None:
