@@ -1,6 +1,6 @@
 // Where everything is: each partition is an island, a chain lies in a row, any other one is a ring. Pure geometry.
 
-import { partitions } from "./state-and-animation.js";
+import { partitions } from "./state.js";
 
 export const SERVER = 36; // the radius of a server
 export const CLIENT = 17; // half the side of a client

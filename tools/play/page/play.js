@@ -1,12 +1,12 @@
 // The page of `daadkvs play`: what its parts have to do with each other, and the notices over the picture.
 
-import { connecting, Menu, offerCommands, offerEditing, offerOpening, offerSaving } from "./buttons-and-menus.js";
+import { connecting, Menu, offerCommands, offerEditing, offerOpening, offerSaving } from "./controls.js";
 import { byId, element } from "./elements.js";
-import { looksOf, Sea } from "./picture-and-gestures.js";
+import { looksOf, Sea } from "./picture.js";
 import { ask, enter, listen, Refusal } from "./requests.js";
-import { announce, hint, Lines, offerTyping, showNext } from "./script-and-hints.js";
-import { Past, Stage } from "./state-and-animation.js";
-import { colours, showKeys, showStores } from "./stores-and-colours.js";
+import { announce, hint, Lines, offerTyping, showNext } from "./script.js";
+import { Past, Stage } from "./state.js";
+import { colours, showKeys, showStores } from "./stores.js";
 
 const past = new Past();
 let chosen = null; // the key whose values are shown, if somebody has chosen one

@@ -2,7 +2,7 @@
 // to a first ERR_DEP.
 
 import { byId, element } from "./elements.js";
-import { partitions } from "./state-and-animation.js";
+import { partitions } from "./state.js";
 
 const [WAITING, , UNDER_WAY, DONE] = [0, 1, 2, 3]; // the states of an entry (tools/play/live_cluster.py)
 const ALIKE = 4; // so many lines with the same command are folded

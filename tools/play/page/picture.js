@@ -1,7 +1,7 @@
 // The picture: islands of servers with their clients, and what hands do to it.
 
 import { arrange, CLIENT, SERVER } from "./cluster-layout.js";
-import { colours } from "./stores-and-colours.js";
+import { colours } from "./stores.js";
 
 const SVG = "http://www.w3.org/2000/svg";
 const EASE = 110; // milliseconds in which a way that is left becomes a third of it
