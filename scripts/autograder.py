@@ -24,7 +24,7 @@ from pathlib import Path
 
 from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
 from tools.grading.feedback import explain
-from tools.grading.gradescope.autograder import fitting, pack, time_for_tests
+from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests
 from tools.grading.reporters import printable
 from tools.grading.sandbox import Limits
 from tools.grading.scoring import points_of
@@ -47,7 +47,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
     seconds = time_for_tests(options.total_time, map(suite.rules_of, ("", *suite.exceptions)))
     if seconds <= 0:
         parser.exit(2, "error: no time is left for tests: build_timeout is as long as --total-time\n")
-    cases, factor = fitting(suite.cases, seconds)
+    cases, factor = fit_timeouts(suite.cases, seconds)
     if factor < 1:
         shorter = f"time limits were made shorter, to {factor:.0%}, so that all tests take {seconds:.0f} s at most"
         print(f"warning: {shorter}", file=sys.stderr)
@@ -56,7 +56,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
         show_progress(f"working out test {number} of {len(cases)}")
         explained.append(explain(case))
     show_progress("")
-    limits = Limits(patience=0, memory=options.memory * MIB, processes=options.processes)  # its time is limited, too
+    limits = Limits(overtime=0, memory=options.memory * MIB, processes=options.processes)  # its time is limited, too
     try:
         requirements = options.requirements.read_bytes() if options.requirements else None
         pack(options.output, explained, rules, suite.exceptions, limits, requirements)

@@ -1,7 +1,7 @@
 """How a graded program has ended: whether it has crashed or was killed, and which few lines of its stderr say why.
 
 May live here: what counts as a crash, the sentences about an ending, and how interpreters, runtimes and compilers write
-about failures. May not: when a program is killed (tools/grading/sandbox.py), and what that costs (tools/grading/scoring.py).
+about failures. May not: when a program is killed (tools/grading/sandbox.py), and what that costs (scoring.py).
 
 A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
 stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a
@@ -79,11 +79,11 @@ def notes_of_ending(ran: RunResult, crash: str) -> list[str]:
 
 def notes_of_stderr(ran: RunResult) -> list[str]:
     """What it said on stderr, where Python and others say why they have failed."""
-    lines = last_words(ran.stderr)
+    lines = failure_lines(ran.stderr)
     return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []
 
 
-def last_words(stderr: bytes) -> list[str]:
+def failure_lines(stderr: bytes) -> list[str]:
     """The lines that tell why a program has failed, or else the last one; none if there is nothing."""
     text = _PRIVATE.sub("", stderr.decode("utf-8", "replace"))
     _, traceback, text = text.rpartition(_TRACEBACK)
@@ -123,4 +123,4 @@ _AT_END = re.compile(
 
 def ended_with_input(stderr: bytes) -> bool:
     """Whether a program has ended by an exception that says only that there is no more input."""
-    return any(map(_AT_END.match, last_words(stderr)[:1]))
+    return any(map(_AT_END.match, failure_lines(stderr)[:1]))

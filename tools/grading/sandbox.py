@@ -84,7 +84,7 @@ class Limits(NamedTuple):
     """What a program may use. Memory is that of each process; a file may be as large as the output."""
 
     seconds: float = 10.0
-    patience: float = 3.0
+    overtime: float = 3.0
     """How many times as many seconds more it may have if others have the processors."""
     memory: int = 1 << 30
     processes: int = 256
@@ -330,7 +330,7 @@ class _Running:
     def _is_held_up(self, found: Sequence[int]) -> bool:
         """Whether it would go on if others hadn't had the processors, of which it has had less than its time limit."""
         limits = self._limits
-        if time.monotonic() >= self._began + (1 + limits.patience) * limits.seconds:
+        if time.monotonic() >= self._began + (1 + limits.overtime) * limits.seconds:
             return False
         return sum(map(processor_time, found)) < limits.seconds and any(map(is_at_work, found))
 

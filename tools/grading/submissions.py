@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from tools.grading.case import Rules
-from tools.grading.crashes import last_words
+from tools.grading.crashes import failure_lines
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.workers import ROOT, Job, Workers
 
@@ -65,6 +65,12 @@ class Submission:
     """What building it has printed."""
     problem: str = ""
     """Why it can't be started; empty if it can."""
+    as_is: bool = False
+    """Start in a plain copy of `origin`, without unpacking archives or searching for the program."""
+
+    def job(self, token: object, given: Input, limits: Limits) -> Job:
+        """Return a job that runs this submission once."""
+        return Job(token, self.command, self.folder, self.origin and self.origin.resolve(), given, limits, self.warm)
 
 
 def by_command(text: str, python: str | None = None) -> Submission:
@@ -119,7 +125,8 @@ def _received(submission: Submission, folder: Path) -> Submission:
     if path is None or not path.exists():
         raise SubmissionError("no such submission")
     _copy(path, folder)
-    folder = _opened(folder, " ".join((rules.master, rules.build, *rules.files)))
+    if not submission.as_is:
+        folder = _opened(folder, " ".join((rules.master, rules.build, *rules.files)))
     missing = [name for name in rules.files if not glob(name, root_dir=folder)]
     if missing:
         raise SubmissionError(f"it lacks {' and '.join(missing)}")
@@ -142,7 +149,7 @@ def _built(submission: Submission, ran: RunResult) -> Submission:
         return submission
     endings = {"ended": f"failed with exit status {ran.status}", "time": f"had not ended after {ran.seconds:.0f} s"}
     why = endings.get(ran.ending, "used more than it may")
-    said = "; ".join(last_words(ran.stdout))
+    said = "; ".join(failure_lines(ran.stdout))
     return replace(submission, problem=f"its build ({submission.rules.build}) {why}{said and ': '}{said}")
 
 

@@ -158,7 +158,7 @@ class Workers:
         blocked = signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)  # until the worker has handlers of its own
         try:
             process = subprocess.Popen(
-                [sys.executable, "-E", "-c", BEGIN, *map(str, options)], pass_fds=[theirs.fileno()]
+                [sys.executable, "-E", "-P", "-c", BEGIN, *map(str, options)], pass_fds=[theirs.fileno()]
             )
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, blocked)

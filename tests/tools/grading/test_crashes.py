@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.grading.crashes import ended_with_input, last_words
+from tools.grading.crashes import ended_with_input, failure_lines
 
 JAVA = """\
 Exception in thread "main" java.lang.RuntimeException: could not
@@ -87,7 +87,7 @@ SAYS = {
 @pytest.mark.parametrize("who", SAYS)
 def test_what_tells_is_found(who: str) -> None:
     stderr, told = SAYS[who]
-    assert last_words(stderr.encode()) == told
+    assert failure_lines(stderr.encode()) == told
 
 
 def python(folder: Path, program: str) -> bytes:
@@ -99,7 +99,7 @@ def python(folder: Path, program: str) -> bytes:
 
 def test_the_last_traceback_counts_and_the_last_line_of_the_program_itself(tmp_path: Path) -> None:
     said = python(tmp_path, "import json\ntry:\n    {}['a']\nexcept KeyError:\n    json.loads('{')\n")
-    told, place = last_words(said)
+    told, place = failure_lines(said)
     assert told.startswith("json.decoder.JSONDecodeError: Expecting")
     assert place == 'File "master.py", line 5'
 

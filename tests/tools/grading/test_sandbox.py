@@ -167,10 +167,10 @@ def test_time_in_which_others_have_the_processor_does_not_count() -> None:
         os.sched_setaffinity(0, {min(allowed)})  # the programs inherit it
         os.sched_setaffinity(other.pid, {min(allowed)})
         try:
-            for patience in (0, 1_000):
+            for overtime in (0, 1_000):
                 with Workers(1) as workers:
                     command = (sys.executable, "-c", BUSY.format(seconds=0.7))
-                    limits = Limits(seconds=1, patience=patience)
+                    limits = Limits(seconds=1, overtime=overtime)
                     ((_, ran),) = workers.run([Job(None, command, None, None, Input(()), limits)])
                     ended.append((ran.ending, ran.stdout))
         finally:

@@ -1,0 +1,83 @@
+"""Builds the zip file that a teacher uploads to Gradescope.
+
+The allowed outputs and their explanations are computed beforehand, on the teacher's machine, so the autograder needs
+only the standard library and spends its time on the submission.
+"""
+
+from __future__ import annotations
+
+import json
+import zipfile
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+from tools.grading.case import Case, Rules
+from tools.grading.gradescope.autograder import PREPARED
+from tools.grading.sandbox import Limits
+from tools.grading.workers import ROOT
+
+_MODULES = ("tools/grading/**/*.py", "formats/text.py", "formats/limits.py")
+
+_EPOCH = (1980, 1, 1, 0, 0, 0)
+"""The timestamp of every entry, so that the same tests produce the same bytes."""
+
+_TIME_BUDGET = 0.9
+"""The fraction of Gradescope's timeout that the build and the tests may use."""
+
+
+def time_for_tests(total: float, rules: Iterable[Rules]) -> float:
+    """Return how many of Gradescope's *total* seconds remain after the longest build that *rules* allow."""
+    return _TIME_BUDGET * total - max((rule.build_timeout for rule in rules if rule.build), default=0.0)
+
+
+def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float]:
+    """Scale the timeouts down until they add up to at most *seconds*. Return the cases and the scale factor."""
+    total = sum(case.settings.timeout * case.settings.runs for case in cases)
+    if total <= seconds:
+        return list(cases), 1.0
+    factor = seconds / total
+    scaled = [
+        replace(case, settings=replace(case.settings, timeout=round(case.settings.timeout * factor, 3)))
+        for case in cases
+    ]
+    return scaled, factor
+
+
+def pack(
+    path: Path,
+    cases: Sequence[Case],
+    rules: Rules,
+    exceptions: Mapping[str, Mapping[str, Any]],
+    limits: Limits,
+    requirements: bytes | None = None,
+) -> None:
+    """Write the zip file. Raises OSError.
+
+    *exceptions* overrides *rules* for individual students, by name or email address. *requirements* is a pip
+    requirements file with the packages that submissions may import.
+    """
+    prepared: dict[str, Any] = {
+        "cases": [case.plain() for case in cases],
+        "rules": asdict(rules),
+        "exceptions": exceptions,
+        "limits": limits._asdict(),
+    }
+    with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
+        for name in ("setup.sh", "run_autograder"):
+            _add(archive, name, Path(__file__).with_name(name).read_bytes(), 0o755)
+        for package in ("tools", "formats"):
+            _add(archive, f"{package}/__init__.py", b"", 0o644)
+        for module in sorted(module for pattern in _MODULES for module in ROOT.glob(pattern)):
+            _add(archive, str(module.relative_to(ROOT)), module.read_bytes(), 0o644)
+        if requirements is not None:
+            _add(archive, "requirements.txt", requirements, 0o600)
+        _add(archive, PREPARED, json.dumps(prepared, indent=1).encode(), 0o600)
+
+
+def _add(archive: zipfile.ZipFile, name: str, data: bytes, mode: int) -> None:
+    entry = zipfile.ZipInfo(name, _EPOCH)
+    entry.external_attr = (0o100000 | mode) << 16
+    entry.compress_type = zipfile.ZIP_DEFLATED
+    archive.writestr(entry, data)
