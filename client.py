@@ -104,7 +104,8 @@ class _Client(transport.Service):
         *members*: how many clients have a part there. *keys* and *rest*: see `messages.Columns`. Returns the answers to
         the gets as they come from the server, or None if nothing was carried out or the server was lost.
         """
-        (server,) = self._session.connections
+        # The master still counts a lost server as running, and this client must choose the same server as the master.
+        server = next(one for one in self._session.connections if one in self._addresses or one in self._lost)
         self._part = SubBatch(self._session, keys, rest)
         gets = None
         try:
@@ -118,7 +119,7 @@ class _Client(transport.Service):
             pass  # the group is given up; when each command is carried out alone, its error gives the reason
         except transport.CallError as failure:
             self._lose(server, _how(failure))
-        return gets, tuple(self._lost.items())
+        return gets, ((server, self._lost[server]),) if server in self._lost else ()
 
     def _trace_batch(self, server: int, gets: bytes) -> None:
         values, timestamps = msgpack.unpackb(self._part.columns.rest)
@@ -134,6 +135,11 @@ class _Client(transport.Service):
         *operations, outcomes = columns
         packed = msgpack.packb(list(zip(*operations, strict=True)))
         tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes))
+
+    def exposed_versions(self, keys: tuple[bytes, ...] | None) -> bytes:
+        """Return the result of `Session.versions`, packed."""
+        packed: bytes = msgpack.packb(self._session.versions(keys))
+        return packed
 
     def exposed_undo_batch(self) -> None:
         """Forget what the last group has brought, since its server was lost before all clients had an answer."""

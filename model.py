@@ -94,7 +94,7 @@ def unpack_delta(delta: bytes, from_disk: bool = False) -> tuple[list[Write], Co
     if not from_disk:
         check_bytes([write.key for write in writes], MAX_KEY)
         check_bytes([write.value for write in writes], MAX_VALUE)
-        check_versions([write.version for write in writes])
+        check_versions([write[2:] for write in writes])
         if not _is_context(context):
             raise ValueError("not a context")
     return writes, Context.from_wire(context) if context else None
@@ -363,4 +363,4 @@ def seen_after(seen: Version | None, version: Version) -> Version:
     if seen is None or seen == version:
         return version
     largest = max(seen, version)
-    return *largest[:4], past_to_wire(clock_of(seen).merge(clock_of(version)), dot_of(largest))
+    return Version(*largest[:4], past_to_wire(clock_of(seen).merge(clock_of(version)), dot_of(largest)))

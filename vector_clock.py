@@ -207,12 +207,20 @@ def _pruned(entries: tuple[Dot, ...]) -> tuple[Dot, ...]:
 
 # -- versions ----------------------------------------------------------------------------------------------
 
-Version = tuple[int, int, int, int, tuple[int, ...]]
-"""The version of a write: timestamp, server, incarnation, counter, past. Compare versions as a whole.
 
-What a session has seen of a key has this form, too: the largest version that it has seen, with the merged clocks of all
-of them as its past.
-"""
+class Version(NamedTuple):
+    """The version of a write. Versions compare as tuples, and the larger one wins.
+
+    A session uses the same type to remember a key: the largest version that it has seen, with the merged clocks of all
+    versions that it has seen as `past`.
+    """
+
+    timestamp: int
+    server: int
+    incarnation: int
+    counter: int
+    past: tuple[int, ...]
+    """The vector clock in wire form, or () if its only entry is the write's own dot."""
 
 
 def dot_of(version: Version) -> Dot:
@@ -274,7 +282,7 @@ class Context:
         if counter == known + 1:
             self.vector[replica] = counter
             if replica in self.cloud:
-                self._close_up(replica)
+                self._compact(replica)
         elif counter > known:
             self.cloud.setdefault(replica, set()).add(counter)
 
@@ -285,20 +293,19 @@ class Context:
                 self.vector[replica] = counter
         for replica, counters in other.cloud.items():
             self.cloud.setdefault(replica, set()).update(counters)
-        for replica in list(self.cloud):
-            self._close_up(replica)
+        for replica, counters in list(self.cloud.items()):
+            known = self.vector.get(replica, 0)
+            if known and (replica in other.vector or replica in other.cloud):
+                self.cloud[replica] = {counter for counter in counters if counter > known}
+            self._compact(replica)
 
-    def _close_up(self, replica: Replica) -> None:
-        """Move the dots of the cloud that follow the vector without a gap into it, and drop those that it covers."""
-        counter, dots = self.vector.get(replica, 0), self.cloud[replica]
-        while counter + 1 in dots:
-            counter += 1
-        if counter:
+    def _compact(self, replica: Replica) -> None:
+        """Move the dots that continue the version vector out of the cloud, in time proportional to their number."""
+        cloud = self.cloud[replica]
+        while (counter := self.vector.get(replica, 0) + 1) in cloud:
+            cloud.remove(counter)
             self.vector[replica] = counter
-        rest = {dot for dot in dots if dot > counter}
-        if rest:
-            self.cloud[replica] = rest
-        else:
+        if not cloud:
             del self.cloud[replica]
 
     def to_wire(self) -> list[Any]:

@@ -32,8 +32,8 @@ from control.membership import ClientEntry, Membership, Overview, ServerEntry
 from control.run_directory import RunDirectory
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
-from control.supervisor import BatchCalls, Supervisor
-from formats.limits import client_silent_seconds
+from control.supervisor import BatchCalls, Supervisor, gather, send
+from formats.limits import PROBE_SECONDS, client_silent_seconds
 from formats.messages import (
     Command,
     Done,
@@ -47,11 +47,10 @@ from formats.messages import (
     outcome_from_wire,
 )
 from formats.wal import StorageError
-from protocol import batch
 from protocol.batch import Batch
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
-from vector_clock import Context, HybridClock
+from vector_clock import Context, HybridClock, Version
 
 
 class Cluster:
@@ -282,22 +281,29 @@ class Cluster:
 
     # -- groups --------------------------------------------------------------------------------------------
 
-    def can_batch(self, ident: int) -> bool:
-        """Whether a client's puts and gets may be under way with others (`batch.can_batch`)."""
-        client = self._members.clients.get(ident)
-        if client is None or client.remote is None:
-            return False
+    def new_batch(self) -> Batch:
+        """Return an empty batch that knows which commands it can accept."""
+        return Batch(self._batch_servers)
+
+    def _batch_servers(self, client_id: int) -> list[int]:
+        """Return a client's running servers in order, or none if its commands must run alone."""
+        client = self._members.clients.get(client_id)
+        if client is None or not client.running:
+            return []
         shapes = self._members.shapes
-        if shapes is not None and shapes.has_shape(ident, client.connections):
-            return False  # one slow client would keep all others waiting
-        return batch.can_batch(client.connections, lambda server: self._members.servers[server].running)
+        if shapes is not None and shapes.has_shape(client_id, client.connections):
+            return []  # one slow client would keep all the others waiting
+        return [server for server in client.connections if self._members.servers[server].running]
+
+    def can_batch(self, client_id: int) -> bool:  # ALIAS
+        return len(self._batch_servers(client_id)) == 1  # ALIAS
 
     def start_batch(self, group: Batch) -> bool:
         """Start a group of clients that may all take part. Does not wait; `finish_batch` does.
 
         Returns False if that can't be done, since a client or a server has died; then nothing has been started.
         """
-        if not all(map(self.can_batch, group.parts)):
+        if not all(map(self._batch_servers, group.parts)):
             return False
         try:
             first = self._clock.next(group.size)
@@ -306,7 +312,7 @@ class Cluster:
             return False
         tracing.event("issued", timestamps=list(range(first, first + group.size)))
         self._batch_calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
-        server_of = {ident: self._members.clients[ident].connections[0] for ident in group.parts}
+        server_of = {ident: self._batch_servers(ident)[0] for ident in group.parts}
         group.start(self._batch_calls, number, first, server_of)
         return True
 
@@ -414,12 +420,27 @@ class Cluster:
             found[ident] = next(((value, timestamp) for _, value, timestamp in entries), None)
         return found
 
+    def sessions(self, keys: Mapping[int, tuple[bytes, ...] | None]) -> dict[int, list[tuple[bytes, Version]]]:
+        """Return the versions that clients have seen. *keys* maps each client to the keys of interest (None for all).
+
+        A client that is dead or does not answer within `PROBE_SECONDS` is left out, and is not killed.
+        """
+        clients = [client for client in self._members.clients.values() if client.id in keys]
+        sent = send({client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote})
+        return {
+            client_id: [(key, Version(*version)) for key, version in msgpack.unpackb(packed, use_list=False)]
+            for client_id, packed in gather(sent, time.monotonic() + PROBE_SECONDS).answers.items()
+        }
+
     @property
     def gossips(self) -> bool:
         """Whether updates move although no command has been given."""
         return self._settings.gossip_interval > 0
 
-    def news(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:
+    def news(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:  # ALIAS
+        return {s: (c, [r[:4] for r in rows]) for s, (c, rows) in self.changes_since(known, longest).items()}  # ALIAS
+
+    def changes_since(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:
         """What stands in running servers beyond what is *known* of each, which is a packed context.
 
         Returns the context of each server that answers, and its writes (`messages.brief_chunks`, with *longest*).

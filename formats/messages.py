@@ -85,7 +85,7 @@ class Write(NamedTuple):
     @property
     def version(self) -> Version:
         """What is compared with the versions of other writes to the key: all but the key and the value."""
-        return self[2:]
+        return Version._make(self[2:])
 
     @property
     def size(self) -> int:
@@ -138,6 +138,7 @@ class Columns(NamedTuple):
         check_bytes([value for value in values if value is not None], MAX_VALUE)
         check_numbers(timestamps)
         check_versions([version for version in seen if version is not None])
+        seen = [version and Version._make(version) for version in seen]
         return list(map(Operation._make, zip(keys, values, timestamps, seen, [session] * len(keys), strict=True)))
 
 
@@ -267,7 +268,9 @@ def dated_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
 def brief_chunks(writes: Iterable[Write], longest: int) -> Iterator[bytes]:
     """These writes with values cut to *longest* bytes: packed lists `[[key, value, timestamp, whole size], …]`."""
     for piece in in_chunks(writes):
-        yield msgpack.packb([[key, value[:longest], stamp, len(value)] for key, value, stamp, *_ in piece])
+        yield msgpack.packb(
+            [(write.key, write.value[:longest], write.timestamp, len(write.value), write.version) for write in piece]
+        )
 
 
 def in_chunks(writes: Iterable[Write]) -> Iterator[list[Write]]:

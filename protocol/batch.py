@@ -271,7 +271,11 @@ class Batch:
     Its methods block as long as those of the `Calls` that they are given.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, servers_of: Callable[[int], Sequence[int]] = lambda _: ()) -> None:
+        """*servers_of* returns a client's running servers in order, or none if the client must not be batched."""
+        self._servers_of = servers_of
+        self._server_counts: dict[int, int] = {}  # client -> the number of its running servers
+        self._may_fail_over = False
         self.parts: dict[int, GatheredSubBatch] = {}
         """By client."""
         self.size = 0
@@ -285,11 +289,21 @@ class Batch:
         self._first = 0  # the timestamp of the first command; those of the others follow
         self._server_of: Mapping[int, int] = {}
 
+    def accepts(self, client: int, is_get: bool) -> bool:
+        """Return whether a put or get of this client may be added next (rule 2 above)."""
+        servers = self._server_counts.get(client)
+        if servers is None:
+            servers = self._server_counts[client] = len(self._servers_of(client))
+        if is_get:
+            return servers == 1 and not self._may_fail_over
+        return servers > 0
+
     def add(self, client: int, key: bytes, value: bytes | None) -> None:
         """Add a put of a client, or a get where *value* is None."""
         part = self.parts.get(client)
         if part is None:
             part = self.parts[client] = GatheredSubBatch([], [], [])
+            self._may_fail_over |= len(self._servers_of(client)) > 1
         part.keys.append(key)
         part.values.append(value)
         part.places.append(self.size)

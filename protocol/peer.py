@@ -59,7 +59,7 @@ the replica before.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from formats import validation
@@ -198,6 +198,9 @@ class Peer:
         self._timer = GossipTimer(gossip_interval)
         self._ahead: set[int] = set()  # neighbours that have shown that they know something more than this server
         self._failed: set[int] = set()  # neighbours with which the last exchange has failed
+        self.first_contacts: set[int] = set()
+        """The tree neighbours at the time of the join, until the first gossip round contacts them."""
+        self._last_put = 0  # the timestamp of the last put that this server accepted
         self._may_have_news: set[int] = set()  # neighbours of both kinds whose turn has come, but not yet the exchange
         self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows, or will ask for
 
@@ -219,15 +222,21 @@ class Peer:
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def execute(self, operations: Iterable[Operation], now: float, group: int | None = None) -> Decision:
+    def execute(self, operations: Sequence[Operation], now: float, group: int | None = None) -> Decision:
         """Carry out operations in order, with one append to the log; returns what has come of them.
 
         *group*: the number of the group that they belong to. Raises what the log raises; then nothing has changed.
         """
+        first = operations[0]
+        if first.value is not None and first.timestamp < self._last_put:
+            # This put has failed over from a batch, and arrives after later puts. The next dot would claim that it
+            # happened after them, so it starts a new incarnation, named by its own unique timestamp.
+            self.model.replica = Replica(self.router.server, first.timestamp)
         decision = self.model.decide(operations)
         if decision.writes:
             self._log.append(pack_delta(decision.writes), self.model, group)
             self.model.take(decision)
+            self._last_put = decision.writes[-1].timestamp
             self._note_news(now)
         self._ends_with_batch = group is not None and bool(decision.writes)
         return decision
@@ -258,6 +267,8 @@ class Peer:
         """
         has_just_started = not self.router.links.number
         if self.router.links.learn(entries):
+            if has_just_started and self._gossips:
+                self.first_contacts = self.router.tree_neighbours()
             if has_just_started or self.model.largest_timestamp:
                 self._note_news(now)
             for neighbour, link in [*self._links.items()]:
@@ -371,7 +382,8 @@ class Peer:
         due = self._timer.due()
         if due is not None and due <= now:
             self._timer.clear()
-            found = self.router.tree_neighbours()
+            found = self.router.tree_neighbours() | self.first_contacts
+            self.first_contacts = set()
             failed, self._failed = self._failed, set()
         ahead, self._ahead = self._ahead, set()
         self._may_have_news |= ahead | failed

@@ -88,6 +88,10 @@ class Session:
         """What the session has seen of *key*; None if it has neither read a value of the key nor written one."""
         return self._seen.get(key)
 
+    def versions(self, keys: Iterable[bytes] | None) -> list[tuple[bytes, Version]]:
+        """Return the version that the session has seen of each of these keys, or of all keys. Omit unseen keys."""
+        return [(key, seen) for key in (self._seen if keys is None else keys) if (seen := self.seen(key))]
+
     def saw(self, keys: Iterable[bytes], versions: Iterable[Version | None]) -> None:
         """Note what the session has seen of these keys, as a server says."""
         self._seen.update(zip(keys, versions, strict=True))

@@ -189,7 +189,7 @@ class Exchanges:
                 exchange.receive(answer, time.monotonic())
                 self._appended()
                 if tracing.on and answer is not None and answer.pull is not None and answer.writes:
-                    tracing.event("learnt", neighbour=exchange.neighbour, delta=answer.pull[0])
+                    tracing.event("learnt", neighbour=exchange.neighbour, delta=answer.pull[0], context=asked[5][0])
             yield AT_ONCE
 
     def _send(self, lane: LinkChannel, losses: int) -> Delivery:
