@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
-from tools.grading.feedback import explain
+from tools.grading.explain import explain
 from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests
 from tools.grading.reporters import printable
 from tools.grading.sandbox import Limits

@@ -28,7 +28,8 @@ from typing import Any
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
 from tools.grading.case import Case
-from tools.grading.feedback import explain, write_pages
+from tools.grading.explain import explain
+from tools.grading.feedback import write_pages
 from tools.grading.reporters import FORMATS, printable, text, write
 from tools.grading.sandbox import Limits, why_not_as
 from tools.grading.scoring import Grader, SubmissionResult, collect, points_of

@@ -8,10 +8,11 @@ from __future__ import annotations
 from random import Random
 
 from control.grammar import parse
-from tools.grading.case import Case, Question, Settings
+from tools.grading.case import Case, Question
 from tools.grading.expected import allowed
+from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import RunResult
-from tools.grading.scoring import Mark, mark
+from tools.grading.settings import Settings
 
 SCRIPT = b"""\
 joinServer 0

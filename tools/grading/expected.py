@@ -41,8 +41,10 @@ from typing import NamedTuple
 
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize, make_plan
 from router import components
-from tools.grading.case import CONFLICTS, ERRORS, Allowed, Question, Step, to_text
+from tools.grading.allowed import Allowed, Step
+from tools.grading.case import ERRORS, Question, to_text
 from tools.grading.matching import match, read_lines, with_keys
+from tools.grading.settings import CONFLICTS
 
 MAX_CASES = 200_000
 """How many cases are followed for all keys of a script; that takes some seconds."""

@@ -34,7 +34,8 @@ from heapq import heapify, heappop, heappush
 from itertools import accumulate, count
 from typing import Any, NamedTuple
 
-from tools.grading.case import Allowed, Line, Question, from_text, to_text
+from tools.grading.allowed import Allowed
+from tools.grading.case import Line, Question, from_text, to_text
 
 _FEW = 30
 """How many ways are followed at first; if that isn't enough, ten times as many."""

@@ -18,7 +18,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from tools.grading.case import Case
-from tools.grading.scoring import NOTHING, CaseResult, Difference, SubmissionResult, points_of
+from tools.grading.marking import NOTHING, Difference
+from tools.grading.scoring import CaseResult, SubmissionResult, points_of
 
 FORMATS = {
     "json": "all results, for programs",

@@ -23,9 +23,9 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from tools.grading.case import Rules
 from tools.grading.crashes import failure_lines
 from tools.grading.sandbox import Input, Limits, RunResult
+from tools.grading.settings import Rules
 from tools.grading.workers import ROOT, Job, Workers
 
 T = TypeVar("T")

@@ -21,8 +21,9 @@ from typing import Any, NamedTuple
 
 from control.grammar import CommandError, parse
 from formats.text import NotTextError, clean, unseen
-from tools.grading.case import Case, Question, Rules, SettingError, SettingsFile, composed, read_tables, start_file
+from tools.grading.case import Case, Question
 from tools.grading.expected import ExpectationError, allowed, allowed_by_output
+from tools.grading.settings import Rules, SettingError, SettingsFile, composed, read_tables, start_file
 
 FILE = "tests.toml"
 SUFFIXES = (".txt", ".in", ".kvs", ".script", "")

@@ -13,10 +13,12 @@ from support.every import every_output_of_any_order
 
 from checking.outcomes.analysis import outcomes
 from tools.grading import expected
-from tools.grading.case import CONFLICTS, Allowed, Case
+from tools.grading.allowed import Allowed
+from tools.grading.case import Case
 from tools.grading.expected import ExpectationError, allowed, allowed_by_output
+from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import RunResult
-from tools.grading.scoring import Mark, mark
+from tools.grading.settings import CONFLICTS
 
 PEERS = Path(__file__).resolve().parents[2] / "support" / "peers"
 

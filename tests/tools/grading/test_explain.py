@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tools.grading.feedback import explain
+from tools.grading.explain import explain
+from tools.grading.marking import mark
 from tools.grading.sandbox import RunResult
-from tools.grading.scoring import mark
 from tools.grading.suite import read_suite
 
 SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"

@@ -19,7 +19,7 @@ from xml.etree import ElementTree
 import pytest
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
-from tools.grading.case import Allowed
+from tools.grading.allowed import Allowed
 from tools.grading.isolation import _LISTS_CHILDREN, descendants
 from tools.grading.suite import SuiteError, read_suite
 

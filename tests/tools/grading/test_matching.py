@@ -13,10 +13,11 @@ from hypothesis import strategies as st
 from support.cases import RIGHT, SCRIPT, case, marked, small_script, wrong_lines
 
 from checking.outcomes.analysis import outcomes
-from tools.grading.case import Case, SettingError, Settings
+from tools.grading.case import Case
+from tools.grading.marking import Mark, mark
 from tools.grading.matching import match, read_lines, with_keys
 from tools.grading.sandbox import RunResult
-from tools.grading.scoring import Mark, mark
+from tools.grading.settings import SettingError, Settings
 
 STARTS = b"joinServer 0\njoinClient 5 0\nput 5 a x"
 """A script that asks nothing."""

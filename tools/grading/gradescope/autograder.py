@@ -17,10 +17,11 @@ import unicodedata
 from pathlib import Path
 from typing import Any
 
-from tools.grading.case import Case, Rules
+from tools.grading.case import Case
 from tools.grading.reporters import mistakes, printable, summary
 from tools.grading.sandbox import Limits
 from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect
+from tools.grading.settings import Rules
 from tools.grading.submissions import Submission, choose_python, prepare
 from tools.grading.workers import Workers
 

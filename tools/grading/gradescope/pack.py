@@ -13,9 +13,10 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from tools.grading.case import Case, Rules
+from tools.grading.case import Case
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.sandbox import Limits
+from tools.grading.settings import Rules
 from tools.grading.workers import ROOT
 
 _MODULES = ("tools/grading/**/*.py", "formats/text.py", "formats/limits.py")
