@@ -1,4 +1,4 @@
-"""Daadkvs from Python: a cluster in a process of its own, each command a method.
+"""The Python API of Daadkvs: start a cluster and call its commands as methods.
 
     with Run(gossip_interval=0) as run:
         run.join_server(0)
@@ -6,48 +6,80 @@
         run.put(5, "colour", "red")
         run.get(5, "colour").value      # 'red'
 
-May live here: a client of `master.py --json` (docs/json.md), which needs only Python, and its face for notebooks. May
-not: anything of the other rooms, so that it works in every interpreter; slow imports.
+This module imports only the standard library. The rest of Daadkvs runs in child processes, so its module names (client,
+server, model) can't clash with the caller's.
 """
 
+from __future__ import annotations
+
+import html
+import importlib.util
+import json
+import operator
 import os
+import re
 import select
+import signal
+import subprocess
 import sys
 import threading
 import weakref
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, SupportsIndex
 
-if sys.version_info < (3, 11):  # noqa: UP036 - whoever imports this may have any Python
+if sys.version_info < (3, 11):  # noqa: UP036 - the importing interpreter may be older
     raise ImportError("Daadkvs needs Python 3.11 or later")
-if TYPE_CHECKING:  # what stands in quotes below; all other annotations are evaluated, since text would be compiled
-    from pathlib import Path
+if TYPE_CHECKING:
     from typing import Self
 
 __all__ = [
-    *("Answer", "Client", "DaadkvsError", "Diagram", "Event", "Run", "Server", "Status", "Stores", "Text", "Uncertain")
+    "Answer",
+    "Client",
+    "DaadkvsError",
+    "Diagram",
+    "Event",
+    "Outcomes",
+    "Run",
+    "Server",
+    "Status",
+    "Stores",
+    "Text",
+    "Uncertain",
+    "outcomes",
 ]
 
-Text = str | bytes  # a key or a value: str where it is UTF-8, else bytes
+Text = str | bytes
+"""A key or value. Results are `str` if they are valid UTF-8, and `bytes` otherwise."""
 
-END_SECONDS = 10.0  # how long a master may take to end before it is killed
+END_SECONDS = 10.0
+"""How long a master may take to shut down before it is killed."""
+
+_READ_BYTES = 64 << 10
+
+_HERE = os.path.dirname(os.path.realpath(__file__))
+_INSTALLED_APP = os.path.join(_HERE, "daadkvs", "app")
+_APP = _INSTALLED_APP if os.path.isdir(_INSTALLED_APP) else _HERE
+"""The directory that contains master.py."""
+
+
+# -- results and errors ------------------------------------------------------------------------------------
 
 
 class DaadkvsError(Exception):
-    """A command could not be carried out, in the master's words, and the state is as it was; or there is no run."""
+    """A command failed and changed nothing, or the master is not running."""
 
-    def __init__(self, text: str, answers: "list[Answer] | None" = None) -> None:
+    def __init__(self, text: str, answers: list[Answer] | None = None) -> None:
         super().__init__(text)
         self.answers = answers or []
-        """The answers so far: one for a command, and one for each line of a script."""
+        """The answer to the failed command, or the answers to all commands of a script."""
 
 
 class Uncertain(DaadkvsError):
-    """Nobody knows whether a command was carried out: a put's value may stand later."""
+    """A put may or may not have been executed. Its value may still appear later."""
 
 
 class Event(NamedTuple):
-    """Something that has happened by itself: a process has "died", or there is a "warning"."""
+    """An asynchronous notification. Its `type` is "died" or "warning"."""
 
     type: str
     text: str
@@ -55,68 +87,79 @@ class Event(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """What has come of one command.
-
-    `command` is its line, and `line` that line's number in the run; `type` is "ok", "error" or "uncertain". `value` is
-    what a get has read; `error` is "ERR_KEY" or "ERR_DEP" for a get without a value, the master's text where `type`
-    isn't "ok", and else None; `why` says in sentences why it is ERR_DEP. `server` has answered (None for ERR_DEP, where
-    all have been asked); `timestamp` is that of the version, in microseconds; `store` is what a printStore has printed.
-    It took `seconds` in the cluster, `events` were noticed meanwhile, and `json` is the master's object (docs/json.md).
-    """
+    """The result of one command."""
 
     command: str
+    """The line that was sent to the master."""
     type: str
+    """One of "ok", "error" and "uncertain"."""
     value: Text | None
+    """The value that a get read."""
     error: str | None
+    """The master's message if `type` is not "ok"; "ERR_KEY" or "ERR_DEP" for a get without a value."""
     why: tuple[str, ...]
+    """Sentences that explain an ERR_DEP."""
     server: int | None
+    """The server that answered. None for ERR_DEP, because all of the client's servers were asked."""
     timestamp: int | None
+    """The timestamp of the version that was read or written, in microseconds."""
     store: dict[Text, Text] | None
+    """The result of a printStore."""
     seconds: float
+    """How long the command took in the cluster."""
     events: tuple[Event, ...]
+    """Deaths and warnings that were noticed during the command."""
     line: int
+    """The line number within the run."""
     json: dict[str, Any]
+    """The master's complete reply."""
 
     def __repr__(self) -> str:
-        shown = [f"{name}={value!r}" for name, value in self._asdict().items() if name != "json" and value]
-        return f"Answer({', '.join(shown)})"
+        fields = [f"{name}={value!r}" for name, value in self._asdict().items() if name != "json" and value]
+        return f"Answer({', '.join(fields)})"
 
     @property
     def raw(self) -> bytes | None:
-        """The value as bytes, whether it is UTF-8 or not."""
+        """The value as bytes."""
         return self.value.encode() if isinstance(self.value, str) else self.value
 
 
 class Stores(dict[int, dict[Text, Text]]):
-    """What stands in each running server, by key."""
+    """The store of each running server, by server id. Notebooks display it as a table."""
 
     def to_pandas(self) -> Any:
-        """A pandas.DataFrame: a row for each key, a column for each server. Raises ImportError without pandas."""
+        """Return a DataFrame with a row per key and a column per server. Raises ImportError without pandas."""
         from pandas import DataFrame
 
-        heads, keys, rows = self._table()
-        return DataFrame(rows, index=keys, columns=heads, dtype=object)
+        rows = self._rows()
+        return DataFrame(list(rows.values()), index=list(rows), columns=self._headings(), dtype=object)
 
-    def _table(self) -> tuple[list[str], list[Text], list[list[Text | None]]]:
-        keys = sorted({key for store in self.values() for key in store}, key=_bytes)
-        return [f"server {server}" for server in self], keys, [[one.get(key) for one in self.values()] for key in keys]
+    def _headings(self) -> list[str]:
+        return [f"server {server_id}" for server_id in self]
+
+    def _rows(self) -> dict[Text, list[Text | None]]:
+        keys = sorted({key for store in self.values() for key in store}, key=_to_bytes)
+        return {key: [store.get(key) for store in self.values()] for key in keys}
 
     def _repr_html_(self) -> str:
-        from html import escape
+        header = _html_row("th", ["key", *self._headings()])
+        body = "".join(_html_row("td", [key, *values]) for key, values in self._rows().items())
+        return f"<table>{header}{body}</table>"
 
-        def row(kind: str, cells: list[Any]) -> str:
-            shown = ("" if cell is None else cell if isinstance(cell, str) else repr(cell) for cell in cells)
-            return f"<tr>{''.join(f'<{kind}>{escape(cell)}</{kind}>' for cell in shown)}</tr>"
 
-        heads, keys, rows = self._table()
-        lines = [row("td", [key, *cells]) for key, cells in zip(keys, rows, strict=True)]
-        return f"<table>{row('th', ['key', *heads])}{''.join(lines)}</table>"
+def _html_row(tag: str, values: list[Text | None]) -> str:
+    cells = []
+    for value in values:
+        text = repr(value) if isinstance(value, bytes) else value or ""
+        cells.append(f"<{tag}>{html.escape(text)}</{tag}>")
+    return f"<tr>{''.join(cells)}</tr>"
 
 
 class Server(NamedTuple):
-    """A server: its process (None where it is killed), its neighbours, and how many writes have not reached it yet.
+    """A server's process id (None if it was killed), its neighbours, and how many writes it is missing.
 
-    Those are two numbers, of writes that others of its partition know of and of the rest; None where it is silent.
+    `lacks` counts the missing writes that are available in its own partition, and those that exist only elsewhere. It
+    is None if the server is unresponsive.
     """
 
     pid: int | None
@@ -125,14 +168,14 @@ class Server(NamedTuple):
 
 
 class Client(NamedTuple):
-    """A client: its process, None where it has died, and its connections in order."""
+    """A client's process id (None if it died), and its servers in the order in which it tries them."""
 
     pid: int | None
     connections: tuple[int, ...]
 
 
 class Status(NamedTuple):
-    """What there is, by id. The running servers of a partition can reach each other."""
+    """The servers and clients by id. A partition is a list of running servers that can reach each other."""
 
     servers: dict[int, Server]
     partitions: list[list[int]]
@@ -140,7 +183,7 @@ class Status(NamedTuple):
 
 
 class Diagram(NamedTuple):
-    """The space-time diagram of a run, as a picture; a notebook shows it in place."""
+    """The space-time diagram of a run. Notebooks display it inline."""
 
     svg: str
 
@@ -148,353 +191,524 @@ class Diagram(NamedTuple):
         return f'<div style="overflow: auto; max-height: 40em">{self.svg}</div>'
 
 
-class Run:
-    """A cluster, from its start to `close`. Every method blocks until its command is done.
+# -- running a cluster -------------------------------------------------------------------------------------
 
-    Each raises DaadkvsError where the command is an error, and Uncertain where nobody knows; `ERR_KEY` and `ERR_DEP`
-    are answers. Ids are numbers, keys and values str or bytes.
+
+class Run:
+    """A running cluster. Every method blocks until its command has finished.
+
+    A command raises DaadkvsError if it fails, or Uncertain if its effect is unknown. `ERR_KEY` and `ERR_DEP` are
+    answers, not exceptions. Ids are integers of any type; keys and values are `str` or `bytes`.
     """
 
     def __init__(
         self,
         *options: str,
-        gossip_interval: "float | None" = None,
-        data_dir: "str | Path | None" = None,
+        gossip_interval: float | None = None,
+        data_dir: str | os.PathLike[str] | None = None,
         trace: bool = True,
     ) -> None:
-        """Start one, without servers. *options* are others of ./master's, such as "--timeout=2" or "--fsync=always".
+        """Start an empty cluster. Raises DaadkvsError.
 
-        *trace*: record what every process does, for `history`, `report` and `diagram`. Raises DaadkvsError.
+        *options* are passed to the master, for example "--timeout=2" or "--fsync=always". *trace* records the run,
+        which `history`, `report` and `diagram` require.
         """
-        chosen = [] if gossip_interval is None else [f"--gossip-interval={gossip_interval}"]
-        chosen += [] if data_dir is None else [f"--data-dir={os.path.abspath(data_dir)}"]
-        self._talk = _Talk([*chosen, *(["--record"] if trace else []), *options])
-        self._end = weakref.finalize(self, self._talk.close)
-        begun = self._talk.ask(b"", 1)[0]
-        self.version: str = begun["version"]
-        self.pid: int = self._talk.process.pid  # the master's
-        self._trace, self._history = begun.get("trace"), begun.get("history")
-        self.events: list[Event] = []  # all that has happened by itself so far: deaths and warnings
+        arguments = []
+        if gossip_interval is not None:
+            arguments.append(f"--gossip-interval={gossip_interval}")
+        if data_dir is not None:
+            arguments.append(f"--data-dir={_absolute_path(data_dir)}")
+        if trace:
+            arguments.append("--record")
+        self._master = _MasterConnection([*arguments, *options])
+        self._finalizer = weakref.finalize(self, self._master.close)
+        header = self._master.request(b"", 1)[0]
+        self._trace = header.get("trace")
+        self._history = header.get("history")
+        self.version: str = header["version"]
+        self.pid: int = self._master.process.pid
+        """The master's process id."""
+        self.events: list[Event] = []
+        """All deaths and warnings so far."""
 
     def close(self) -> None:
-        """End all processes of the run, and remove its files. A command that somebody still waits for is given up."""
-        self._talk.close()
-        self._end()
+        """Stop all processes and remove the temporary files. A command in flight is aborted."""
+        self._master.close()
+        self._finalizer()
 
-    def __enter__(self) -> "Self":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def join_server(self, server: int) -> Answer:
-        """Start a server, or revive it; it is connected to every running server."""
-        return self._do("joinServer", server)
+    def join_server(self, server: SupportsIndex) -> Answer:
+        """Start or restart a server, and link it to every running server."""
+        return self._execute("joinServer", server)
 
-    def kill_server(self, server: int) -> Answer:
-        """Kill a server's process; what it acknowledged stays on its disk."""
-        return self._do("killServer", server)
+    def kill_server(self, server: SupportsIndex) -> Answer:
+        """Kill a server's process. The writes that it acknowledged stay on its disk."""
+        return self._execute("killServer", server)
 
-    def join_client(self, client: int, server: int) -> Answer:
-        """Start a client, or go on with it, and connect it to a server."""
-        return self._do("joinClient", client, server)
+    def join_client(self, client: SupportsIndex, server: SupportsIndex) -> Answer:
+        """Connect a client to a server, starting the client if necessary."""
+        return self._execute("joinClient", client, server)
 
-    def break_connection(self, one: int, other: int) -> Answer:
-        """Cut two servers, or a client and a server, from each other."""
-        return self._do("breakConnection", one, other)
+    def break_connection(self, one: SupportsIndex, other: SupportsIndex) -> Answer:
+        """Disconnect two servers, or a client and a server."""
+        return self._execute("breakConnection", one, other)
 
-    def create_connection(self, one: int, other: int) -> Answer:
+    def create_connection(self, one: SupportsIndex, other: SupportsIndex) -> Answer:
         """Connect two servers, or a client and a server."""
-        return self._do("createConnection", one, other)
+        return self._execute("createConnection", one, other)
 
-    def shape_connection(self, one: int, other: int, delay: str, jitter: str = "0ms", loss: str = "0%") -> Answer:
-        """Delay the messages between two servers, or a client and a server, and lose some: "200ms", "50ms", "10%"."""
-        return self._do("shapeConnection", one, other, f"{delay} {jitter} {loss}")
+    def shape_connection(
+        self, one: SupportsIndex, other: SupportsIndex, delay: str, jitter: str = "0ms", loss: str = "0%"
+    ) -> Answer:
+        """Add delay, jitter and message loss to a connection, for example "200ms", "50ms" and "10%"."""
+        return self._execute("shapeConnection", one, other, f"{delay} {jitter} {loss}")
 
     def stabilize(self) -> Answer:
-        """Return when all servers that can reach each other hold the same store."""
-        return self._do("stabilize")
+        """Wait until all servers that can reach each other hold the same store."""
+        return self._execute("stabilize")
 
-    def print_store(self, server: int) -> Answer:
-        """What stands in a server, in the answer's `store`."""
-        return self._do("printStore", server)
+    def print_store(self, server: SupportsIndex) -> Answer:
+        """Read a server's whole store into the answer's `store`."""
+        return self._execute("printStore", server)
 
-    def put(self, client: int, key: Text, value: Text) -> Answer:
-        """Have a client store a value."""
-        _check(key, value)
-        return self._do("put", client, key, value)
+    def put(self, client: SupportsIndex, key: Text, value: Text) -> Answer:
+        """Write a value through a client. Key and value may be any bytes."""
+        return self._put_or_get("put", client, key=_to_bytes(key), value=_to_bytes(value))
 
-    def get(self, client: int, key: Text) -> Answer:
-        """Have a client read a key: the answer's `value`, or its `error`."""
-        _check(key)
-        return self._do("get", client, key)
+    def get(self, client: SupportsIndex, key: Text) -> Answer:
+        """Read a key through a client. The answer has either a `value` or an `error`."""
+        return self._put_or_get("get", client, key=_to_bytes(key))
 
-    def _do(self, name: str, *words: int | Text) -> Answer:
-        spelled = [b"%d" % word if isinstance(word, int) else _bytes(word) for word in words]
-        return self.command(b" ".join([name.encode(), *spelled]))
+    def _put_or_get(self, name: str, client: SupportsIndex, **data: bytes) -> Answer:
+        """Send a script line if that expresses the key and value exactly, and a JSON object otherwise."""
+        if _fits_on_line(**data):
+            return self._execute(name, client, *data.values())
+        client_id = int(client) if isinstance(client, Text) else operator.index(client)
+        fields = {field: raw.decode("utf-8", "surrogateescape") for field, raw in data.items()}
+        return self.command(json.dumps({"f": name, "ids": [client_id], **fields}))
+
+    def _execute(self, *words: SupportsIndex | Text) -> Answer:
+        encoded = [_to_bytes(word) if isinstance(word, Text) else b"%d" % operator.index(word) for word in words]
+        return self.command(b" ".join(encoded))
 
     def command(self, line: Text) -> Answer:
-        """Carry out one line of a script."""
-        answers = [] if b"\n" in _bytes(line) else self.script(line)
+        """Execute one line of a script."""
+        data = _to_bytes(line)
+        answers = [] if b"\n" in data else self.script(data)
         if not answers:
             raise DaadkvsError(f"this is not one command: {line!r:.80}")
         return answers[0]
 
     def script(self, text: Text, check: bool = True) -> list[Answer]:
-        """Carry out a script as ./master does, several puts and gets at a time: the answers to its commands.
+        """Execute a script, with puts and gets in batches, and return one answer per command.
 
-        With *check*, an error among them is raised when all are done: the first one, with all answers in its `answers`.
+        All lines run even if some fail. With *check*, the first error is then raised, with all answers in `answers`.
         """
-        lines = _bytes(text).removesuffix(b"\n")
-        objects = self._talk.ask(lines + b"\n", lines.count(b"\n") + 1)
-        answers = self._answers(objects)
+        lines = _to_bytes(text)
+        if not lines.endswith(b"\n"):
+            lines += b"\n"
+        answers = self._collect(self._master.request(lines, lines.count(b"\n")))
         failed = next((answer for answer in answers if answer.type != "ok"), None)
         if check and failed is not None:
             name = failed.json.get("f")
-            kind = Uncertain if failed.type == "uncertain" else DaadkvsError
-            raise kind(f"{name}: {failed.error}" if name else f"{failed.error}", answers)
+            error_type = Uncertain if failed.type == "uncertain" else DaadkvsError
+            raise error_type(f"{name}: {failed.error}" if name else f"{failed.error}", answers)
         return answers
 
-    def _answers(self, objects: list[dict[str, Any]]) -> list[Answer]:
+    def _collect(self, messages: list[dict[str, Any]]) -> list[Answer]:
+        """Return the answers among the master's messages, and add the events to `events`."""
         answers: list[Answer] = []
         events: list[Event] = []
-        for found in objects:
-            if _is_event(found):
-                events.append(Event(found["type"], found["error"], tuple(found.get("ids", ()))))
-            elif found["type"] not in ("skipped", "snapshot"):
-                answers.append(_answer(found, tuple(events)))
+        for message in messages:
+            if _is_event(message):
+                events.append(Event(message["type"], message["error"], tuple(message.get("ids", ()))))
+            elif message["type"] not in ("skipped", "snapshot"):
+                answers.append(_to_answer(message, tuple(events)))
                 self.events += events
                 events = []
         self.events += events
         return answers
 
-    def store(self, server: int) -> dict[Text, Text]:
-        """What stands in a server, in the order of the keys' bytes."""
+    def store(self, server: SupportsIndex) -> dict[Text, Text]:
+        """Return a server's store, sorted by the bytes of the keys."""
         return self.print_store(server).store or {}
 
     def stores(self) -> Stores:
-        """What stands in each running server; one after another, while gossip may go on."""
-        return Stores({ident: self.store(ident) for ident, one in self.status().servers.items() if one.pid is not None})
+        """Return the stores of all running servers. They are read one by one, and gossip may run in between."""
+        running = [server_id for server_id, server in self.status().servers.items() if server.pid is not None]
+        return Stores({server_id: self.store(server_id) for server_id in running})
 
     def status(self) -> Status:
-        """Servers, clients and partitions."""
-        found = self._do("status").json["status"]
+        """Return the servers, clients and partitions."""
+        status = self._execute("status").json["status"]
         servers = {}
-        for server in found["servers"]:
-            lacks = server.get("lacks") and (server["lacks"]["here"], server["lacks"]["elsewhere"])
-            servers[server["id"]] = Server(server.get("pid"), tuple(server.get("links", ())), lacks)
-        clients = {one["id"]: Client(one.get("pid"), tuple(one["connections"])) for one in found["clients"]}
-        return Status(servers, found["partitions"], clients)
+        for server in status["servers"]:
+            lacks = server.get("lacks")
+            servers[server["id"]] = Server(
+                pid=server.get("pid"),
+                links=tuple(server.get("links", ())),
+                lacks=(lacks["here"], lacks["elsewhere"]) if lacks else None,
+            )
+        clients = {
+            client["id"]: Client(client.get("pid"), tuple(client["connections"])) for client in status["clients"]
+        }
+        return Status(servers, status["partitions"], clients)
 
     def hosts(self) -> dict[int, str]:
-        """On which other machine each server and client is, by id; empty where all are on this one."""
-        found = self._do("status").json["status"]
-        return {one["id"]: one["host"] for one in (*found["servers"], *found["clients"]) if "host" in one}
+        """Return the host of each server and client by id. The result is empty for a run on one machine."""
+        status = self._execute("status").json["status"]
+        return {node["id"]: node["host"] for node in (*status["servers"], *status["clients"]) if "host" in node}
 
-    def snapshot(self, since: int = 0) -> dict[str, Any]:
-        """What has changed since the snapshot with this number, or all there is (docs/json.md). It notices deaths."""
-        objects = self._talk.ask(b"snapshot %d\n" % since, 1)
-        self._answers(objects)
-        return next(found for found in objects if found["type"] == "snapshot")
+    def snapshot(self, since: SupportsIndex = 0) -> dict[str, Any]:
+        """Return the changes since the snapshot numbered *since*, or the whole state. New deaths go to `events`."""
+        messages = self._master.request(b"snapshot %d\n" % operator.index(since), 1)
+        if errors := self._collect(messages):
+            raise DaadkvsError(f"{errors[0].error}", errors)
+        return next(message for message in messages if message["type"] == "snapshot")
 
     def history(self) -> list[dict[str, Any]]:
-        """What was asked and answered so far, as docs/history.md has it; the first entry tells of the run."""
-        with open(self._recorded(self._history), encoding="ascii") as file:
-            return [self._talk.loads(line) for line in file]
+        """Return the history so far: a header, then an entry for the start and the end of each command."""
+        with open(self._recording(self._history), encoding="ascii") as file:
+            return [json.loads(line) for line in file]
 
-    def report(self, path: "str | Path") -> None:
-        """Make the page that shows what has happened so far (docs/trace.md); any browser opens it."""
-        self._show("-o", os.path.abspath(path))
+    def report(self, path: str | os.PathLike[str]) -> None:
+        """Write an HTML report of the run so far."""
+        self._render("-o", _absolute_path(path))
 
     def diagram(self) -> Diagram:
-        """The space-time diagram of what has happened so far."""
-        return Diagram(self._show("--svg", "-"))
+        """Return the space-time diagram of the run so far."""
+        return Diagram(self._render("--svg", "-"))
 
-    def _show(self, *options: str) -> str:
-        import subprocess
+    def _render(self, *options: str) -> str:
+        result = _run_tool("report.py", self._recording(self._trace), *options)
+        if result.returncode:
+            raise DaadkvsError(_failure_reason("report", result.returncode, result.stderr))
+        return result.stdout.decode()
 
-        command = [*_program("scripts", "report.py"), self._recorded(self._trace), *options]
-        done = subprocess.run(command, capture_output=True, check=False, encoding="utf-8")
-        if done.returncode:
-            raise DaadkvsError(done.stderr.strip().removeprefix("error: "))
-        return done.stdout
-
-    def _recorded(self, path: str | None) -> str:
-        if path is None or not self._end.alive:
-            ended = "the run has ended, and its record is gone with it"
-            raise DaadkvsError("nothing is recorded: Run(trace=True) would" if path is None else ended)
+    def _recording(self, path: str | None) -> str:
+        """Return the path of the trace or history. Raises DaadkvsError if it is not available."""
+        if path is None:
+            raise DaadkvsError("nothing is recorded: use Run(trace=True)")
+        if not self._finalizer.alive:
+            raise DaadkvsError("the run has ended, and its recording was deleted")
         return path
 
 
-def _bytes(text: Text) -> bytes:
-    return text.encode("utf-8", "surrogateescape") if isinstance(text, str) else memoryview(text).tobytes()
+# -- the possible outputs of a script ----------------------------------------------------------------------
 
 
-def _check(key: Text, value: Text = "-") -> None:
-    """Raise DaadkvsError for what a line can't hold, and TypeError for a number."""
-    if isinstance(key, int) or isinstance(value, int):
-        raise TypeError(f"a key and a value are text or bytes, and no numbers: {key!r}, {value!r}")
-    word, rest = _bytes(key), _bytes(value)
-    if not word or set(word) & set(b" \t\n") or word.endswith(b"\r"):
-        raise DaadkvsError(f"a key is one word, without blanks and line ends: {key!r:.80}")
-    if not rest or b"\n" in rest or rest.strip(b" \t") != rest or rest.endswith(b"\r"):
-        raise DaadkvsError(f"a value has no line end in it and no blanks around it, and isn't empty: {value!r:.80}")
+class Outcomes(NamedTuple):
+    """The outputs that a script can produce, depending on the timing of gossip."""
+
+    stdouts: set[bytes]
+    is_always_the_same: bool
+    is_complete: bool
+    """Whether `stdouts` has every possible output. If not, there are `at_least` that many."""
+    at_least: int
+    is_exact: bool
+    """Whether every listed output can occur. False if the data is so large that gossip sends it in chunks."""
+    json: dict[str, Any]
+    """The full result of `daadkvs outcomes --json`, including schedules and errors."""
+
+    def allows(self, stdout: Text) -> bool | None:
+        """Check whether the script can print this. Return None if it is not listed and the list is incomplete."""
+        if _to_bytes(stdout) in self.stdouts:
+            return True
+        return False if self.is_complete else None
 
 
-def _text(spelled: str) -> Text:
-    """A key or a value, from JSON."""
-    raw = spelled.encode("utf-8", "surrogateescape")
+def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
+    """List up to *limit* possible outputs of the text of a script, without running it. Raises DaadkvsError.
+
+    With `deaths=1`, any one server may also crash between two commands.
+    """
+    result = _run_tool("outcomes.py", "--json", f"--limit={limit}", f"--deaths={deaths}", "-", stdin=_to_bytes(script))
+    if result.returncode not in (0, 1) or not result.stdout:  # 1 means that there are several outputs
+        raise DaadkvsError(_failure_reason("outcomes", result.returncode, result.stderr).removeprefix("-: "))
+    analysis = json.loads(result.stdout)
+    return Outcomes(
+        stdouts={_to_bytes(output["stdout"]) for output in analysis["outputs"]},
+        is_always_the_same=analysis["same"],
+        is_complete=analysis["complete"],
+        at_least=analysis["at_least"],
+        is_exact=analysis["exact"],
+        json=analysis,
+    )
+
+
+# -- conversions -------------------------------------------------------------------------------------------
+
+_LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000])[^ \t\n]+")
+"""A key that a script line can hold: one word. Unicode whitespace at its start would count as a separator."""
+
+
+def _fits_on_line(key: bytes, value: bytes | None = None) -> bool:
+    """Check whether the master would read exactly this key and value from a script line."""
+    if not _LINE_KEY.fullmatch(key.decode("utf-8", "surrogateescape")):
+        return False
+    if value is None:
+        return not key.endswith(b"\r")
+    return bool(value) and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t\r"
+
+
+def _to_bytes(text: Text) -> bytes:
+    if isinstance(text, str):
+        return text.encode("utf-8", "surrogateescape")
+    if isinstance(text, bytes | bytearray | memoryview):  # not any buffer: NumPy's numbers are buffers too
+        return bytes(text)
+    raise TypeError(f"expected str or bytes, not {type(text).__name__}")
+
+
+def _from_json(text: str) -> Text:
+    """Convert a key or value from JSON, where lone surrogates represent bytes that are not valid UTF-8."""
+    raw = _to_bytes(text)
     try:
         return raw.decode()
     except UnicodeDecodeError:
         return raw
 
 
-def _is_event(found: dict[str, Any]) -> bool:
-    """Whether this object reports an event, and not the result of a line."""
-    return found["type"] in ("died", "warning") or not ("line" in found or "json" in found or "number" in found)
+def _is_event(message: dict[str, Any]) -> bool:
+    """Check whether a message is unsolicited: neither the header nor the reply to a line."""
+    if message["type"] in ("run", "snapshot"):
+        return False
+    return message["type"] in ("died", "warning") or "line" not in message
 
 
-def _answer(found: dict[str, Any], events: tuple[Event, ...]) -> Answer:
-    get, value = found.get, _text(found["value"]) if "value" in found else None
-    store = {_text(key): _text(value) for key, value in found["store"]} if "store" in found else None
-    error, why, seconds = get("error", get("answer")), tuple(get("why", ())), found["took"] / 1e9
-    said = get("text", ""), found["type"], value, error, why, get("server"), get("timestamp"), store
-    return Answer(*said, seconds, events, found["line"], found)
+def _to_answer(message: dict[str, Any], events: tuple[Event, ...]) -> Answer:
+    store = None
+    if "store" in message:
+        store = {_from_json(key): _from_json(value) for key, value in message["store"]}
+    return Answer(
+        command=message.get("text", ""),
+        type=message["type"],
+        value=_from_json(message["value"]) if "value" in message else None,
+        error=message.get("error", message.get("answer")),
+        why=tuple(message.get("why", ())),
+        server=message.get("server"),
+        timestamp=message.get("timestamp"),
+        store=store,
+        seconds=message["took"] / 1e9,
+        events=events,
+        line=message["line"],
+        json=message,
+    )
+
+
+def _absolute_path(path: str | os.PathLike[str]) -> str:
+    """Resolve a path as the command line does: expand `~`, unless a file with that literal name exists."""
+    return os.path.abspath(path if os.path.lexists(path) else os.path.expanduser(path))
+
+
+# -- child processes ---------------------------------------------------------------------------------------
 
 
 def _program(*path: str) -> list[str]:
-    """The command that starts a program of Daadkvs's: installed, or of the checkout that this file is in."""
-    here = os.path.dirname(os.path.realpath(__file__))
-    python, app = sys.executable, os.path.join(here, "app")
-    if not os.path.isdir(app):
-        app, own = here, os.path.join(here, ".venv", "bin", "python")
-        python = own if os.access(own, os.X_OK) else python
-    return [python or "python3", "-E", os.path.join(app, *path)]
+    """Build the command that starts one of our programs. In a checkout, prefer the interpreter in .venv."""
+    venv_python = os.path.join(_HERE, ".venv", "bin", "python")
+    use_venv = _APP == _HERE and os.access(venv_python, os.X_OK)
+    return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
 
 
-class _UnderWay(NamedTuple):
-    """What is under way, and, in `wrote` and `read`, what has happened since that was worked out."""
+def _run_tool(name: str, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    try:
+        return subprocess.run([*_program("scripts", name), *arguments], input=stdin, capture_output=True, check=False)
+    except OSError as error:
+        raise DaadkvsError(f"{name} could not be started: {error.strerror}") from error
+
+
+def _failure_reason(program: str, status: int, stderr: bytes) -> str:
+    """Describe why a child process exited, preferably with the last line of its stderr."""
+    last_line = stderr.decode("utf-8", "replace").strip().rpartition("\n")[2]
+    if last_line:
+        return last_line.removeprefix("error: ")
+    return f"{program} was killed by signal {-status}" if status < 0 else f"{program} has ended, with status {status}"
+
+
+class _Request(NamedTuple):
+    """The state of a request in flight. `writes` and `reads` log the I/O that the other fields don't reflect yet."""
 
     unsent: memoryview
-    missing: int  # how many objects are still to come, events aside
-    objects: list[dict[str, Any]]  # what has come; only the first of it counts, as far as `taken`
-    taken: int
-    wrote: list[int]
-    read: list[bytes]  # pieces, of which no one but the last ends an object
+    missing: int
+    """The number of replies still expected, not counting events."""
+    messages: list[dict[str, Any]]
+    committed: int
+    """How many `messages` are valid. An interrupted update may have left more."""
+    writes: list[int]
+    reads: list[bytes]
+    """Chunks from stdout. Only the last one can contain a newline."""
+
+    def after_write(self) -> _Request:
+        """Return the state with the logged write applied."""
+        return self._replace(unsent=self.unsent[self.writes[0] :], writes=[])
+
+    def after_read(self) -> _Request:
+        """Return the state with all complete lines parsed. Safe to repeat if the result is lost."""
+        *lines, rest = b"".join(self.reads).split(b"\n")
+        received = [json.loads(line) for line in lines]
+        self.messages[self.committed :] = received
+        replies = sum(not _is_event(message) for message in received)
+        return self._replace(missing=self.missing - replies, committed=len(self.messages), reads=[rest] if rest else [])
 
 
-class _Talk:
-    """A master, and what goes to it and comes from it.
+class _MasterConnection:
+    """A `master.py --json` process and the pipes to it.
 
-    The handler of a signal may raise an exception between any two instructions, as that of Ctrl-C does. So each write
-    and read is recorded by the very instruction that makes it, which extends a list by a map of `os.write` or
-    `os.read`; what follows from the records takes its place by one assignment. Whoever asks next goes on from there.
+    A signal handler, such as the one for Ctrl-C, can raise between any two bytecode instructions. So that no byte is
+    lost or sent twice, each system call is made and logged by a single instruction: `log.extend(map(os.read, ...))`.
+    The state derived from the log is then stored with a single assignment. The next request resumes from there.
     """
 
     def __init__(self, options: list[str]) -> None:
-        import json
-        import subprocess
-
-        self.loads = json.loads
-        command, pipe = [*_program("master.py"), "--json", *options], subprocess.PIPE
-        try:  # in a session of its own: a Ctrl-C here isn't one there
-            self.process: Any = subprocess.Popen(command, 0, None, pipe, pipe, pipe, start_new_session=True)
+        try:
+            self.process = subprocess.Popen(
+                [*_program("master.py"), "--json", *options],
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                start_new_session=True,  # the caller's Ctrl-C must not reach the master
+            )
         except OSError as error:
             raise DaadkvsError(f"no master could be started: {error.strerror}") from error
-        self._owner = os.getpid()
-        self._why: str | None = None  # why nothing more is to be had from the master
+        assert self.process.stdin and self.process.stdout and self.process.stderr
+        self._stdin = self.process.stdin
+        self._stdout = self.process.stdout
+        self._stderr = self.process.stderr
+        self._owner_pid = os.getpid()
+        self._exit_reason: str | None = None
         self._closed = False
-        self._gate = threading.Lock()  # held while something is asked, and at the end
-        self._asker = 0  # the thread that holds it to ask
-        self._under_way = _UnderWay(memoryview(b""), 0, [], 0, [], [])
-        _talks.add(self)
+        self._lock = threading.Lock()  # held during a request, and while closing the pipes
+        self._requesting_thread: int | None = None
+        self._pending = _Request(memoryview(b""), missing=0, messages=[], committed=0, writes=[], reads=[])
+        _connections.add(self)
 
-    def ask(self, data: bytes, count: int) -> list[dict[str, Any]]:
-        """Have the master carry out *count* lines, and wait for their objects."""
-        if self._owner != os.getpid():
+    def request(self, data: bytes, replies: int) -> list[dict[str, Any]]:
+        """Send lines and wait for this many replies. Return them in order, together with any events."""
+        if self._owner_pid != os.getpid():
             raise DaadkvsError("this run belongs to the process that this one was forked from")
-        if self._gate.locked() and self._asker == threading.get_ident():  # this is the handler of a signal
-            raise DaadkvsError("this thread waits for another command of the run already")
+        if self._lock.locked() and self._requesting_thread == threading.get_ident():  # called from a signal handler
+            raise DaadkvsError("this thread is already waiting for another command")
         if not self._closed:
-            with self._gate:
-                self._asker = threading.get_ident()
+            with self._lock:
+                self._requesting_thread = threading.get_ident()
                 try:
                     if not self._closed:
-                        return self._exchange(data, count)
+                        return self._exchange(data, replies)
                 finally:
-                    self._asker = 0
+                    self._requesting_thread = None
         raise DaadkvsError("the run has ended")
 
-    def _exchange(self, data: bytes, count: int) -> list[dict[str, Any]]:
-        events = [one for one in (self._finish() if self._under_way.missing else []) if _is_event(one)]  # given up
-        self._under_way = _UnderWay(memoryview(data), count, events, len(events), [], self._under_way.read)
+    def _exchange(self, data: bytes, replies: int) -> list[dict[str, Any]]:
+        events = []
+        if self._pending.missing:  # the previous request was interrupted: drop its replies, but keep its events
+            events = [message for message in self._finish() if _is_event(message)]
+        self._pending = _Request(
+            memoryview(data),
+            missing=replies,
+            messages=events,
+            committed=len(events),
+            writes=[],
+            reads=self._pending.reads,
+        )
         return self._finish()
 
     def _finish(self) -> list[dict[str, Any]]:
-        """Write and read until nothing is missing: the objects. A master whose objects nobody reads takes no lines."""
-        stdin, stdout, room = self.process.stdin.fileno(), self.process.stdout.fileno(), select.poll()
-        room.register(stdin, select.POLLOUT)
-        room.register(stdout, select.POLLIN)
+        """Complete the pending request. Read while writing, because the master blocks when its stdout is full."""
+        stdin, stdout = self._stdin.fileno(), self._stdout.fileno()
+        poller = select.poll()
+        poller.register(stdin, select.POLLOUT)
+        poller.register(stdout, select.POLLIN)
         while True:
-            was = self._under_way
-            if was.wrote:
-                self._under_way = was._replace(unsent=was.unsent[was.wrote[0] :], wrote=[])
-            elif was.read and b"\n" in was.read[-1]:
-                *whole, rest = b"".join(was.read).split(b"\n")
-                was.objects[was.taken :] = found = [self.loads(line) for line in whole]
-                missing, read = was.missing - sum(not _is_event(one) for one in found), [rest] if rest else []
-                self._under_way = was._replace(missing=missing, taken=len(was.objects), read=read)
-            elif was.read and not was.read[-1]:
-                raise DaadkvsError(self._why_ended())
-            elif was.unsent and dict(room.poll()).get(stdin) == select.POLLOUT:
-                with suppress(BrokenPipeError):  # what is read next tells of the end
-                    was.wrote.extend(map(os.write, [stdin], [was.unsent[: select.PIPE_BUF]]))
-            elif was.unsent or was.missing:
-                was.read.extend(map(os.read, [stdout], [64 << 10]))
+            request = self._pending
+            if request.writes:
+                self._pending = request.after_write()
+            elif request.reads and b"\n" in request.reads[-1]:
+                self._pending = request.after_read()
+            elif request.reads and not request.reads[-1]:  # end of file
+                raise DaadkvsError(self._explain_exit())
+            elif request.unsent and dict(poller.poll()).get(stdin) == select.POLLOUT:
+                with suppress(BrokenPipeError):  # the next read reports that the master has exited
+                    request.writes.extend(map(os.write, [stdin], [request.unsent[: select.PIPE_BUF]]))
+            elif request.unsent or request.missing:
+                request.reads.extend(map(os.read, [stdout], [_READ_BYTES]))
             else:
-                return was.objects
+                return request.messages
 
-    def _why_ended(self) -> str:
-        if self._why is None:
-            status = self.process.wait()
-            said = self.process.stderr.read().decode("utf-8", "replace").strip().rpartition("\n")[2]
-            how = f"was killed by signal {-status}" if status < 0 else f"has ended, with status {status}"
-            self._why = said.removeprefix("error: ") or f"the master {how}"
-        return self._why
+    def _explain_exit(self) -> str:
+        if self._exit_reason is None:
+            self._exit_reason = _failure_reason("the master", self.process.wait(), self._stderr.read())
+        return self._exit_reason
 
     def close(self) -> None:
-        """End the master, and wait for that. What is under way is given up."""
-        if self._owner != os.getpid():
+        """Stop the master and wait for it to exit. A request in flight is aborted."""
+        if self._owner_pid != os.getpid():
             return
         self._closed = True
-        if self._gate.locked() or self._under_way.missing:
+        if self._lock.locked() or self._pending.missing:
             self.process.terminate()
         else:
-            self.process.stdin.close()
-        room = select.poll()
-        with suppress(ValueError, OSError):  # another thread has closed the pipe already, or does so meanwhile
-            room.register(self.process.stderr, select.POLLIN)
-            while (ready := room.poll(END_SECONDS * 1000)) and os.read(self.process.stderr.fileno(), 64 << 10):
-                pass  # it ends with the master. (Popen.wait only looks now and then.)
-            if not ready:
-                self.process.kill()  # the others end by themselves within 2 s
+            self._stdin.close()
+        with suppress(ValueError, OSError):  # another thread may have closed the pipes
+            if not self._wait_for_stderr_eof():
+                self.process.kill()  # its children exit on their own within 2 s
         self.process.wait()
-        if self._asker != threading.get_ident():
-            with self._gate:  # whoever waits for an answer sees the end of the master now
-                for pipe in (self.process.stdin, self.process.stdout, self.process.stderr):
-                    pipe.close()
+        if self._requesting_thread != threading.get_ident():
+            with self._lock:  # a waiting thread now reads end of file and releases the lock
+                self.close_pipes()
 
+    def _wait_for_stderr_eof(self) -> bool:
+        """Wait for the master to exit, without the sleeps of `Popen.wait(timeout)`. Return False on timeout."""
+        poller = select.poll()
+        poller.register(self._stderr, select.POLLIN)
+        while poller.poll(END_SECONDS * 1000):
+            if not os.read(self._stderr.fileno(), _READ_BYTES):
+                return True
+        return False
 
-_talks: weakref.WeakSet[_Talk] = weakref.WeakSet()
-
-
-def _forget() -> None:
-    """In a process that was forked off: have nothing to do with masters, which would not see their input end."""
-    for talk in _talks:
-        for pipe in (talk.process.stdin, talk.process.stdout, talk.process.stderr):
+    def close_pipes(self) -> None:
+        """Close this process's ends of the pipes."""
+        for pipe in (self._stdin, self._stdout, self._stderr):
             pipe.close()
-        talk.process.returncode = 0
 
 
-os.register_at_fork(after_in_child=_forget)
+_connections: weakref.WeakSet[_MasterConnection] = weakref.WeakSet()
+
+
+def _detach_after_fork() -> None:
+    """Close the inherited pipes in a forked child. Otherwise the masters would never see the end of their input."""
+    for connection in _connections:
+        connection.close_pipes()
+        connection.process.returncode = 0  # keeps Popen from waiting for a process that is not our child
+
+
+os.register_at_fork(after_in_child=_detach_after_fork)
+
+
+# -- entry points ------------------------------------------------------------------------------------------
+
+
+def main() -> NoReturn:
+    """Replace this process with the `daadkvs` command, which ignores PYTHONPATH and modules in the current folder."""
+    if __name__ != "__main__":
+        os.environ["DAADKVS_COMMAND"] = "daadkvs"  # shown by --help
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until the command can handle Ctrl-C
+    os.execv(sys.executable, [sys.executable, "-E", os.path.join(_APP, "scripts", "subcommands.py"), *sys.argv[1:]])
+
+
+def pytest_configure(config: Any) -> None:
+    """Register the `daadkvs_run` fixture. pytest calls this hook if Daadkvs is installed."""
+    spec = importlib.util.spec_from_file_location("daadkvs_fixtures", os.path.join(_APP, "scripts", "fixtures.py"))
+    assert spec and spec.loader
+    fixtures = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(fixtures)
+    config.pluginmanager.register(fixtures)
+
+
+if __name__ == "__main__":
+    main()
