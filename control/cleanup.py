@@ -245,7 +245,7 @@ def _paths() -> tuple[set[str], dict[int, str]]:
             pass
     removed = {}
     for pid in _ours():
-        current = process_table.folder(pid)
+        current = process_table.working_directory(pid)
         try:
             path = os.readlink(current) if current else ""
         except OSError:
@@ -292,7 +292,7 @@ def _is_of(pid: int, words: list[str], run: _Run, owner: Owner | None) -> bool:
     spawner = owner and owner.spawner
     if spawner and _is(pid, spawner):
         return True
-    current = process_table.folder(pid)
+    current = process_table.working_directory(pid)
     try:
         is_led = spawner is not None and os.getsid(pid) == spawner.pid
         if current is None:
@@ -315,7 +315,7 @@ def _is_master(
     try:
         if script is None or os.getsid(pid) in spawners:
             return False
-        found = os.stat(os.path.join(process_table.folder(pid) or "/nowhere", script))
+        found = os.stat(os.path.join(process_table.working_directory(pid) or "/nowhere", script))
         if any(os.path.samestat(found, os.stat(command)) for command in commands):
             return words[words.index(script) + 1 :][:1] not in ([name] for name in others)
         return os.path.samestat(found, os.stat(MASTER))

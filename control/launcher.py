@@ -7,7 +7,6 @@ is read (storage.py).
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
 import msgpack
@@ -105,10 +104,11 @@ class Launcher:
 
     def _await_recovery(self, remote: transport.Remote) -> int:
         """Wait until a server has recovered, as long as it makes progress; returns the largest timestamp found."""
-        patience = RECOVERY_TIMEOUTS * self._settings.timeout
-        progress, since = 0, time.monotonic()
-        while True:
-            state, *details = remote.call("state", min(1.0, self._settings.timeout / 2))
+        interval = min(1.0, self._settings.timeout / 2)
+        progress = 0
+        stalled = 0.0  # counted in intervals, so that a pause of the whole run adds nothing
+        while stalled <= RECOVERY_TIMEOUTS * self._settings.timeout:
+            state, *details = remote.call("state", interval)
             if state == "failed":
                 raise CommandError(details[0])
             if state == "ready":
@@ -118,10 +118,10 @@ class Launcher:
                         f"{damage}; the file is set aside, and what is lost will be fetched from servers that have it"
                     )
                 return int(largest)
-            if details[0] != progress:
-                progress, since = details[0], time.monotonic()
-            elif time.monotonic() - since > patience:
-                raise CommandError("no progress in reading its store")
+            (bytes_done,) = details
+            stalled = stalled + interval if bytes_done == progress else 0.0
+            progress = bytes_done
+        raise CommandError("no progress in reading its store")
 
     def _discard(self, server: ServerEntry) -> None:
         """Undo a start that has failed. A server that is known from before keeps its watchdog."""

@@ -10,7 +10,6 @@ goes on. Otherwise its watchdog kills it, and it counts as killed from then on, 
 from __future__ import annotations
 
 import selectors
-import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -23,6 +22,7 @@ from formats.limits import BATCH_TIMEOUTS, EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
 from formats.wal import StorageError
 from protocol.batch import MemberAnswer
 from rpc import tracing, transport
+from rpc.deadline import Deadline
 
 FEW_SERVERS = 20
 """How many servers answer a probe in time if nothing is wrong with them, however few processors they share."""
@@ -60,7 +60,7 @@ def send(calls: Mapping[int, Call]) -> Sent:
     return sent
 
 
-def gather(calls: Sent, deadline: float) -> Gathered:
+def gather(calls: Sent, deadline: Deadline) -> Gathered:
     """Wait for all these calls until *deadline* (in seconds of `time.monotonic`). Raises nothing."""
     gathered = Gathered({}, set(), {}, set())
     for ident, call in calls.items():
@@ -68,7 +68,7 @@ def gather(calls: Sent, deadline: float) -> Gathered:
             gathered.failures[ident] = call
             continue
         try:
-            gathered.answers[ident] = call.wait(max(0.0, deadline - time.monotonic()))
+            gathered.answers[ident] = call.wait(deadline)
         except transport.UnresponsiveError:
             gathered.silent.add(ident)
         except transport.CallError as failure:
@@ -120,15 +120,16 @@ class Supervisor:
         answers: dict[int, Any] = {}
         lost: dict[int, transport.CallError] = {}
         sent = send(self._to_running(calls))
-        patient_until = time.monotonic() + self._timeout
+        waited = 0.0
         try:
             while sent:
-                gathered = gather(sent, time.monotonic() + self.limit)
+                gathered = gather(sent, Deadline(self.limit))
                 answers |= gathered.answers
                 lost |= gathered.failures
                 if gathered.interrupted:
                     raise transport.CallInterruptedError
-                busy = self.probe(gathered.silent) if time.monotonic() < patient_until else set()
+                waited += self.limit
+                busy = self.probe(gathered.silent) if gathered.silent and waited <= self._timeout else set()
                 lost |= dict.fromkeys(gathered.silent - busy, transport.UnresponsiveError())
                 sent = {ident: sent[ident] for ident in busy}
         finally:
@@ -143,7 +144,7 @@ class Supervisor:
         Blocks for `PROBE_SECONDS` at most, or until Ctrl-C. A server that has not answered by then is not killed. When
         this returns, servers that failed in another way have been reported and killed.
         """
-        deadline = time.monotonic() + PROBE_SECONDS
+        deadline = Deadline(PROBE_SECONDS)
         calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in asked]
         sent = [send(self._to_running(each)) for each in calls]
         gathered = [gather(calls, deadline) for calls in sent]
@@ -206,7 +207,7 @@ class Supervisor:
         call have been reported and killed.
         """
         sent = send({ident: (remote, name, *args) for ident, remote in remotes.items()})
-        gathered = gather(sent, time.monotonic() + limit)
+        gathered = gather(sent, Deadline(limit))
         if gathered.interrupted:
             raise transport.CallInterruptedError
         failures = gathered.failures
@@ -290,7 +291,16 @@ class Supervisor:
 
     def lose_as_told(self, losses: Mapping[int, str]) -> None:
         """`lose` servers, as another process has told of each loss: "died", "silent" or any other text."""
-        self.lose({ident: _failure_of(how) for ident, how in losses.items()})
+        self.lose({ident: self.diagnose(ident, how) for ident, how in losses.items()})
+
+    def diagnose(self, server_id: int, loss: str) -> transport.CallError:
+        """Turn another process's report of a lost server into an error, which names a network fault if there is one."""
+        if loss not in ("died", "silent"):
+            return transport.RemoteError(loss)
+        server = self._members.servers[server_id]
+        if server.running and server.host is not None and (fault := server.host.find_network_fault(server.address)):
+            return transport.RemoteError(fault)
+        return transport.CallError() if loss == "died" else transport.UnresponsiveError()
 
     def take_down(self, idents: Iterable[int]) -> None:
         """Kill servers. When this returns, they are gone, their neighbours have removed the links to them, and each
@@ -327,7 +337,7 @@ class Supervisor:
         by_ident = {server.id: server for server in servers}
         watchdogs = {ident: server.watchdog for ident, server in by_ident.items()}
         sent = send({ident: (watchdog, "kill") for ident, watchdog in watchdogs.items() if watchdog is not None})
-        gathered = gather(sent, time.monotonic() + self.limit / 2)
+        gathered = gather(sent, Deadline(self.limit / 2))
         for ident in sent:
             server = by_ident[ident]
             by_force = ident in gathered.interrupted and server.pid
@@ -373,13 +383,6 @@ class Supervisor:
             _kill(client, pid)
 
 
-def _failure_of(how: str) -> transport.CallError:
-    """The failure by which a server was lost, as in `Supervisor.lose_as_told`."""
-    if how == "died":
-        return transport.CallError()
-    return transport.UnresponsiveError() if how == "silent" else transport.RemoteError(how)
-
-
 def _kill(end: ServerEntry | ClientEntry, pid: int) -> bool:
     """Kill a process of a member; returns whether it is gone, as far as it can be known."""
     assert end.host is not None
@@ -419,7 +422,7 @@ class BatchCalls:
         self._supervisor = supervisor
         self._warn = warn
         self._pending: dict[int, transport.Pending] = {}
-        self._deadline = time.monotonic() + BATCH_TIMEOUTS * settings.timeout
+        self._deadline = Deadline(BATCH_TIMEOUTS * settings.timeout)
 
     def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
         remote = self._members.clients[client].remote
@@ -432,7 +435,7 @@ class BatchCalls:
     def wait(self, client: int) -> MemberAnswer | None:
         end = self._members.clients[client]
         try:
-            answers, losses = self._pending[client].wait(max(0.0, self._deadline - time.monotonic()))
+            answers, losses = self._pending[client].wait(self._deadline)
         except (KeyError, transport.CallError) as failure:
             end.loss = failure if isinstance(failure, transport.CallError) else None
             return None
@@ -451,7 +454,8 @@ class BatchCalls:
     def roll_back(self, server: int, loss: str, number: int) -> None:
         lost = self._members.servers[server]
         if lost.running:
-            lost.loss = None if loss == "died" else _failure_of(loss)
+            failure = self._supervisor.diagnose(server, loss)
+            lost.loss = None if type(failure) is transport.CallError else failure
             self._supervisor.kill([lost])
         try:
             assert lost.host is not None

@@ -60,3 +60,8 @@ SLOWEST_BYTES_PER_SECOND = 8 << 20
 def client_silent_seconds(timeout: float, servers: int, value_bytes: int) -> float:
     """How long a client may be silent in a put or get: a time-out for each of its servers, and one for itself."""
     return timeout * (servers + 1) + value_bytes / SLOWEST_BYTES_PER_SECOND
+
+
+def grace_period(timeout: float, servers: int) -> float:
+    """Return the extra seconds that a client gives each busy server: together, half of the client's own timeout."""
+    return timeout / (2 * servers)

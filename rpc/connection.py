@@ -5,7 +5,7 @@ may connect, threads (both in rpc/transport.py), and the meaning of what is sent
 
 RPyC's own stream waits without limit in the middle of a message, and copying makes its time quadratic in a message's
 length. On this one, a peer that neither takes nor sends a byte of a message it has begun loses the connection once the
-*patience* of the other side has run out. A message of absurd length is refused, and so is a compressed one, of which a
+*stall_timeout* of the other side has run out. A message of absurd length is refused, and so is a compressed one, of which a
 few bytes could swell to gigabytes.
 
 Between messages, waiting can be interrupted by a byte on a descriptor (`interrupt_by`).
@@ -38,6 +38,7 @@ from rpyc.core.stream import Stream
 
 from formats import validation
 from rpc import tracing
+from rpc.deadline import Deadline
 
 MAX_MESSAGE = 80 << 20
 """The longest message in bytes: the largest value, and room to spare."""
@@ -124,11 +125,6 @@ def interrupt_taken() -> None:
 # -- bytes and frames --------------------------------------------------------------------------------------
 
 
-def _milliseconds(seconds: float) -> float:
-    """A time for poll, which accepts neither negative times nor more than 24 days."""
-    return min(max(0.0, seconds), 1e6) * 1000
-
-
 class StalledError(EOFError):
     """The peer has been silent for too long in the middle of a message; the connection is closed."""
 
@@ -139,10 +135,10 @@ class SocketStream(Stream):  # type: ignore[misc]
     MAX_IO_CHUNK = 64 << 10
     """Larger messages are written in pieces."""
 
-    def __init__(self, sock: socket.socket, patience: float) -> None:
-        """*patience*: how long the peer may neither take nor send a byte in the middle of a message, in seconds."""
+    def __init__(self, sock: socket.socket, stall_timeout: float) -> None:
+        """*stall_timeout*: how long the peer may neither take nor send a byte in the middle of a message, in seconds."""
         sock.setblocking(False)
-        self.patience = patience
+        self.stall_timeout = stall_timeout
         self._sock: socket.socket | None = sock
         self._buffer, self._start = b"", 0
         """What has arrived, and up to where it has been read."""
@@ -184,19 +180,21 @@ class SocketStream(Stream):  # type: ignore[misc]
         """Whether the connection is closed, at either end, as far as the system knows. Never blocks."""
         return self._sock is None or bool(self._ended.poll(0))
 
-    def poll(self, timeout: Any) -> bool:
-        """Wait for data, and return whether there is some; *timeout* is a `rpyc.lib.Timeout`. Raises CallInterruptedError.
+    def poll(self, timeout: float | None) -> bool:
+        """Wait up to *timeout* seconds for data, and return whether there is any.
 
-        A look that waits for nothing is not interrupted.
+        Raises CallInterruptedError, unless the timeout is zero.
         """
         if self._start < len(self._buffer):
             return True
         self._open()
-        seconds = timeout.timeleft()
-        ready = {fd for fd, _ in self._readable.poll(None if seconds is None else _milliseconds(seconds))}
-        if ready == {self._interrupt_fd} and seconds != 0:
+        events = self._readable.poll(None if timeout is None else timeout * 1000)
+        for fd, _ in events:
+            if fd != self._interrupt_fd:
+                return True
+        if events and timeout != 0:
             raise CallInterruptedError
-        return bool(ready - {self._interrupt_fd})
+        return False
 
     def read(self, count: int) -> bytes:
         if count > MAX_MESSAGE:
@@ -257,7 +255,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         """Wait until the socket is ready. This can't be interrupted, or the rest of the message would be lost."""
         poller = select.poll()
         poller.register(self._open(), event)
-        if not poller.poll(_milliseconds(self.patience)):
+        if not Deadline(self.stall_timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
             self.close()
             raise StalledError("silence in the middle of a message")
 
@@ -325,10 +323,6 @@ MAX_ERROR_TEXT = 1000
 SERVICE_ID = ("daadkvs.Service", 1, 1)
 """The name by which each side of a connection refers to the other's service, without asking for it first."""
 
-
-PEERS_SERVICE = object()
-"""Stands for the service at the other end."""
-
 _ANSWERED = (consts.HANDLE_CALLATTR, consts.HANDLE_CLOSE, consts.HANDLE_PING)
 
 
@@ -348,8 +342,15 @@ class Reply:
         self.is_there, self.has_failed, self.value = True, has_failed, value
 
 
-class _Connection(rpyc.Connection):  # type: ignore[misc]
+class Connection(rpyc.Connection):  # type: ignore[misc]
     """An RPyC connection that answers only calls of exposed methods, and carries only values."""
+
+    def __init__(self, sock: socket.socket, service: Service, timeout: float) -> None:
+        """Offer *service* on a connected socket. *timeout* is the stream's stall timeout."""
+        self._closed = True  # RPyC's destructor reads this, even if the next line fails
+        self.stream = SocketStream(sock, timeout)
+        super().__init__(service, Channel(self.stream, compress=False))
+        self._request_callbacks[_FAREWELL] = _take_farewell
 
     @classmethod
     def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
@@ -359,22 +360,33 @@ class _Connection(rpyc.Connection):  # type: ignore[misc]
     def call(self, name: str, args: tuple[Any, ...]) -> Reply:
         """Have the other side carry out its method *name*. Raises EOFError, and TypeError for what can't be sent."""
         reply = Reply()
-        self._async_request(consts.HANDLE_CALLATTR, (PEERS_SERVICE, name, args), reply)
+        self._async_request(consts.HANDLE_CALLATTR, (None, name, args), reply)
         return reply
 
+    def receive(self, timeout: float | None) -> bool:
+        """Handle one request or reply, and return whether one arrived within *timeout* seconds.
+
+        This replaces RPyC's `serve`, which coordinates threads that share a connection and times out by the wall
+        clock. Raises EOFError, CallInterruptedError.
+        """
+        if not self.stream.poll(timeout):
+            return False
+        data = self._channel.recv()
+        self._recvlock.acquire()  # `_dispatch` releases it
+        self._dispatch(data)
+        return True
+
+    def close(self) -> None:
+        """Close the connection without RPyC's closing handshake, which could block."""
+        self._cleanup(_anyway=False)
+
     def _handle_callattr(self, obj: Any, name: str, args: tuple[Any, ...], kwargs: Any = ()) -> Any:
-        if obj is not self._local_root or kwargs or type(name) is not str:
+        if obj not in (None, self._local_root) or kwargs or type(name) is not str:
             raise TypeError("only methods of the service can be called, by position")
-        return obj.called(name, args)
+        return self._local_root.called(name, args)
 
     def _box(self, obj: Any) -> tuple[int, Any]:
-        if brine.dumpable(obj):
-            return consts.LABEL_VALUE, obj
-        if type(obj) is tuple:
-            return consts.LABEL_TUPLE, tuple(map(self._box, obj))
-        if obj is PEERS_SERVICE:
-            return consts.LABEL_LOCAL_REF, SERVICE_ID
-        raise TypeError(f"only plain values can be sent, and this is none: {type(obj).__name__}")
+        return consts.LABEL_VALUE, obj  # serializing anything but a plain value raises TypeError
 
     def _unbox(self, package: Any) -> Any:
         label, value = package
@@ -433,7 +445,6 @@ class Service(rpyc.Service):  # type: ignore[misc]
     Their parameters are annotated with hints that `validation.checker` understands, and are checked before each call.
     """
 
-    _protocol = _Connection
     _parameters: dict[str, validation.Check] = {}  # noqa: RUF012 - each class makes its own
     """The checks of the arguments, by the name of the method."""
 
@@ -466,11 +477,3 @@ class Service(rpyc.Service):  # type: ignore[misc]
         if not check(args):
             raise TypeError(f"{name}: wrong arguments")
         return getattr(self, f"exposed_{name}")(*args)
-
-
-def make_connection(sock: socket.socket, service: Service, timeout: float) -> tuple[Any, SocketStream]:
-    stream = SocketStream(sock, timeout)
-    config = {"sync_request_timeout": timeout, "close_catchall": True}
-    connection = rpyc.connect_channel(Channel(stream, compress=False), service, config)
-    connection._request_callbacks[_FAREWELL] = _take_farewell
-    return connection, stream

@@ -1,9 +1,6 @@
-"""What the system says of processes, and killing one of which another process is the parent.
+"""Inspect and kill processes, through /proc on Linux and `ps` elsewhere.
 
-May live here: this, for any process of the machine. May not: what a process is to Daadkvs, and anything that is not
-part of Python itself, since control/cleanup.py uses this file and must work without any packages.
-
-Linux tells it by the files in /proc; where there are none, `ps` does.
+This module needs no installed packages, because control/cleanup.py must work without them.
 """
 
 from __future__ import annotations
@@ -11,8 +8,13 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from rpc.deadline import Deadline
+
+EXIT_POLL_SECONDS = 0.002
 
 
 def _has_proc() -> bool:
@@ -24,36 +26,54 @@ def _has_proc() -> bool:
 
 
 HAS_PROC = _has_proc()
-"""Whether /proc tells of processes, as on Linux."""
+"""Whether /proc describes processes, as on Linux."""
+
+
+def all_pids() -> list[int]:
+    """Return the ids of all visible processes, in ascending order."""
+    names = os.listdir("/proc") if HAS_PROC else _ps(["-A"], "pid").split()
+    return sorted(int(name) for name in names if name.isdigit())
+
+
+def children(pid: int) -> list[int]:
+    """Return the children of a process, including zombies."""
+    return _children_by_parent().get(pid, [])
+
+
+def descendants(pid: int) -> list[int]:
+    """Return the descendants of a process, parents before their children."""
+    by_parent = _children_by_parent()
+    found = by_parent.pop(pid, [])
+    for descendant in found:
+        found += by_parent.pop(descendant, [])
+    return found
 
 
 def started(pid: int) -> str | None:
-    """When a process began, as text without blanks; None if there is none, or the system does not show it.
+    """Return the start time of a process as one opaque word, or None if there is no such visible process.
 
-    The id of a process may be used again for another one later, but not together with this text.
+    Process ids are reused, but an id and a start time together are unique.
     """
     if HAS_PROC:
-        fields = _fields(pid)
-        return fields[19] if fields else None
+        stat = _stat(pid)
+        return stat.start_time if stat else None
     return "-".join(_ps(["-p", str(pid)], "lstart").split()) or None
 
 
 def states(pid: int) -> str:
-    """The states of the threads of a process, a letter for each, as `ps` has them; empty if there is no such process.
+    """Return one state letter per thread (R: runnable, T: stopped, Z: zombie), or "" if there is no such process.
 
-    R: it runs, or would if others did not use all processors. T: it was stopped. Z: it has ended, and its parent has
-    not waited for it yet. Where there is no /proc, the letter is that of the process.
+    Without /proc, there is one letter for the whole process.
     """
     if not HAS_PROC:
         return _ps(["-p", str(pid)], "stat")[:1]
-    return "".join(fields[0] for thread in _threads(pid) if (fields := _fields(f"{pid}/task/{thread}")))
+    return "".join(stat.state for thread in _threads(pid) if (stat := _stat(f"{pid}/task/{thread}")))
 
 
 def activity(pid: int) -> tuple[int, bool]:
-    """What a process does: the processor time that its threads have had, and whether one of them wants more.
+    """Return the CPU time of a process in nanoseconds, and whether any of its threads is runnable.
 
-    The time is in nanoseconds. A thread wants a processor if it runs, or would if others did not use all of them. (0,
-    False) if there is no such process, or the system does not show it.
+    The result is (0, False) if there is no such visible process.
     """
     if not HAS_PROC:
         return _nanoseconds(_ps(["-p", str(pid)], "time")), "R" in states(pid)
@@ -63,87 +83,136 @@ def activity(pid: int) -> tuple[int, bool]:
             with open(f"/proc/{pid}/task/{thread}/schedstat", "rb") as file:
                 total += int(file.read().split()[0])
         except (OSError, IndexError):
-            pass  # it has ended
+            pass  # the thread has exited
     return total, "R" in states(pid)
 
 
 def commands(*pids: int, user: int | None = None) -> dict[int, list[str]]:
-    """The processes that have not ended, by id, with the words of their command lines.
+    """Return the argv of each live process by id: of *pids*, or by default of all.
 
-    *pids*: only these. *user*: only those all of whose user ids are this one, also those that it could take back. (`ps`
-    joins the words by blanks; a word that has some is then several.)
+    *user* selects the processes whose real, effective and saved user ids all equal it. Without /proc, an argument that
+    contains spaces appears as several.
     """
     found = {}
     if not HAS_PROC:
-        which = ["-p", ",".join(map(str, pids))] if pids else ["-A"]
-        for line in _ps(which, "pid", "uid", "ruid", "svuid", "stat", "command").splitlines():
-            pid, *users, state = line.split(maxsplit=5)[:5]
-            if state[0] != "Z" and (user is None or set(users) == {str(user)}):
-                found[int(pid)] = line.split()[5:]
+        selection = ["-p", ",".join(map(str, pids))] if pids else ["-A"]
+        for line in _ps(selection, "pid", "uid", "ruid", "svuid", "stat", "command").splitlines():
+            number, effective, real, saved, state, *argv = line.split()
+            if state[0] != "Z" and (user is None or {effective, real, saved} == {str(user)}):
+                found[int(number)] = argv
         return found
-    for number in pids or sorted(int(name) for name in os.listdir("/proc") if name.isdigit()):
+    for pid in pids or all_pids():
         try:
-            with open(f"/proc/{number}/status", encoding="utf-8", errors="replace") as file:
-                status = dict(line.split(":", 1) for line in file)
-            with open(f"/proc/{number}/cmdline", "rb") as content:
-                words = os.fsdecode(content.read()).split("\0")
+            fields = status(pid)
+            argv = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
         except OSError:
-            continue  # it has just ended
-        if status["State"].split()[0] not in "ZX" and (user is None or set(status["Uid"].split()) == {str(user)}):
-            found[number] = words
+            continue  # it has just exited
+        if fields["State"][0] not in "ZX" and (user is None or set(fields["Uid"].split()) == {str(user)}):
+            found[pid] = argv
     return found
 
 
-def folder(pid: int) -> str | None:
-    """A path that leads to the current folder of a process, even if that was removed; None if the system has none."""
+def working_directory(pid: int) -> str | None:
+    """Return a path to the working directory of a process, valid even after its removal, or None without /proc."""
     return f"/proc/{pid}/cwd" if HAS_PROC else None
 
 
-def kill(pid: int, patience: float, is_meant: Callable[[int], bool]) -> bool:
-    """Kill a process, which need not be a child of this one, if *is_meant* says that it is the one to be killed.
+def kill(pid: int, timeout: float, is_target: Callable[[int], bool]) -> bool:
+    """Kill a process, which need not be our child, if *is_target* confirms its identity.
 
-    Returns whether it is gone, *patience* seconds later at most. That is also so if it had ended before, and the id is
-    free or another process's. (One that its parent has not waited for yet is gone.)
+    Return whether the target is gone within *timeout* seconds. A zombie counts as gone, and so does a process whose id
+    has been reused.
     """
-    deadline = time.monotonic() + patience
-    began = started(pid)
+    start_time = started(pid)
     try:
-        if began is None or not is_meant(pid) or started(pid) != began:
+        if start_time is None or not is_target(pid) or started(pid) != start_time:
             return True
         os.kill(pid, signal.SIGKILL)
     except ProcessLookupError:
         return True
-    pause = 0.001
-    while set(states(pid)) - set("ZX") and started(pid) == began:  # its first thread may end before others
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(pause)
-        pause = min(2 * pause, 0.05)
-    return True
+
+    def is_gone() -> bool:
+        return set(states(pid)) <= set("ZX") or started(pid) != start_time  # the main thread may exit first
+
+    return Deadline(timeout).poll(is_gone, EXIT_POLL_SECONDS)
+
+
+# -- resource usage: Linux only; these raise OSError if the process is gone --------------------------------
+
+
+def status(pid: int) -> dict[str, str]:
+    """Return the fields of /proc/PID/status, such as "Threads"."""
+    return _named_fields(f"/proc/{pid}/status")
+
+
+def memory(pid: int, field: str = "VmRSS") -> int:
+    """Return the resident memory of a process in bytes, or another size from `status`, such as the peak, "VmHWM"."""
+    return _bytes(status(pid)[field])
+
+
+def private_memory(pid: int) -> int:
+    """Return the bytes of resident memory that a process shares with no other."""
+    fields = _named_fields(f"/proc/{pid}/smaps_rollup")
+    return _bytes(fields["Private_Clean"]) + _bytes(fields["Private_Dirty"])
+
+
+def descriptors(pid: int) -> list[int]:
+    """Return the open file descriptors of a process."""
+    return sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
+
+
+# -- parsing -----------------------------------------------------------------------------------------------
+
+
+class _Stat(NamedTuple):
+    state: str
+    parent: int
+    start_time: str
+
+
+def _stat(process: int | str) -> _Stat | None:
+    """Parse the stat file of a process or of PID/task/THREAD. Return None if it has exited."""
+    try:
+        with open(f"/proc/{process}/stat", encoding="utf-8", errors="replace") as file:
+            fields = file.read().rpartition(")")[2].split()  # the name in parentheses may contain anything
+    except OSError:
+        return None
+    return _Stat(state=fields[0], parent=int(fields[1]), start_time=fields[19]) if fields else None
+
+
+def _named_fields(path: str) -> dict[str, str]:
+    with open(path, encoding="utf-8", errors="replace") as file:
+        return {name: value.strip() for name, _, value in (line.partition(":") for line in file)}
+
+
+def _bytes(size: str) -> int:
+    return int(size.removesuffix(" kB")) << 10
 
 
 def _threads(pid: int) -> list[str]:
     try:
         return os.listdir(f"/proc/{pid}/task")
     except OSError:
-        return []  # it has ended
+        return []  # it has exited
 
 
-def _fields(process: int | str) -> list[str]:
-    """What /proc/…/stat says, from the third field on, of a process or PID/task/THREAD; [] if there is none."""
+def _children_by_parent() -> dict[int, list[int]]:
+    if HAS_PROC:
+        parents = {pid: stat.parent for pid in all_pids() if (stat := _stat(pid))}
+    else:
+        parents = {int(pid): int(parent) for pid, parent in map(str.split, _ps(["-A"], "pid", "ppid").splitlines())}
+    by_parent: dict[int, list[int]] = {}
+    for pid, parent in parents.items():
+        by_parent.setdefault(parent, []).append(pid)
+    return by_parent
+
+
+def _ps(selection: list[str], *columns: str) -> str:
+    """Run `ps` and return these columns, one line per selected process."""
+    options = [option for column in columns for option in ("-o", f"{column}=")]
     try:
-        with open(f"/proc/{process}/stat", encoding="utf-8", errors="replace") as file:
-            return file.read().rpartition(")")[2].split()
-    except OSError:
-        return []
-
-
-def _ps(which: list[str], *columns: str) -> str:
-    """These columns of `ps` for *which* processes, a line for each; nothing if there are none."""
-    words = [word for column in columns for word in ("-o", f"{column}=")]
-    try:
-        done = subprocess.run(
-            ["/bin/ps", "-ww", *which, *words],
+        result = subprocess.run(
+            ["/bin/ps", "-ww", *selection, *options],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
@@ -151,13 +220,13 @@ def _ps(which: list[str], *columns: str) -> str:
             check=False,
         )
     except OSError:
-        return ""  # there is no `ps`, or no more processes are allowed
-    return os.fsdecode(done.stdout).strip()
+        return ""  # `ps` is missing, or the process limit is reached
+    return os.fsdecode(result.stdout).strip()
 
 
-def _nanoseconds(used: str) -> int:
-    """A time as `ps` writes it: [[days-]hours:]minutes:seconds, with or without hundredths."""
-    days, _, clock = used.rpartition("-")
+def _nanoseconds(cpu_time: str) -> int:
+    """Parse a time from `ps`: [[days-]hours:]minutes:seconds, with optional hundredths."""
+    days, _, clock = cpu_time.rpartition("-")
     seconds = 0.0
     for part in clock.split(":"):
         seconds = 60 * seconds + float(part or 0)

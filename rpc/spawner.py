@@ -32,18 +32,19 @@ import select
 import signal
 import socket
 import sys
-import time
 from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
 from typing import Any, Literal, NamedTuple, NoReturn, get_type_hints
-
-from setproctitle import setproctitle
 
 from formats import validation
 from formats.limits import END_TIMEOUT_SECONDS
 from protocol.batch import ANSWER_BYTES
 from protocol.shaping import NO_SHAPE
 from rpc import process_table, transport
+from rpc.deadline import Deadline
+
+if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
+    from setproctitle import setproctitle
 
 MOST_DESCRIPTORS = 10_240 if sys.platform == "darwin" else 65_536
 """How many descriptors a process of a run may have where the system would allow more."""
@@ -144,17 +145,6 @@ def fork_listening(
     finally:
         if listener is not None:
             listener.close()
-
-
-def reap(pid: int, patience: float) -> None:
-    """Wait for the end of a process that was forked here; kill it if that takes longer than *patience* seconds."""
-    deadline = time.monotonic() + patience
-    while not os.waitpid(pid, os.WNOHANG)[0]:
-        if time.monotonic() > deadline:
-            os.kill(pid, signal.SIGKILL)
-            os.waitpid(pid, 0)
-            return
-        time.sleep(0.002)
 
 
 def _forget_parent(title: str, keep: Iterable[int], leads: bool) -> None:
@@ -380,7 +370,7 @@ class Spawner:
             os.kill(self.pid, signal.SIGKILL)  # it has started nothing, and may still import what it would start
         poller = select.poll()
         poller.register(self._gone, select.POLLIN)
-        if not poller.poll(patience * 1000):
+        if not Deadline(patience).wait(lambda seconds: poller.poll(seconds * 1000)):
             try:
                 os.killpg(self.pid, signal.SIGKILL)
             except ProcessLookupError:

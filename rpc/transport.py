@@ -27,8 +27,8 @@ import os
 import select
 import socket
 import struct
+import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -41,6 +41,7 @@ from rpc.connection import (
     CallError,
     CallInterruptedError,
     ClosedByPeerError,
+    Connection,
     Listener,
     RemoteError,
     Reply,
@@ -53,9 +54,9 @@ from rpc.connection import (
     farewell_message,
     interrupt_by,
     interrupt_taken,
-    make_connection,
     why,
 )
+from rpc.deadline import Deadline
 
 __all__ = [  # what the processes need of rpc/connection.py, besides what stands here
     "ENDED",
@@ -82,6 +83,12 @@ LONGEST_PATH = 103
 _PEERCRED = getattr(socket, "SO_PEERCRED", None)
 WHO_CONNECTS: tuple[int, int] = (0, 2) if _PEERCRED is None else (socket.SOL_SOCKET, _PEERCRED)
 """The option of a Unix socket that begins with the process id of its peer (LOCAL_PEERPID on macOS)."""
+
+BACKLOG_FULL = errno.ECONNREFUSED if sys.platform == "darwin" else errno.EAGAIN
+"""How a non-blocking connect fails when the listener's backlog is full. macOS (`unp_connect` in xnu) reports a dead
+listener the same way, but a watchdog unlinks the socket of its dead server, which stops the retries."""
+
+CONNECT_RETRY_SECONDS = 0.02
 
 TLS = "tls:"
 """How the address of a process that is reached over the network begins."""
@@ -208,25 +215,29 @@ def connect(address: str, timeout: float) -> socket.socket:
     """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises UnreachableError, Silent."""
     if address.startswith(TLS):
         return tls.connect(address, timeout)
-    try:
-        sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    except OSError as error:  # no descriptor is left
-        raise ResourceLimitError(f"no connection can be opened: {error.strerror}") from error
-    # `settimeout` would not do: connecting would then fail at once if many connections wait to be accepted.
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(timeout))
-    try:
-        with _path_of(address) as path:
-            sock.connect(path)
-    except (OSError, ValueError) as error:  # a ValueError if the address contains no valid path
-        sock.close()
-        raise UnreachableError(why(error)) from error
+    sock = Deadline(timeout).poll(lambda: _try_connect(address), CONNECT_RETRY_SECONDS)
+    if sock is None:
+        raise UnreachableError(os.strerror(BACKLOG_FULL))
     return sock
 
 
-def _timeval(seconds: float) -> bytes:
-    """A time for the system, for which zero would mean no limit."""
-    microseconds = max(1, int(seconds * 1_000_000))
-    return struct.pack("ll", *divmod(microseconds, 1_000_000))
+def _try_connect(address: str) -> socket.socket | None:
+    """Connect to a Unix socket, or return None if its backlog is full. Raises UnreachableError."""
+    try:
+        sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    except OSError as error:  # out of descriptors
+        raise ResourceLimitError(f"no connection can be opened: {error.strerror}") from error
+    sock.setblocking(False)
+    try:
+        with _path_of(address) as path:
+            sock.connect(path)
+    except (OSError, ValueError) as error:  # ValueError: the path is invalid
+        sock.close()
+        if isinstance(error, OSError) and error.errno == BACKLOG_FULL:
+            return None
+        raise UnreachableError(why(error)) from error
+    sock.setblocking(True)
+    return sock
 
 
 # -- serving -----------------------------------------------------------------------------------------------
@@ -285,14 +296,13 @@ TURN_AWAY_SECONDS = 5.0
 def serve(sock: socket.socket, service: Service) -> None:
     """Carry out the calls that come over *sock*, one after another, until it is closed."""
     try:
-        connection, stream = make_connection(sock, service, timeout=STALL_SECONDS)
+        connection = Connection(sock, service, timeout=STALL_SECONDS)
         try:
             while True:
-                connection.serve(None)
+                connection.receive(None)
         except MemoryError as error:
             farewell(sock, error)
         finally:
-            stream.close()
             connection.close()
     except Exception:
         pass  # the connection has ended, or the peer has sent something that is not RPyC
@@ -303,17 +313,17 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
 
     The function raises EOFError once the connection has ended.
     """
-    connection, stream = make_connection(sock, service, timeout=STALL_SECONDS)
+    connection = Connection(sock, service, timeout=STALL_SECONDS)
 
     def on_readable() -> None:
         try:
-            while connection.poll():
+            while connection.receive(0):
                 pass
         except MemoryError as error:
             farewell(sock, error)
             raise EOFError(why(error)) from error
 
-    return stream.fileno(), on_readable
+    return connection.stream.fileno(), on_readable
 
 
 # -- calling -----------------------------------------------------------------------------------------------
@@ -330,7 +340,7 @@ class Pending:
         self.stamp: tracing.Stamp | None = None
         """The stamp that came with the answer, in a traced run."""
 
-    def wait(self, timeout: float | None = None) -> Any:
+    def wait(self, timeout: float | Deadline | None = None) -> Any:
         """The answer. Blocks at most *timeout* seconds, or up to the remote's own limit if that is None.
 
         Raises UnresponsiveError, Failure, RemoteError, Interrupted. After Silent and Interrupted one may wait again; that fails if
@@ -340,9 +350,11 @@ class Pending:
         self.arrived()
         return answer
 
-    def receive(self, timeout: float | None = None) -> Any:
+    def receive(self, timeout: float | Deadline | None = None) -> Any:
         """The answer, as `wait` returns it, for rpc/delayed_calls.py, which holds it back and calls `arrived`."""
-        answer = self._remote._wait(self._reply, timeout)
+        if not isinstance(timeout, Deadline):
+            timeout = Deadline(self._remote.timeout if timeout is None else timeout)
+        answer = self._remote.wait_for(self._reply, timeout)
         if self._traced:
             self.stamp, answer = answer
         return answer
@@ -371,7 +383,8 @@ class Remote:
         sock = connect(address, timeout) if isinstance(address, str) else address
         self.descriptor = sock.fileno()
         """The descriptor on which the end of the connection can be polled; valid until the connection is closed."""
-        self._connection, self._stream = make_connection(sock, Service(), timeout)
+        self._connection = Connection(sock, Service(), timeout)
+        self._stream = self._connection.stream
         self._ended: CallError | None = None
         self.on_close: Callable[[], None] | None = None
         """Called once, when the connection is closed at this end, also by a call that has failed."""
@@ -387,7 +400,7 @@ class Remote:
         """
         traced = self._traced and tracing.on
         passed = (stamp or tracing.stamp("call", name), *args) if traced else args
-        self._stream.patience = self.timeout
+        self._stream.stall_timeout = self.timeout
         try:
             reply = self._connection.call(name, passed)
         except EOFError as error:
@@ -405,7 +418,7 @@ class Remote:
     def read_answers(self) -> None:
         """Read the answers that have come. Doesn't wait for others. Raises CallError."""
         try:
-            while self._connection.poll():
+            while self._connection.receive(0):
                 pass
         except EOFError as error:
             raise self._failure(error) from error
@@ -417,7 +430,7 @@ class Remote:
     def _last_words(self) -> EOFError | None:
         """Read what the other side sent before it ended the connection. Returns the farewell, if there is one."""
         try:
-            while not self._stream.closed and self._connection.poll():
+            while not self._stream.closed and self._connection.receive(0):
                 pass
         except EOFError as error:
             return error
@@ -430,16 +443,14 @@ class Remote:
             self._ended = error.reason if isinstance(error, ClosedByPeerError) else kind(str(error))
         return self._ended
 
-    def _wait(self, reply: Reply, timeout: float | None) -> Any:
-        remaining = self._stream.patience = self.timeout if timeout is None else timeout
-        deadline = time.monotonic() + remaining
+    def wait_for(self, reply: Reply, deadline: Deadline) -> Any:
+        """Receive messages until *reply* has arrived, and return its value. Raises as `Pending.wait` does."""
+        self._stream.stall_timeout = deadline.remaining
         self.waiting = True
         try:
             while not reply.is_there:
-                # Data that has already arrived counts, even if this process was itself stopped past the deadline.
-                if not self._connection.serve(max(0.0, remaining)):
+                if not deadline.wait(self._connection.receive):
                     raise UnresponsiveError("no answer in time")
-                remaining = deadline - time.monotonic()
         except EOFError as error:
             raise self._failure(error) from error
         except MemoryError:
@@ -465,5 +476,4 @@ class Remote:
         on_close, self.on_close = self.on_close, None
         if on_close is not None:
             on_close()
-        self._stream.close()
         self._connection.close()
