@@ -323,6 +323,9 @@ MAX_ERROR_TEXT = 1000
 SERVICE_ID = ("daadkvs.Service", 1, 1)
 """The name by which each side of a connection refers to the other's service, without asking for it first."""
 
+_SERVICE = 0
+"""The short form of that reference, which our own calls use because it is faster to serialize."""
+
 _ANSWERED = (consts.HANDLE_CALLATTR, consts.HANDLE_CLOSE, consts.HANDLE_PING)
 
 
@@ -360,7 +363,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
     def call(self, name: str, args: tuple[Any, ...]) -> Reply:
         """Have the other side carry out its method *name*. Raises EOFError, and TypeError for what can't be sent."""
         reply = Reply()
-        self._async_request(consts.HANDLE_CALLATTR, (None, name, args), reply)
+        self._async_request(consts.HANDLE_CALLATTR, (_SERVICE, name, args), reply)
         return reply
 
     def receive(self, timeout: float | None) -> bool:
@@ -381,7 +384,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         self._cleanup(_anyway=False)
 
     def _handle_callattr(self, obj: Any, name: str, args: tuple[Any, ...], kwargs: Any = ()) -> Any:
-        if obj not in (None, self._local_root) or kwargs or type(name) is not str:
+        if obj not in (_SERVICE, self._local_root) or kwargs or type(name) is not str:
             raise TypeError("only methods of the service can be called, by position")
         return self._local_root.called(name, args)
 
