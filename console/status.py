@@ -1,8 +1,4 @@
-"""What the prompt's `status` shows of a cluster: tables, and a small picture of the links, as text.
-
-May live here: how the state of a cluster is drawn, and how the writes that a server lacks are counted. May not: what
-the state is, and how it is obtained (control/membership.py); sockets, files.
-"""
+"""Render the state of a cluster as text tables, for the interactive command `status`."""
 
 from __future__ import annotations
 
@@ -12,30 +8,29 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from vector_clock import Context
 
-if TYPE_CHECKING:  # this needs RPyC, and --help does not
+if TYPE_CHECKING:  # importing this needs RPyC, and --help must work without it
     from control.membership import ClientOverview, Overview
 
-MATRIX_SERVERS = 10
-"""For how many running servers, at most, the links are shown as a picture. If there are more, or the picture would be
-too wide, they are shown as a list."""
+MAX_MATRIX_SERVERS = 10
+"""Links are drawn as a matrix for up to this many running servers, if it fits. Otherwise they are listed."""
 
-CLIENTS = 10
-"""For how many clients, at most, each has a row of its own in any case."""
+MAX_CLIENT_ROWS = 10
+"""Up to this many clients get a row each. With more, identical rows are merged."""
 
-FEW_CHARACTERS = 12
-"""The longest list of ids within a sentence."""
+MAX_INLINE_IDS_WIDTH = 12
+"""The width of the longest list of ids in a sentence. A longer list is replaced by a count."""
 
-IDS_CHARACTERS = 16
-"""The longest list of ids at the beginning of a row; longer ones take several rows."""
+MAX_IDS_WIDTH = 16
+"""The width of the id column. A longer list of ids takes several rows."""
 
-TEXT_COLUMNS = 20
-"""The width that a column of text needs to be wrapped in its place. If there is less, the text is placed below."""
+MIN_TEXT_WIDTH = 20
+"""The narrowest column in which text is wrapped. With less space, the text goes below its row."""
 
 CHANGED = "* has changed since the last status"
 
 
 class _Row(NamedTuple):
-    """What is said of a server or a client: its *cells* without its id and its process."""
+    """The row of a server or client. *cells* are the columns after the process."""
 
     id: int
     process: str
@@ -45,26 +40,26 @@ class _Row(NamedTuple):
 
 
 def draw(overview: Overview, width: int, height: int | None = None, before: Overview | None = None) -> list[str]:
-    """The lines that show the state of a cluster, for a terminal of *width* columns.
+    """Return the lines of the status display for a terminal that is *width* columns wide.
 
-    Where more than *height* lines would be needed, the links of each server are only counted. *before*: the state that
-    was shown last; what has changed since then is marked.
+    If they would exceed *height*, each server's links are counted instead of listed. Rows that differ from *before*,
+    the previously displayed state, are marked.
     """
     if not overview.servers:
         how = "joinServer 0 starts a server, and then joinClient 5 0 a client"
         return wrapped("", f"nothing has been started yet; {how}", width)
     lines = _draw(overview, width, before, counted=False)
-    if height is not None and len(lines) > height and len(overview.links) > MATRIX_SERVERS:
+    if height is not None and len(lines) > height and len(overview.links) > MAX_MATRIX_SERVERS:
         lines = _draw(overview, width, before, counted=True)
     return lines
 
 
 def _draw(overview: Overview, width: int, before: Overview | None, counted: bool) -> list[str]:
-    parts = overview.partitions()
-    servers = [*_servers(overview, parts, width, before, counted)]
+    partitions = overview.partitions()
+    servers = [*_servers(overview, partitions, width, before, counted)]
     lines = _table(servers, width)
-    if len(parts) > 1:
-        lines += wrapped("partitions: ", " | ".join(_ranges(part) for part in parts), width)
+    if len(partitions) > 1:
+        lines += wrapped("partitions: ", " | ".join(_ranges(partition) for partition in partitions), width)
     shapes = _shapes(overview)
     if shapes:
         lines += wrapped("delay, jitter and loss: ", shapes, width)
@@ -76,122 +71,118 @@ def _draw(overview: Overview, width: int, before: Overview | None, counted: bool
     return lines
 
 
-def _folded(rows: Iterable[_Row], folds: bool) -> Iterator[tuple[str, ...]]:
-    """The cells of these rows; where it *folds*, rows that say the same are one."""
+def _merge_rows(rows: Iterable[_Row], merge: bool) -> Iterator[tuple[str, ...]]:
+    """Yield the cells of each row. With *merge*, rows that differ only in id and process become one."""
     groups: dict[tuple[object, ...], list[_Row]] = {}
     for row in rows:
-        groups.setdefault((row.state, row.cells, row.changed, None if folds else row.id), []).append(row)
+        groups.setdefault((row.state, row.cells, row.changed, None if merge else row.id), []).append(row)
     for first, *others in groups.values():
         for ids in _chunks([first.id, *(row.id for row in others)]):
             yield "*" * first.changed + ids, first.state, "" if others else first.process, *first.cells
 
 
-def _chunks(idents: list[int]) -> Iterator[str]:
-    """Ids in a short form, in pieces of at most `IDS_CHARACTERS`."""
-    piece = ""
-    for span in _ranges(idents).split(", "):
-        if piece and len(piece) + len(span) + 2 > IDS_CHARACTERS:
-            yield piece
-            piece = ""
-        piece += ", " * bool(piece) + span
-    yield piece
+def _chunks(ids: list[int]) -> Iterator[str]:
+    """Yield ids as ranges, in chunks of at most `MAX_IDS_WIDTH` characters."""
+    chunk = ""
+    for span in _ranges(ids).split(", "):
+        if chunk and len(chunk) + len(span) + 2 > MAX_IDS_WIDTH:
+            yield chunk
+            chunk = ""
+        chunk += ", " * bool(chunk) + span
+    yield chunk
 
 
 # -- servers -----------------------------------------------------------------------------------------------
 
 
 def _servers(
-    overview: Overview, parts: list[list[int]], width: int, before: Overview | None, counted: bool
+    overview: Overview, partitions: list[list[int]], width: int, before: Overview | None, counted: bool
 ) -> Iterator[tuple[str, ...]]:
-    """The servers as rows, grouped by partition. Servers that have been killed come last."""
-    running = [ident for part in parts for ident in part]
-    digits = max(len(str(ident)) for ident in overview.servers)
-    head = _picture("links", [str(ident) for ident in running], digits)
-    as_picture = len(running) <= MATRIX_SERVERS and len(head) + len("server  killed  process  ") <= width
-    folds = len(overview.servers) > MATRIX_SERVERS
-    yield "server", "state", "process", head if as_picture else "links", "reaches", "store"
-    said = _said(overview)
-    said_before = _said(before) if before is not None else said
+    """Yield the rows of the server table, ordered by partition, with killed servers last."""
+    running = [server for partition in partitions for server in partition]
+    digits = max(len(str(server)) for server in overview.servers)
+    head = _matrix_row("links", [str(server) for server in running], digits)
+    as_matrix = len(running) <= MAX_MATRIX_SERVERS and len(head) + len("server  killed  process  ") <= width
+    merge = len(overview.servers) > MAX_MATRIX_SERVERS
+    yield "server", "state", "process", head if as_matrix else "links", "reaches", "store"
+    summary = _summarize(overview)
+    previous = _summarize(before) if before is not None else summary
     rows: list[_Row] = []
-    for part in parts:
-        for ident in part:
-            links = overview.links[ident]
-            if as_picture:
-                shown = _picture("", [_mark(ident, other, links) for other in running], digits)
+    for partition in partitions:
+        for server in partition:
+            links = overview.links[server]
+            if as_matrix:
+                shown = _matrix_row("", [_mark(server, other, links) for other in running], digits)
             elif counted:
                 shown = f"{len(links)}"
             else:
-                shown = "all others" if links == {*part} - {ident} != set() else _ranges(links) or "none"
-            changed = said[ident] != said_before.get(ident)
-            cells = (shown, _belief(ident, part, overview), _behind(ident, part, overview))
-            rows.append(_Row(ident, _process(overview, ident, overview.servers[ident]), "up", cells, changed))
-    yield from _folded(rows, folds)
-    killed = [ident for ident, pid in sorted(overview.servers.items()) if pid is None]
-    rows = [_Row(ident, "", "killed", ("", "", ""), said[ident] != said_before.get(ident)) for ident in killed]
-    yield from _folded(rows, folds)
+                shown = "all others" if links == {*partition} - {server} != set() else _ranges(links) or "none"
+            changed = summary[server] != previous.get(server)
+            cells = (shown, _describe_reach(server, partition, overview), _describe_store(server, partition, overview))
+            rows.append(_Row(server, _process(overview, server, overview.servers[server]), "up", cells, changed))
+    yield from _merge_rows(rows, merge)
+    killed = [server for server, pid in sorted(overview.servers.items()) if pid is None]
+    rows = [_Row(server, "", "killed", ("", "", ""), summary[server] != previous.get(server)) for server in killed]
+    yield from _merge_rows(rows, merge)
 
 
-def _said(overview: Overview) -> dict[int, tuple[object, ...]]:
-    """What is said of each server."""
-    said: dict[int, tuple[object, ...]] = dict.fromkeys(overview.servers, ())
-    for part in overview.partitions():
-        for ident in part:
-            facts = _belief(ident, part, overview), _behind(ident, part, overview)
-            said[ident] = overview.servers[ident], overview.links[ident], *facts
-    return said
+def _summarize(overview: Overview) -> dict[int, tuple[object, ...]]:
+    """Return the displayed facts about each server, for detecting changes."""
+    summary: dict[int, tuple[object, ...]] = dict.fromkeys(overview.servers, ())
+    for partition in overview.partitions():
+        for server in partition:
+            facts = _describe_reach(server, partition, overview), _describe_store(server, partition, overview)
+            summary[server] = overview.servers[server], overview.links[server], *facts
+    return summary
 
 
-def _process(overview: Overview, ident: int, pid: int | None) -> str:
-    """The id of a process, behind its host, if there are several."""
-    return " ".join([overview.hosts[ident], str(pid)] if ident in overview.hosts else [str(pid)])
+def _process(overview: Overview, node_id: int, pid: int | None) -> str:
+    """Format a pid, preceded by its host in a multi-host run."""
+    return " ".join([overview.hosts[node_id], str(pid)] if node_id in overview.hosts else [str(pid)])
 
 
-def _picture(head: str, cells: list[str], digits: int) -> str:
-    """A line of the picture of the links: a row of marks, or the ids above them."""
+def _matrix_row(head: str, cells: list[str], digits: int) -> str:
+    """Format one line of the link matrix: the header of ids, or a row of marks."""
     return f"{head:5}  " + " ".join(f"{cell:>{digits}}" for cell in cells)
 
 
-def _mark(ident: int, other: int, links: frozenset[int]) -> str:
-    if ident == other:
+def _mark(server: int, other: int, links: frozenset[int]) -> str:
+    if server == other:
         return "\\"
-    return "x" if other in links else "."
+    return "+" if other in links else "."
 
 
-def _behind(ident: int, part: Iterable[int], overview: Overview) -> str:
-    """A description of the writes that a server lacks.
-
-    Those writes are counted that a running server knows of, including writes that are no longer standing. What a silent
-    server knows of is unknown.
-    """
-    found = lacking(overview, ident, part)
-    if found is None:
-        return "unknown: silent"
-    silent = overview.links.keys() - overview.contexts.keys()
-    lacks = _lacks(*found)
-    if not silent:
-        return lacks or "up to date"
-    silence = f"{_few(silent)} {'is' if len(silent) == 1 else 'are'} silent"
-    if lacks:
-        return f"{lacks}, perhaps more; {silence}"
-    others = overview.contexts.keys() - {ident}
-    return f"up to date with {_few(others)}; {silence}" if others else f"unknown: {silence}"
+def _describe_store(server: int, partition: Iterable[int], overview: Overview) -> str:
+    """Describe how many writes a server is missing, and which servers could not be compared with it."""
+    counts = lacking(overview, server, partition)
+    if counts is None:
+        return "unknown: unresponsive"
+    unresponsive = overview.links.keys() - overview.contexts.keys()
+    missing = _describe_missing(*counts)
+    if not unresponsive:
+        return missing or "up to date"
+    caveat = f"{_ranges_or_count(unresponsive)} {'is' if len(unresponsive) == 1 else 'are'} unresponsive"
+    if missing:
+        return f"{missing}, perhaps more; {caveat}"
+    others = overview.contexts.keys() - {server}
+    return f"up to date with {_ranges_or_count(others)}; {caveat}" if others else f"unknown: {caveat}"
 
 
-def _belief(ident: int, part: Iterable[int], overview: Overview) -> str:
-    """Which servers a server believes that it can reach, itself included."""
-    believed = overview.reachable.get(ident)
+def _describe_reach(server: int, partition: Iterable[int], overview: Overview) -> str:
+    """Describe which servers a server believes it can reach, including itself."""
+    believed = overview.reachable.get(server)
     if believed is None:
         return "unknown"
-    return _few(believed) + " (outdated)" * (believed != set(part))
+    return _ranges_or_count(believed) + " (outdated)" * (believed != set(partition))
 
 
-def _lacks(here: int, elsewhere: int) -> str:
-    """How many writes of its own partition and of others a server lacks; empty if it lacks none."""
+def _describe_missing(here: int, elsewhere: int) -> str:
+    """Describe the counts of missing writes, or return "" if both are zero."""
     if here and elsewhere:
-        return f"lacks {_writes(here)} of its partition, {elsewhere} of others"
+        return f"missing {_writes(here)} from its partition, {elsewhere} from others"
     if here:
-        return f"lacks {_writes(here)}"
-    return f"lacks {_writes(elsewhere)} of other partitions" if elsewhere else ""
+        return f"missing {_writes(here)}"
+    return f"missing {_writes(elsewhere)} from other partitions" if elsewhere else ""
 
 
 def _writes(count: int) -> str:
@@ -199,7 +190,7 @@ def _writes(count: int) -> str:
 
 
 def _shapes(overview: Overview) -> str:
-    """The shapes of links, as one text; empty if none has one."""
+    """Describe the delay, jitter and loss of links, or return "" if no link is shaped."""
     shapes = [f"{one} and {other}: {shape}" for (one, other), shape in overview.shapes.items()]
     if overview.usual_shape:
         others = "all others between servers" if shapes else "all links between servers"
@@ -207,27 +198,27 @@ def _shapes(overview: Overview) -> str:
     return "; ".join(shapes)
 
 
-# -- the writes that a server lacks ------------------------------------------------------------------------
+# -- missing writes --------------------------------------------------------------------------------------
 
 
-class Lacking(NamedTuple):
-    """How many writes have not reached a server: those that others of its partition know of, and others yet.
+class MissingWrites(NamedTuple):
+    """The number of writes that a server is missing: those known in its own partition, and those known only elsewhere.
 
-    Writes are counted, also those that others have overtaken, and only those that a server knows of which has answered.
+    Superseded writes count too. Writes known only to unresponsive or killed servers do not.
     """
 
     here: int
     elsewhere: int
 
 
-def lacking(overview: Overview, ident: int, part: Iterable[int]) -> Lacking | None:
-    """What a running server lacks, which is in this *part*. None where it has not answered."""
-    own = overview.contexts.get(ident)
+def lacking(overview: Overview, server: int, partition: Iterable[int]) -> MissingWrites | None:
+    """Count the writes that a running server in *partition* is missing, or return None if it is unresponsive."""
+    own = overview.contexts.get(server)
     if own is None:
         return None
-    reachable = _joined(overview.contexts[other] for other in part if other in overview.contexts)
+    reachable = _joined(overview.contexts[other] for other in partition if other in overview.contexts)
     everything = _joined(overview.contexts.values())
-    return Lacking(_count(reachable) - _count(own), _count(everything) - _count(reachable))
+    return MissingWrites(_count(reachable) - _count(own), _count(everything) - _count(reachable))
 
 
 def _joined(contexts: Iterable[Context]) -> Context:
@@ -238,7 +229,7 @@ def _joined(contexts: Iterable[Context]) -> Context:
 
 
 def _count(context: Context) -> int:
-    """How many writes a context covers."""
+    """Count the writes that a context covers."""
     return sum(context.vector.values()) + sum(map(len, context.cloud.values()))
 
 
@@ -248,15 +239,14 @@ def _count(context: Context) -> int:
 def _clients(overview: Overview, before: Overview | None) -> Iterator[tuple[str, ...]]:
     yield "client", "state", "process", "connections, in order"
     rows: list[_Row] = []
-    for ident, client in sorted(overview.clients.items()):
-        changed = before is not None and before.clients.get(ident) != client
+    for client_id, client in sorted(overview.clients.items()):
+        changed = before is not None and before.clients.get(client_id) != client
         if client.pid is None:
-            rows.append(_Row(ident, "", "died", ("",), changed))
+            rows.append(_Row(client_id, "", "died", ("",), changed))
         else:
-            rows.append(
-                _Row(ident, _process(overview, ident, client.pid), "up", (_connections(client, overview),), changed)
-            )
-    yield from _folded(rows, folds=len(rows) > CLIENTS)
+            process = _process(overview, client_id, client.pid)
+            rows.append(_Row(client_id, process, "up", (_connections(client, overview),), changed))
+    yield from _merge_rows(rows, merge=len(rows) > MAX_CLIENT_ROWS)
 
 
 def _connections(client: ClientOverview, overview: Overview) -> str:
@@ -269,58 +259,58 @@ def _connections(client: ClientOverview, overview: Overview) -> str:
 # -- text --------------------------------------------------------------------------------------------------
 
 
-def wrapped(begin: str, text: str, width: int) -> list[str]:
-    """Lines with *begin* and then *text*, broken between words. Further lines are indented by the length of *begin*."""
+def wrapped(prefix: str, text: str, width: int) -> list[str]:
+    """Wrap *text* at spaces, with *prefix* on the first line and a hanging indent of the same width."""
     return textwrap.wrap(
         text,
         width,
-        initial_indent=begin,
-        subsequent_indent=" " * len(begin),
+        initial_indent=prefix,
+        subsequent_indent=" " * len(prefix),
         break_long_words=False,
         break_on_hyphens=False,
-    ) or [begin.rstrip()]
+    ) or [prefix.rstrip()]
 
 
 def _table(rows: list[tuple[str, ...]], width: int) -> list[str]:
-    """Rows with aligned columns: numbers are aligned to the right, and text to the left.
+    """Align rows in columns, with numbers on the right and text on the left.
 
-    Columns for which there is no room are placed below their row, each with its heading.
+    Columns that do not fit go below their row, each labelled with its heading.
     """
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    beside = len(widths)
-    while beside > 3 and sum(widths[:beside]) + 2 * (beside - 1) > width:
-        needed = sum(widths[: beside - 1]) + 2 * (beside - 1)  # the last column may be wrapped
-        if beside == len(widths) and needed + TEXT_COLUMNS <= width:
+    fitting = len(widths)
+    while fitting > 3 and sum(widths[:fitting]) + 2 * (fitting - 1) > width:
+        needed = sum(widths[: fitting - 1]) + 2 * (fitting - 1)  # the last column may be wrapped
+        if fitting == len(widths) and needed + MIN_TEXT_WIDTH <= width:
             break
-        beside -= 1
+        fitting -= 1
     lines = []
     for row in rows:
         cells = [
-            f"{cell:>{columns}}" if place in (0, 2) else f"{cell:{columns}}"
-            for place, (cell, columns) in enumerate(zip(row, widths, strict=True))
+            f"{cell:>{columns}}" if index in (0, 2) else f"{cell:{columns}}"
+            for index, (cell, columns) in enumerate(zip(row, widths, strict=True))
         ]
-        if beside == len(cells):
+        if fitting == len(cells):
             lines += wrapped("".join(cell + "  " for cell in cells[:-1]), row[-1], width)
             continue
-        lines.append("  ".join(cells[:beside]).rstrip())
-        for head, cell in zip(rows[0][beside:], row[beside:], strict=True):
+        lines.append("  ".join(cells[:fitting]).rstrip())
+        for head, cell in zip(rows[0][fitting:], row[fitting:], strict=True):
             if cell and row is not rows[0]:
                 lines += wrapped(" " * (widths[0] + 2), f"{head}: {cell}", width)
     return lines
 
 
-def _few(idents: Collection[int]) -> str:
-    """These ids, if they can be written in a few characters; otherwise their number."""
-    ranges = _ranges(idents)
-    return ranges if len(ranges) <= FEW_CHARACTERS or len(idents) == 1 else f"{len(idents)} servers"
+def _ranges_or_count(ids: Collection[int]) -> str:
+    """Format server ids as ranges, or as a count if that would be too long."""
+    ranges = _ranges(ids)
+    return ranges if len(ranges) <= MAX_INLINE_IDS_WIDTH or len(ids) == 1 else f"{len(ids)} servers"
 
 
-def _ranges(idents: Iterable[int]) -> str:
-    """Ids in a short form, such as `0-3, 7`."""
+def _ranges(ids: Iterable[int]) -> str:
+    """Format ids as ranges, such as `0-3, 7`."""
     spans: list[list[int]] = []
-    for ident in sorted(idents):
-        if spans and ident == spans[-1][1] + 1:
-            spans[-1][1] = ident
+    for node_id in sorted(ids):
+        if spans and node_id == spans[-1][1] + 1:
+            spans[-1][1] = node_id
         else:
-            spans.append([ident, ident])
+            spans.append([node_id, node_id])
     return ", ".join(f"{low}" if low == high else f"{low}-{high}" for low, high in spans)

@@ -1,333 +1,352 @@
-"""Why a get is ERR_DEP, in sentences.
+"""Explain the answer to a get, ERR_DEP above all, in plain sentences.
 
-May live here: the sentences, which reports use as well; what each session has put and read, and where; finding the
-reasons of an ERR_DEP; what the prompt's `why` remembers and says. May not: when a get is ERR_DEP
-(model.py); calls; what is written where.
-
-A report takes its facts from the traces of all processes (tools/report/explanations.py). A running master knows only what
-it has seen itself, and what the servers say when it asks them right after the answer. If gossip has moved a write in
-between, the sentences say so. No other command must move one, so a get that may be ERR_DEP (`is_sure`) runs alone.
+`explain` turns a `GetFacts` record into sentences. A report fills that record from the traces of all processes
+(tools/report/explanations.py). A running master fills it with `SessionTracker`, which knows only the outcomes of
+commands and what the servers hold just after the get. If gossip replicates a write in between, the explanation says
+so. No other command may change a store in between, so a get that can return ERR_DEP (see `is_sure`) is never batched.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-import router
-from formats.messages import Command, Outcome, Stored, Value
+from formats.messages import Command, NoValue, Outcome, Stored, Value
 from formats.text import capital, listed, shown
 
 if TYPE_CHECKING:
     from control.membership import Overview
 
-# -- the sentences ---------------------------------------------------------------------------------------
+MAX_AUTHORS = 100_000
+"""The number of recent puts whose client and line are remembered."""
 
-NOBODY_COULD = "At that moment, no running server could have answered."
+MAX_EXPLANATIONS = 10_000
+"""The number of recent gets that `why` can explain."""
 
-PARTITIONED = "No path of links led from there to the servers that were asked: they were in different partitions."
+MAX_SUGGESTED_LINES = 5
+"""The number of ERR_DEP lines that `why` suggests when it is asked about a line without a get."""
 
 
-class Seen(NamedTuple):
-    """What a session had seen of a key: the value, whether it had put it itself, and where in the script."""
+# -- from facts to sentences -------------------------------------------------------------------------------
+
+
+class Dependency(NamedTuple):
+    """The newest write to a key that a session has seen, and the line in which it first wrote or read it."""
 
     value: str
-    put: bool
+    timestamp: int
+    is_own: bool
     where: str
 
 
-class Had(NamedTuple):
-    """What a server had that was asked: the value, None for none; who had put it, and where; "" where nobody knows."""
+class HeldWrite(NamedTuple):
+    """The write that a server held for a key. *author* (a client id) and *where* may be unknown."""
 
-    value: str | None
-    author: str = ""
+    value: str
+    timestamp: int
+    author: int | None = None
     where: str = ""
-    age: str = ""
-    """Compared with what the session had seen: "older", "same" or "later"; empty where it had seen nothing."""
 
 
-def bound_by(client: str, key: str, what: Seen) -> str:
-    """Which guarantee binds the session."""
-    how, guarantee = ("put", "Read Your Writes") if what.put else ("read", "Monotonic Reads")
-    return (
-        f"{capital(client)} had itself {how} {key} = {what.value}{place(what.where)}. "
-        f"It must not read anything older from now on ({guarantee})."
-    )
+class Outage(NamedTuple):
+    """Why a server is down: it was killed by the command at *where*, or it died."""
+
+    killed: bool = False
+    where: str = ""
+
+    def __str__(self) -> str:
+        return "had been killed" if self.killed else "had died"
+
+
+class DataLoss(NamedTuple):
+    """A restart after which a server no longer had a write: what happened to its disk, and the line if known."""
+
+    cause: str
+    where: str = ""
+
+
+@dataclass(slots=True)
+class GetFacts:
+    """What is known about one get. Servers and clients are given by id."""
+
+    client: int
+    key: str
+    dependency: Dependency | None
+    asked: Sequence[tuple[int, HeldWrite | None]]
+    """The servers that the client tried, in order, and the write that each held."""
+    is_err_dep: bool = False
+    """The remaining fields are needed only if this is true."""
+    up_to_date: Sequence[int] = ()
+    """Running servers that hold the dependency or a later write."""
+    partitions: Sequence[Collection[int]] = ()
+    down: dict[int, Outage] = field(default_factory=dict)
+    """Servers that held such a write when they stopped."""
+    lost: dict[int, DataLoss] = field(default_factory=dict)
+    """Servers that once held such a write and restarted without it."""
+    unresponsive: Sequence[int] = ()
+
+
+def explain(facts: GetFacts) -> Iterator[str]:
+    """Yield what the session required, what each server held and, for ERR_DEP, where the required write was."""
+    if facts.dependency is None:
+        yield unbound(f"client {facts.client}", facts.key)
+    else:
+        verb, guarantee = ("wrote", "Read Your Writes") if facts.dependency.is_own else ("read", "Monotonic Reads")
+        yield (
+            f"Client {facts.client} {verb} {facts.key} = {facts.dependency.value}{in_line(facts.dependency.where)}. "
+            f"It must never read an older value ({guarantee})."
+        )
+    for server, write in facts.asked:
+        yield f"Server {server} {_describe_held(write, facts)}."
+    if facts.is_err_dep:
+        yield from _locate_write(facts)
 
 
 def unbound(client: str, key: str) -> str:
-    """No guarantee binds the session."""
-    return f"{capital(client)} had neither read nor written {key} before, so any value, or none, is right."
+    """Say that no session guarantee constrains a get."""
+    return f"{capital(client)} had not read or written {key} before, so its session accepts any answer."
 
 
-def had(server: str, what: Had, bound: bool) -> str:
-    """What a server that was asked had, and what follows; *bound*: whether the session had seen something."""
-    server = capital(server)
-    if what.value is None:
-        answer = f"{server} had no value for it"
-        return f"{answer}, which counts as older than any." if bound else f"{answer}: ERR_KEY."
-    by = f", put by {what.author}{place(what.where)}" if what.author else ""
-    endings = {
-        "older": ". This value is older, so the server must not answer.",
-        "same": ". This is the value that the session had seen.",
-        "later": ". This value is later, so the server may answer.",
-    }
-    return f"{server} had {what.value}{by}{endings.get(what.age, '.')}"
+def _describe_held(write: HeldWrite | None, facts: GetFacts) -> str:
+    required = facts.dependency
+    if write is None:
+        return "had no value for the key" + (", which counts as older than any value" if required else ": ERR_KEY")
+    held = f"had {write.value}"
+    if write.author is not None:
+        held += f", written by client {write.author}{in_line(write.where)}"
+    if required is None:
+        return held
+    if write.timestamp < required.timestamp:  # the two may be concurrent: the store compares only timestamps
+        return f"{held}. That write has an earlier timestamp, so the server must not return it"
+    if facts.is_err_dep:
+        return f"was out of date at the time, but has since received {write.value} by gossip"
+    if write.timestamp == required.timestamp:
+        return f"{held}. That is the write that the client had already seen"
+    return f"{held}. That write has a later timestamp, so the server may return it"
 
 
-def somebody_could(servers: Iterable[str]) -> str:
-    """The sentence that says which servers could have answered."""
-    return f"At that moment, {listed(servers)} could have answered."
+def _locate_write(facts: GetFacts) -> Iterator[str]:
+    """Say where the required write was, and why the client's servers did not have it."""
+    asked = {server for server, _ in facts.asked}
+    if others := [server for server in facts.up_to_date if server not in asked]:
+        yield f"At that moment, {_list_servers(others)} could have answered."
+        reachable = {server for partition in facts.partitions if asked.intersection(partition) for server in partition}
+        if sources := reachable.intersection(others):
+            yield (
+                f"The client's servers could reach {_list_servers(sources)}, "
+                "but the write had not yet been replicated by gossip or stabilize."
+            )
+        else:
+            yield "A network partition kept the write from reaching the client's servers."
+        return
+    if not facts.up_to_date:
+        yield "At that moment, no running server could have answered."
+        for server, outage in sorted(facts.down.items()):
+            yield f"Server {server} had the write, but {outage}{_bracketed(outage.where)}."
+        for server, (cause, where) in sorted(facts.lost.items()):
+            yield f"Server {server} had the write, but restarted without it{_bracketed(where)}: its disk was {cause}."
+        if facts.lost and not facts.down and not facts.unresponsive:
+            yield f"No server has the write any more, so this client gets ERR_DEP until {facts.key} is written again."
+    if facts.unresponsive:
+        verb = "is" if len(facts.unresponsive) == 1 else "are"
+        yield f"{capital(_list_servers(facts.unresponsive))} {verb} unresponsive and may or may not have the write."
 
 
-def not_moved(servers: Iterable[str]) -> str:
-    """The sentence for a write that links could have moved, but that nothing had moved yet."""
-    return (
-        f"Links led from {listed(servers)} to the servers that were asked, "
-        "but neither stabilize nor gossip had moved the write over them yet."
-    )
-
-
-def had_but(server: str, end: str, where: str = "") -> str:
-    """A server had what was asked for, and can't answer: *end* says what became of it, in the line *where*."""
-    line = f" ({line_of(where)})" if where else ""
-    return f"{capital(server)} had it, but {end}{line}."
-
-
-def nobody_has(key: str) -> str:
-    """The sentence for a value that no server has any more."""
-    return f"No server has it any more, so this session gets ERR_DEP until {key} is written again."
-
-
-def had_since(server: str, value: str) -> str:
-    """A server was behind when it was asked, and isn't any more."""
-    return f"{capital(server)} was behind when it was asked; gossip has brought it {value} since then."
-
-
-def are_silent(servers: list[str]) -> str:
-    """The sentence for servers that run and don't answer, so that they may or may not have had it."""
-    are, they, have = ("is", "it", "has") if len(servers) == 1 else ("are", "they", "have")
-    return f"{capital(listed(servers))} {are} silent, so what {they} {have} is unknown."
-
-
-def place(where: str) -> str:
-    """Return the place of a command in its script, as a part of a sentence."""
-    return f" in {line_of(where)}" if where else ""
+def _list_servers(servers: Iterable[int]) -> str:
+    return listed(f"server {server}" for server in sorted(servers))
 
 
 def line_of(where: str) -> str:
-    """Return "line 12" for the place of a command, which is "line 12" or "file: line 12"."""
+    """Strip the file name from a location such as "FILE: line 12"."""
     return where.rpartition(": ")[2]
 
 
-# -- the facts, while a run goes on ----------------------------------------------------------------------
+def in_line(where: str) -> str:
+    """Format a location as " in line 12", or as nothing if it is unknown."""
+    return f" in {line_of(where)}" if where else ""
 
-PUTS = 100_000
-"""Of how many puts it is remembered who made them: the last ones."""
+
+def _bracketed(where: str) -> str:
+    return f" ({line_of(where)})" if where else ""
+
+
+def format_value(value: bytes) -> str:
+    """Format a value on one line, in quotes if it is empty, has a newline, or starts or ends with whitespace."""
+    is_plain = value and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t"
+    return shown(value) if is_plain else _quote(value)
+
+
+def format_key(key: bytes) -> str:
+    """Format a key on one line, in quotes unless it is a single word."""
+    return _quote(key) if b" " in key or b"\t" in key else format_value(key)
+
+
+def _quote(data: bytes) -> str:
+    return '"' + shown(data).replace("\t", r"\t") + '"'
+
+
+# -- collecting the facts in a running master --------------------------------------------------------------
 
 
 class ClusterView(Protocol):
-    """What is asked of a cluster (`control.cluster.SimulatedCluster`)."""
+    """The part of `control.cluster.Cluster` that `SessionTracker` uses."""
 
     def overview(self) -> Overview:
-        """What there is, as far as the master knows."""
+        """Return the master's view of the servers, clients and links."""
 
-    def connections(self, client: int) -> tuple[int, ...]:
-        """A client's servers, in order; none where there is no such client."""
+    def connections(self, client: int, /) -> tuple[int, ...]:
+        """Return a client's servers in order, or () for an unknown client."""
 
-    def standing(self, key: bytes) -> Mapping[int, tuple[bytes, int] | None] | None:
-        """What running servers have under a key: value and timestamp, None for nothing; of those that answer."""
+    def standing(self, key: bytes, /) -> Mapping[int, tuple[bytes, int] | None] | None:
+        """Return each responsive server's value and timestamp for *key* (None if it has no value)."""
 
 
-class _Seen(NamedTuple):
-    """The largest version that a session has seen of a key, whether it has put it itself, and in which line."""
+class _SessionEntry(NamedTuple):
+    """A session's dependency for one key, and the server incarnation that last satisfied it."""
 
-    timestamp: int
-    put: bool
-    value: str
-    where: str
+    dependency: Dependency
     server: int
-    """The server that last showed the session this version, or a later one."""
-    life: int
-    """In which of that server's lives it did so."""
+    incarnation: int
 
 
 class SessionTracker:
-    """Remembers what each session has put and read. It must be told of all outcomes, in the order of their effects."""
+    """Tracks what each session has written and read. It must be given every outcome, in execution order."""
 
     def __init__(self, cluster: Callable[[], ClusterView]) -> None:
         self._cluster = cluster
-        self._sessions: dict[int, dict[bytes, _Seen]] = {}
-        self._lives: dict[int, int] = {}
-        self._ends: dict[int, tuple[str, str]] = {}
-        """How a server's last life has ended, and where in the script."""
-        self._known: dict[bytes, dict[int, int]] = {}
-        """The largest timestamp that a server is known to have had, by key."""
-        self._authors: dict[int, tuple[int, str]] = {}
-        """The client that made a put, and the line of that put, by the put's timestamp."""
-        self._order: deque[int] = deque()
-
-    # -- what happens --------------------------------------------------------------------------------------
+        self._sessions: dict[int, dict[bytes, _SessionEntry]] = {}
+        self._incarnations: dict[int, int] = {}
+        self._outages: dict[int, Outage] = {}
+        self._observed: dict[bytes, dict[int, int]] = {}  # key -> server -> timestamp that it was last seen to hold
+        self._authors: dict[int, tuple[int, str]] = {}  # timestamp of a put -> its client and line
+        self._put_order: deque[int] = deque()
 
     def done(self, command: Command, outcome: Outcome, where: str) -> None:
-        """A command was carried out, in the line *where* of the script."""
+        """Record the outcome of the command at *where*."""
         if command.name == "joinServer":
-            self._lives[command.ids[0]] = self._lives.get(command.ids[0], 0) + 1
+            self._incarnations[command.ids[0]] = self._incarnations.get(command.ids[0], 0) + 1
         elif command.name == "killServer":
-            self._ends[command.ids[0]] = ("had been killed", where)
+            self._outages[command.ids[0]] = Outage(killed=True, where=where)
         elif isinstance(outcome, Stored):
-            self._remember_author(outcome.timestamp, command.ids[0], where)
-            self._saw(command, outcome.server, outcome.timestamp, command.value, True, where)
+            self._record_author(outcome.timestamp, command.ids[0], where)
+            self._observe(command, outcome, command.value, where)
         elif isinstance(outcome, Value):
-            self._saw(command, outcome.server, outcome.timestamp, outcome.value, False, where)
+            self._observe(command, outcome, outcome.value, where)
 
     def uncertain(self, command: Command, timestamp: int, where: str) -> None:
-        """A put may have been carried out."""
-        self._remember_author(timestamp, command.ids[0], where)
+        """Record a put that may or may not have been stored."""
+        self._record_author(timestamp, command.ids[0], where)
 
-    def died(self, ident: int) -> None:
-        """A server or a client has died by itself. A client's session is gone with it."""
-        self._sessions.pop(ident, None)
-        self._ends[ident] = ("had died", "")
+    def died(self, node_id: int) -> None:
+        """Record that a server or client died. A client's session dies with it."""
+        self._sessions.pop(node_id, None)
+        self._outages[node_id] = Outage()
 
-    def _remember_author(self, timestamp: int, client: int, where: str) -> None:
+    def _record_author(self, timestamp: int, client: int, where: str) -> None:
         self._authors[timestamp] = client, where
-        self._order.append(timestamp)
-        if len(self._order) > PUTS:
-            self._authors.pop(self._order.popleft(), None)
+        self._put_order.append(timestamp)
+        if len(self._put_order) > MAX_AUTHORS:
+            self._authors.pop(self._put_order.popleft(), None)
 
-    def _saw(self, command: Command, server: int, timestamp: int, value: bytes, put: bool, where: str) -> None:
-        session = self._sessions.setdefault(command.ids[0], {})
-        before, life = session.get(command.key), self._lives.get(server, 0)
-        if before is not None and before.timestamp == timestamp:  # it goes on to owe this to the first sight of it
-            session[command.key] = before._replace(server=server, life=life)
-        else:
-            session[command.key] = _Seen(timestamp, put, shown(value), where, server, life)
-        self._known.setdefault(command.key, {})[server] = timestamp
+    def _observe(self, command: Command, outcome: Stored | Value, value: bytes, where: str) -> None:
+        dependency = self._dependency(command)
+        if dependency is None or dependency.timestamp != outcome.timestamp:  # a repeated read keeps the first line
+            dependency = Dependency(format_value(value), outcome.timestamp, isinstance(outcome, Stored), where)
+        entry = _SessionEntry(dependency, outcome.server, self._incarnations.get(outcome.server, 0))
+        self._sessions.setdefault(command.ids[0], {})[command.key] = entry
+        self._observed.setdefault(command.key, {})[outcome.server] = outcome.timestamp
 
-    # -- questions -----------------------------------------------------------------------------------------
+    def _dependency(self, command: Command) -> Dependency | None:
+        entry = self._sessions.get(command.ids[0], {}).get(command.key)
+        return entry.dependency if entry else None
 
     def is_sure(self, client: int, key: bytes) -> bool:
-        """Whether a get of a client with one connection can't be ERR_DEP.
+        """Return whether a get is certain not to return ERR_DEP.
 
-        A server has all that it has shown to a session, as long as it lives.
+        A server that has satisfied a session keeps satisfying it until it restarts.
         """
-        seen = self._sessions.get(client, {}).get(key)
-        return seen is None or (
-            self._cluster().connections(client) == (seen.server,) and seen.life == self._lives.get(seen.server, 0)
+        entry = self._sessions.get(client, {}).get(key)
+        return entry is None or (
+            self._cluster().connections(client) == (entry.server,)
+            and entry.incarnation == self._incarnations.get(entry.server, 0)
         )
 
+    def why_answered(self, command: Command, outcome: Value | NoValue) -> list[str]:
+        """Explain a get that returned a value or ERR_KEY. Call this before `done`; it contacts no server."""
+        write = self._held_write((outcome.value, outcome.timestamp)) if isinstance(outcome, Value) else None
+        facts = GetFacts(command.ids[0], format_key(command.key), self._dependency(command), [(outcome.server, write)])
+        return list(explain(facts))
+
     def why(self, command: Command) -> list[str]:
-        """Why a get was ERR_DEP a moment ago, in sentences; none where a server answers nonsense. Asks all servers."""
-        cluster = self._cluster()
-        standing = cluster.standing(command.key)
-        return [] if standing is None else list(self._reasons(command, standing, cluster.overview()))
-
-    def _reasons(
-        self, command: Command, standing: Mapping[int, tuple[bytes, int] | None], overview: Overview
-    ) -> Iterator[str]:
-        (client,), key = command.ids, shown(command.key)
-        seen = self._sessions.get(client, {}).get(command.key)
-        if seen is None:
-            return
-        yield bound_by(f"client {client}", key, Seen(seen.value, seen.put, seen.where))
-        asked = [server for server in self._cluster().connections(client) if server in overview.links]
-        for server in asked:
-            if server in standing:
-                yield self._had(server, standing[server], seen)
-        able = [
-            server
-            for server, found in sorted(standing.items())
-            if found is not None and found[1] >= seen.timestamp and server not in asked
-        ]
-        if able:
-            yield from self._where(able, asked, overview)
-        elif not any(found is not None and found[1] >= seen.timestamp for found in standing.values()):
-            yield NOBODY_COULD
-            yield from self._lost(command.key, seen, standing, overview)
-        silent = sorted(overview.links.keys() - standing.keys())
-        if silent and not able:
-            yield are_silent(_names(silent))
-
-    def _had(self, server: int, found: tuple[bytes, int] | None, seen: _Seen) -> str:
-        if found is None:
-            return had(f"server {server}", Had(None), bound=True)
-        value, timestamp = found
-        if timestamp >= seen.timestamp:
-            return had_since(f"server {server}", shown(value))
-        author, where = self._authors.get(timestamp, (None, ""))
-        by = "" if author is None else f"client {author}"
-        return had(f"server {server}", Had(shown(value), by, where, "older"), bound=True)
-
-    @staticmethod
-    def _where(able: list[int], asked: list[int], overview: Overview) -> Iterator[str]:
-        """Sentences that say why a value that other servers have had not reached the servers that were asked."""
-        yield somebody_could(_names(able))
-        parts = router.components(overview.links)
-        near = [server for server in able if any(server in part and not part.isdisjoint(asked) for part in parts)]
-        yield not_moved(_names(near)) if near else PARTITIONED
-
-    def _lost(
-        self, key: bytes, seen: _Seen, standing: Mapping[int, tuple[bytes, int] | None], overview: Overview
-    ) -> Iterator[str]:
-        """What became of the servers that are known to have had it."""
-        having = False
-        for server, timestamp in sorted(self._known.get(key, {}).items()):
-            if timestamp < seen.timestamp:
+        """Explain a get that has just returned ERR_DEP. Queries every server; returns [] after a malformed reply."""
+        cluster, client = self._cluster(), command.ids[0]
+        dependency, replies = self._dependency(command), cluster.standing(command.key)
+        if dependency is None or replies is None:
+            return []
+        overview = cluster.overview()
+        held = {server: self._held_write(reply) for server, reply in replies.items()}
+        facts = GetFacts(
+            client,
+            format_key(command.key),
+            dependency,
+            asked=[(server, held[server]) for server in cluster.connections(client) if server in held],
+            is_err_dep=True,
+            up_to_date=[server for server, write in held.items() if write and write.timestamp >= dependency.timestamp],
+            partitions=overview.partitions(),
+            unresponsive=sorted(overview.links.keys() - held.keys()),
+        )
+        for server, timestamp in self._observed[command.key].items():
+            if timestamp < dependency.timestamp or server in facts.up_to_date:
                 continue
             if overview.servers.get(server) is None:
-                having = True
-                yield had_but(f"server {server}", *self._ends.get(server, ("had died", "")))
-            elif server in standing:
-                yield had_but(f"server {server}", "came back without it: its disk was lost or damaged")
-            else:
-                having = True  # it is silent: nobody knows
-        if not having:
-            yield nobody_has(shown(key))
+                facts.down[server] = self._outages.get(server, Outage())
+            elif server in held:
+                facts.lost[server] = DataLoss("lost or corrupted")
+        return list(explain(facts))
+
+    def _held_write(self, reply: tuple[bytes, int] | None) -> HeldWrite | None:
+        if reply is None:
+            return None
+        value, timestamp = reply
+        return HeldWrite(format_value(value), timestamp, *self._authors.get(timestamp, (None, "")))
 
 
-def _names(servers: list[int]) -> list[str]:
-    return [f"server {server}" for server in servers]
+# -- the interactive command `why` -------------------------------------------------------------------------
 
 
-# -- the prompt's word `why` -------------------------------------------------------------------------------
-
-PLACES = 5
-"""How many places of ERR_DEP are named at most."""
-
-EXPLAINED = 1000
-"""The reasons of how many answers are remembered: the last ones."""
-
-
-class Explained(NamedTuple):
-    """Why a get was ERR_DEP, in sentences, and where it stood: `line 12`, or `FILE: line 12`."""
-
+class _Explanation(NamedTuple):
     where: str
-    command: Command
+    heading: str
     reasons: list[str]
+    is_err_dep: bool
 
 
 class Explanations:
-    """What `why` can say: the reasons of the last gets that were ERR_DEP."""
+    """The explanations of the most recent gets."""
 
     def __init__(self) -> None:
-        self._explained: deque[Explained] = deque(maxlen=EXPLAINED)
+        self._recent: deque[_Explanation] = deque(maxlen=MAX_EXPLANATIONS)
 
-    def add(self, where: str, command: Command, reasons: list[str]) -> None:
-        """Remember the reasons of the get that stands at *where*."""
-        self._explained.append(Explained(where, command, reasons))
+    def add(self, where: str, command: Command, reasons: list[str], outcome: Value | NoValue | None = None) -> None:
+        """Remember the explanation of the get at *where*. Without an *outcome*, it returned ERR_DEP."""
+        if isinstance(outcome, Value):
+            answer = format_value(outcome.value)
+        else:
+            answer = "ERR_DEP" if outcome is None else "ERR_KEY"
+        heading = f"{where}: {shown(command.line)} returned {answer}."
+        self._recent.append(_Explanation(where, heading, reasons, is_err_dep=outcome is None))
 
     def of(self, line: str) -> list[str]:
-        """A heading and the reasons of the last ERR_DEP, or the last in a *line*, given by number; [] without one."""
-        for where, command, reasons in reversed(self._explained):
-            if not line or int(where.rpartition(" ")[2]) == int(line):
-                heading = f"{where}: {shown(command.line)} says ERR_DEP."
-                return [heading, *(reasons or ["What the servers had could not be found out."])]
+        """Return a heading and the reasons for the last get, or the last in line number *line*; [] if there is none."""
+        for entry in reversed(self._recent):
+            if not line or int(entry.where.rpartition(" ")[2]) == int(line):
+                return [entry.heading, *(entry.reasons or ["The servers' values could not be determined."])]
         return []
 
     def none_in(self, line: str) -> str:
-        """What is said where `of` finds nothing."""
-        places = [explained.where for explained in self._explained][-PLACES:]
-        known = f"; it was said in {', '.join(places)}" if places else "; ERR_KEY says that there is no value"
-        return f"(no get has said ERR_DEP{f' in line {line}' if line else ' so far'}{known})"
+        """Return the message to show when `of` finds nothing."""
+        locations = [entry.where for entry in self._recent if entry.is_err_dep][-MAX_SUGGESTED_LINES:]
+        hint = f"; ERR_DEP was returned in {', '.join(locations)}" if locations else ""
+        return f"(no get to explain {f'in line {line}' if line else 'yet'}{hint})"

@@ -1,71 +1,64 @@
-"""The trace of a run: what each process did, when it did so, and which earlier events may have been the cause.
-
-May live here: the events of this process, and the files that events are written to and read from. May not: which events
-there are (each room records its own, by `event`), and how traces get here from other machines
-(control/remote/host.py).
+"""Record and read traces: what each process did, when, and which earlier events may have caused it.
 
 Theory of operation
 -------------------
-Each process numbers its events. Every call and every answer carries a *stamp*: the name of its sender, and the number
-of the event in which it was sent. The event in which it arrives records the stamp. From these direct causes, the vector
-clock of each event follows when the traces are read (Fowler and Zwaenepoel, 1990; `with_vector_clocks`), so that no
-message has to carry one. Without --trace, there are no events and no stamps.
+Each process numbers its events. Every call and reply carries a *stamp*: the sender's name and the number of the send
+event. The receive event records that stamp. From these direct dependencies, `with_vector_clocks` reconstructs each
+event's vector clock when the traces are read, so no message has to carry one. This *tracing clock* counts events per
+process, and is unrelated to the vector clock of a write. Without --trace there are no events and no stamps.
 
-Whoever reads traces takes the cause of an event to be older than the event (tools/report/builder.py). The clocks of
-several machines differ, and by how much is known only as exactly as a message is fast. So their traces are put into the
-time of one clock, and an event that would still be older than its cause, or than an earlier event of its process, is
-moved behind that (`align_clocks`).
+Readers assume that a cause has an earlier time than its effect. Clocks on different hosts disagree, and their offsets
+can be measured only to within the network latency. `align_clocks` therefore shifts all traces to one clock, and then
+delays any event that would still precede its cause or an earlier event of its own process.
 
-The files
----------
-Each process has a file, DIR/NAME.trace ("master", "server-0", "client-5"). It is a sequence of msgpack arrays
+File format
+-----------
+Each process writes DIR/NAME.trace ("master", "server-0", "client-5"), a sequence of msgpack arrays:
 
     [time, number, event, details]
 
-The time is in nanoseconds of the machine's monotonic clock, which is the same for all processes of
-a machine. The number is that of the event among those of its process, from 1. The details are a map:
+The time is in nanoseconds on the monotonic clock, which all processes on a host share. Event numbers start at 1 in each
+process. The details are a map:
 
-| event    | of     | details                                                                                    |
-|----------|--------|--------------------------------------------------------------------------------------------|
-| run      | master | version, options: how the run was started; scripts: the names of the files, "standard      |
-|          |        | input" or "the prompt"                                                                     |
-| command  | master | a command begins; where: "line 12"; text: the command as a line                            |
-| group    | master | a group begins; commands: [[where, text], …]                                               |
-| issued   | master | timestamps: those of the puts and gets of the last command or group                        |
-| printed  | master | text: what commands have printed                                                           |
-| error    | master | text: the line on stderr; a "warning" has the same form                                    |
-| killed   | master | server: one that has been killed by killServer, or found dead                              |
-| stable   | master | a stabilize has ended                                                                      |
-| started  | server | incarnation; delta: the content of its disk (model.pack_delta); damages                    |
-| linked   | server | neighbours: this server has just started, and these are linked to it; or neighbour: a link |
-|          |        | was made again, which both ends record                                                     |
-| unlinked | server | neighbour                                                                                  |
-| executed | server | parts: [[client or nil, operations, answers], …], both packed. Operations: [[key, value or |
-|          |        | nil for a get, timestamp, version that the session had seen or nil], …]. Answers: a put    |
-|          |        | has its dot, a get [value, timestamp, dot, past] or the name of the reason why there is no |
-|          |        | value                                                                                      |
-| learnt   | server | a delta has been applied; neighbour: who has sent it; delta                                |
-| operated | client | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
-|          |        | of messages.outcome_to_wire                                                                   |
-| undone   | client | the last operations are undone: their server was lost before all clients had an answer     |
-| call     | any    | this process makes a call; name: the method                                                |
-| called   | any    | a call has arrived; name; by: the calling process; number: its event                       |
-| answer   | any    | this process answers a call; name: the method                                              |
-| delayed  | server | a message over a link with a shape is under way; way: "call" or "answer"; name: the method; |
-|          | client | peer: the process at the other end; number: the event of its sender in which it was sent;   |
-|          |        | wait: the nanoseconds until it arrives. The process that calls records this for both ways   |
-| lost     | server | such a message was lost; the details are those of delayed; wait: the nanoseconds until it   |
-|          | client | can be sent again                                                                           |
-| answered | any    | an answer has arrived; name; by: the answering process; number: its event                  |
+| event    | process | meaning and details                                                                        |
+|----------|---------|--------------------------------------------------------------------------------------------|
+| run      | master  | the run starts. version; options; scripts: file names, "standard input" or "the prompt"    |
+| command  | master  | a command starts. where: "line 12"; text: the command as a script line, or as a JSON       |
+|          |         | object if a line cannot express its key or value                                           |
+| group    | master  | a batch starts. commands: [[where, text], …]                                               |
+| issued   | master  | timestamps: one for each put and get of the last command or batch                          |
+| printed  | master  | text: the output of commands                                                               |
+| error    | master  | text: the line on stderr. The event "warning" has the same form                            |
+| killed   | master  | server: the id of a server that killServer stopped or that was found dead                  |
+| stable   | master  | a stabilize has finished                                                                   |
+| started  | server  | incarnation; delta: the recovered data (model.pack_delta); damages: any corruption found   |
+| linked   | server  | neighbours: the links of a server that has just started; or neighbour: one restored link,  |
+|          |         | which both ends record                                                                     |
+| unlinked | server  | neighbour                                                                                  |
+| executed | server  | parts: [[client or nil, packed operations, packed answers], …]. An operation is [key,      |
+|          |         | value or nil for a get, timestamp, version seen by the session or nil]. A put's answer is  |
+|          |         | its dot; a get's is [value, timestamp, dot, past], "ERR_KEY" or "ERR_DEP"                  |
+| learnt   | server  | a delta was applied. neighbour: its sender; delta; context: the [vector, cloud] that this  |
+|          |         | server had sent (since release 0.3.0)                                                      |
+| operated | client  | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
+|          |         | of messages.outcome_to_wire                                                                |
+| undone   | client  | the last batch is rolled back, because its server failed before answering every client     |
+| call     | any     | a call is sent. name: the method                                                           |
+| called   | any     | a call is received. name; by: the sender; number: the send event                           |
+| answer   | any     | a reply is sent. name: the method                                                          |
+| answered | any     | a reply is received. name; by: the sender; number: the send event                          |
+| delayed  | server, | a shaped link delays a message. way: "call" or "answer"; name; peer: the other process;    |
+|          | client  | number: the send event; wait: nanoseconds until delivery. The caller records both ways     |
+| lost     | server, | a shaped link drops a message. The details are as for delayed, but wait is the time until  |
+|          | client  | it can be retransmitted                                                                    |
 
-Keys, values and lines are bytes. In the names of files, bytes that are not valid UTF-8 are escaped (Python's
-surrogateescape). If a process is killed, or the disk is full (which ends the trace of this process), the file may end
-in the middle of an array, and this event is lost. A later process of the same name cuts it off and continues the file.
-An operation has the same timestamp in all processes, which identifies it.
+Keys, values and lines are bytes. Invalid UTF-8 in file names uses Python's surrogateescape. An operation is identified
+by its timestamp, which is the same in every process. If a process is killed or the disk fills up (which ends that
+process's trace), the last event may be incomplete and is ignored. A later process with the same name truncates it and
+appends to the file.
 
-In older formats, both ends record each link, also when a server starts. In the oldest, the vector clock of the event,
-{name of a process: number of an event, …}, stands in place of the number, which is the clock's entry for the event's
-own process. `read` gives such events with their numbers.
+In older formats, both ends record every link, even when a server starts. The oldest format stores the whole vector
+clock, {process name: event number, …}, in place of the number; `read` extracts the process's own entry.
 """
 
 from __future__ import annotations
@@ -99,10 +92,10 @@ _packer: msgpack.Packer
 _lock = threading.Lock()
 
 LARGE_BYTES = 1 << 20
-"""How large an event is after which the packer is replaced: it would keep that much memory for the next one."""
+"""The packer is replaced after an event of this size, because it never shrinks its buffer."""
 
 Stamp = tuple[str, int]
-"""Who sent a message, and the number of the event in which it was sent. A process that is not traced has no name."""
+"""The sender of a message ("" if it is not traced) and the number of its send event."""
 
 
 class TraceEvent(NamedTuple):
@@ -114,10 +107,14 @@ class TraceEvent(NamedTuple):
     details: dict[str, Any]
 
 
-def enable(folder: Path) -> None:
-    """Trace this run, in a folder that is made if it does not exist. Raises OSError.
+Traces = Mapping[str, Iterable[TraceEvent]]
+"""The events of each process, by process name."""
 
-    Processes that are forked from now on are traced once they call `begin`.
+
+def enable(folder: Path) -> None:
+    """Enable tracing into *folder*, creating it if necessary. Raises OSError.
+
+    Processes forked from now on are traced once they call `begin`.
     """
     global on, _folder
     folder.mkdir(parents=True, exist_ok=True)
@@ -125,7 +122,7 @@ def enable(folder: Path) -> None:
 
 
 def disable() -> None:
-    """Trace nothing any more: what comes next is another run's."""
+    """Stop tracing and reset the state for another run."""
     global on, failure, _file
     on, failure = False, ""
     if _file >= 0:
@@ -134,42 +131,39 @@ def disable() -> None:
 
 
 def folder() -> Path | None:
-    """Where the run is traced; None where it isn't."""
+    """Return the trace directory, or None if tracing is off."""
     return _folder if on else None
 
 
 def file_of(process: str) -> str:
-    """The name of the file with the trace of a process."""
+    """Return the file name of a process's trace."""
     return f"{process.replace(' ', '-')}.trace"
 
 
 def process_of(path: Path) -> str:
-    """The name of the process whose trace is in this file."""
+    """Return the name of the process that wrote a trace file."""
     return path.stem.replace("-", " ")
 
 
 def clear() -> None:
-    """If this run is traced, remove the traces that an earlier run has left in the folder. Raises OSError."""
+    """Remove an earlier run's traces from the directory, if tracing is on. Raises OSError."""
     if on:
         for path in _folder.glob("*.trace"):
             path.unlink()
 
 
 def begin(process: str) -> None:
-    """If this run is traced, begin the trace of this process, under the name *process*, such as "server 0".
-
-    Raises OSError.
-    """
+    """Open this process's trace under a name such as "server 0", if tracing is on. Raises OSError."""
     global _process, _file, _number, _packer
     if not on:
         return
     path = _folder / file_of(process)
     _process, _number, _packer = process, 0, _new_packer()
     if path.exists():  # an earlier process had the same name
-        whole = 0
+        valid_size = 0
         for earlier, end in read_on(path):
-            _number, whole = earlier.number, end
-        os.truncate(path, whole)
+            _number, valid_size = earlier.number, end
+        os.truncate(path, valid_size)
     _file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
 
 
@@ -180,20 +174,22 @@ def event(name: str, /, **details: Any) -> None:
             _write(name, details)
 
 
-def operations(asked_for: list[Operation], answers: list[Write | Missing], session: int | None = None) -> list[Any]:
-    """Operations and their answers, as the event `executed` has them; of several sessions, those of one."""
-    asked: list[Any] = []
-    told: list[Any] = []
-    for operation, answer in zip(asked_for, answers, strict=True):
+def operations(requested: list[Operation], answers: list[Write | Missing], session: int | None = None) -> list[Any]:
+    """Encode operations and answers for the event `executed`, optionally for one *session* only."""
+    encoded: list[Any] = []
+    encoded_answers: list[Any] = []
+    for operation, answer in zip(requested, answers, strict=True):
         if session is not None and operation.session != session:
             continue
-        asked.append(operation[:4])
+        encoded.append(operation[:4])
         if isinstance(answer, Missing):
-            told.append(answer.value)
+            encoded_answers.append(answer.value)
             continue
         dot = [answer.server, answer.incarnation, answer.counter]
-        told.append(dot if operation.value is not None else [answer.value, answer.timestamp, dot, answer.past])
-    return [session, msgpack.packb(asked), msgpack.packb(told)]
+        encoded_answers.append(
+            dot if operation.value is not None else [answer.value, answer.timestamp, dot, answer.past]
+        )
+    return [session, msgpack.packb(encoded), msgpack.packb(encoded_answers)]
 
 
 def _write(name: str, details: dict[str, Any]) -> None:
@@ -209,7 +205,7 @@ def _write(name: str, details: dict[str, Any]) -> None:
             failure = "no space left"
     except OSError as error:
         failure = str(error.strerror)
-    if failure:  # the run goes on; no event may be written after a torn one
+    if failure:  # the run continues, but nothing may follow an incomplete event
         os.close(_file)
         _file = -1
 
@@ -219,25 +215,25 @@ def _new_packer() -> msgpack.Packer:
 
 
 def stamp(name: str, message: str) -> Stamp:
-    """Record the event *name*: a call or answer about the method *message* is sent. Returns the stamp to send along."""
+    """Record sending a call or reply of the method *message* as the event *name*, and return its stamp."""
     with _lock:
         _write(name, {"name": message})
         return _process, _number
 
 
 def called(name: str, message: str, stamp: Stamp) -> None:
-    """Record the event *name*: a call or answer about the method *message* has arrived, with this stamp."""
+    """Record receiving a call or reply of the method *message* as the event *name*."""
     sender, number = stamp
     event(name, name=message, by=sender, number=number)
 
 
 def read(path: Path) -> Iterator[TraceEvent]:
-    """The events of one process, in order. Raises OSError, and ValueError or TypeError if the file is not a trace."""
+    """Iterate over the events in a file. Raises OSError, or ValueError or TypeError if it is not a trace."""
     return (event for event, _ in read_on(path))
 
 
 def write(path: Path, events: Iterable[TraceEvent]) -> None:
-    """Replace a trace by these events, at once. Raises OSError."""
+    """Atomically replace a trace with *events*. Raises OSError."""
     part = path.with_suffix(".part")
     packer = _new_packer()
     with part.open("wb") as file:
@@ -247,7 +243,7 @@ def write(path: Path, events: Iterable[TraceEvent]) -> None:
 
 
 def read_on(path: Path, position: int = 0) -> Iterator[tuple[TraceEvent, int]]:
-    """The events of one process from a position on, in order, each with the position of its end. Raises as `read`."""
+    """Yield the events from byte offset *position* on, each with its end offset. Raises the same errors as `read`."""
     with path.open("rb") as file:
         file.seek(position)
         unpacker = msgpack.Unpacker(file, strict_map_key=False, max_buffer_size=0, unicode_errors="surrogateescape")
@@ -266,7 +262,7 @@ PROCESS = re.compile(r"master|client-\d+|server-\d+")
 
 
 class TraceError(Exception):
-    """There are no traces, or none that can be read; the text says why."""
+    """The traces are missing or unreadable."""
 
 
 def read_run(folder: Path) -> dict[str, list[TraceEvent]]:
@@ -275,7 +271,7 @@ def read_run(folder: Path) -> dict[str, list[TraceEvent]]:
 
 
 def stream_run(folder: Path) -> dict[str, Iterator[TraceEvent]]:
-    """The events of each process, which are read as they are asked for. Raises TraceError, also while they are read."""
+    """Return a lazy iterator over each process's events. Raises TraceError, also during iteration."""
     if not folder.is_dir():
         raise TraceError(f"{folder}: no such folder")
     traces: dict[str, Iterator[TraceEvent]] = {}
@@ -288,7 +284,7 @@ def stream_run(folder: Path) -> dict[str, Iterator[TraceEvent]]:
         is_empty = is_empty and not first
         traces[process_of(path)] = chain(first, events)
     if is_empty:
-        raise TraceError(f"{folder}: there are no traces in it; a run with --trace {folder} writes them")
+        raise TraceError(f"{folder}: no traces found; run a script with --trace {folder} first")
     return traces
 
 
@@ -301,66 +297,65 @@ def _events(path: Path) -> Iterator[TraceEvent]:
         raise TraceError(f"{path}: this is not a trace: {error}") from error
 
 
-def with_vector_clocks(traces: Mapping[str, Iterable[TraceEvent]]) -> Iterator[tuple[str, TraceEvent, dict[str, int]]]:
-    """All events in the order of their times: the process, the event, and what is new in the vector clock.
+def with_vector_clocks(traces: Traces) -> Iterator[tuple[str, TraceEvent, dict[str, int]]]:
+    """Yield (process, event, changed entries of its tracing clock) for all events in chronological order.
 
-    The *vector clock* of an event says for each process which is its last event that can be a cause of this one (Fidge,
-    1988; Mattern, 1988). So for any two events, their clocks show whether one may have caused the other. The vector
-    clocks of writes are others. An event is caused by the one before it in its process, and the arrival of a message by
-    its being sent; so it knows what these two know.
+    An event's clock holds, for each process, the number of its last event that happened before this one. It is the
+    merge of the clock of the previous event in the same process and, for a received message, the clock of the send
+    event. Comparing two clocks shows whether one event may have caused the other.
     """
     clocks: dict[str, dict[str, int]] = {process: {} for process in traces}
-    under_way: dict[tuple[str, int], dict[str, int]] = {}  # stamp -> the clock of the event in which it was sent
-    each = [zip(repeat(process), events) for process, events in traces.items()]
-    for process, event in heapq.merge(*each, key=lambda entry: entry[1].time):  # so that no event has to be kept
+    in_flight: dict[tuple[str, int], dict[str, int]] = {}  # stamp -> the clock of the event in which it was sent
+    streams = [zip(repeat(process), events) for process, events in traces.items()]
+    for process, event in heapq.merge(*streams, key=lambda entry: entry[1].time):  # streams, to save memory
         clock, new = clocks[process], {process: event.number}
         if event.name in ("called", "answered"):
             stamp = event.details["by"], event.details["number"]
-            for other, number in under_way.pop(stamp, dict([stamp])).items():
+            for other, number in in_flight.pop(stamp, dict([stamp])).items():
                 if other != process and number > clock.get(other, 0):
                     new[other] = number
         clock |= new
         if event.name in ("call", "answer"):
-            under_way[process, event.number] = dict(clock)
+            in_flight[process, event.number] = dict(clock)
         yield process, event, new
 
 
 def given_up(trace: Path) -> int:
-    """Count the groups that were given up, in part or as a whole, so that commands were carried out one by one."""
-    under_way: set[str] = set()
+    """Count the batches that were wholly or partly aborted and then executed one command at a time."""
+    in_flight: set[str] = set()
     count = 0
     for event in read(trace / "master.trace"):
         if event.name == "group":
-            under_way = {where for where, _ in event.details["commands"]}
-        elif event.name == "command" and event.details["where"] in under_way:
+            in_flight = {where for where, _ in event.details["commands"]}
+        elif event.name == "command" and event.details["where"] in in_flight:
             count += 1
-            under_way = set()
+            in_flight = set()
     return count
 
 
 # -- traces from several machines --------------------------------------------------------------------------
 
 
-def align_clocks(folder: Path, differences: Mapping[str, int]) -> None:
-    """Put all traces in a folder, which come from several machines, into the time of one clock. Raises OSError.
+def align_clocks(folder: Path, offsets: Mapping[str, int]) -> None:
+    """Convert the traces in *folder*, which come from several hosts, to one clock. Raises OSError.
 
-    *differences*: the name of a file -> what is to be added to its times, in nanoseconds; 0 if it isn't there.
+    *offsets* maps a file name to the nanoseconds to add to its times (default: 0).
     """
-    if not any(differences.values()):
+    if not any(offsets.values()):
         return
     traces = {process_of(path): list(read(path)) for path in folder.glob("*.trace")}
     moved = {
-        process: [event._replace(time=event.time + differences.get(file_of(process), 0)) for event in events]
+        process: [event._replace(time=event.time + offsets.get(file_of(process), 0)) for event in events]
         for process, events in traces.items()
     }
-    for process, events in _in_order(moved).items():
+    for process, events in _enforce_causality(moved).items():
         write(folder / file_of(process), events)
 
 
-def _in_order(traces: Mapping[str, list[TraceEvent]]) -> dict[str, list[TraceEvent]]:
-    """The same events, each later than its cause and than the event before it: one that isn't is moved behind these."""
+def _enforce_causality(traces: Mapping[str, list[TraceEvent]]) -> dict[str, list[TraceEvent]]:
+    """Delay events as needed, so that each follows its cause and the previous event of its process."""
     numbers = {process: [event.number for event in events] for process, events in traces.items()}
-    times: dict[tuple[str, int], int] = {}  # of the events that are in order
+    times: dict[tuple[str, int], int] = {}  # stamp -> final time, for events already placed
     recorded = {(process, number) for process, listed in numbers.items() for number in listed}
     ordered: dict[str, list[TraceEvent]] = {process: [] for process in traces}
     waiting: dict[tuple[str, int], list[str]] = defaultdict(list)

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Runs a script, judges its answers, and makes a page that shows what happened.
+"""Run a script, check its answers, and write an HTML report.
 
-    scripts/lesson.py                                       a random script, short and with all kinds of faults
-    scripts/lesson.py --operations 100 --kill-every 20      another; the options are those of generate.py
-    scripts/lesson.py 2-sessions                            a script of examples/
-    scripts/lesson.py script -o folder                      one of yours; all files go to this folder, not to lesson/
+    scripts/lesson.py                                       a short random script with every kind of fault
+    scripts/lesson.py --operations 100 --kill-every 20      a random script, with the options of generate.py
+    scripts/lesson.py 2-sessions                            a script from examples/
+    scripts/lesson.py script -o folder                      your own script, with the results in folder/
 
-The folder then has the script, what it printed, its history, its trace, and report.html.
+The output directory receives the script, its output, its history, its trace and report.html.
 """
 
 from __future__ import annotations
@@ -27,24 +27,24 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from control.script_reader import example_names, script_path
-from formats.text import NotTextError, clean
+from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
 from scripts.shared import ROOT, parser_of, run_main
 from scripts.workload import Plan, Workload, add_options
 
-SHORT = (
+DEFAULT_WORKLOAD = (
     "--operations=200 --keys=10 --clients=4 --servers=4 "
     "--partition-every=30 --kill-every=60 --move-every=20 --stabilize-every=60"
 )
-"""What a random script is like if no option says anything about it."""
+"""The workload that is generated if no workload option is given."""
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status: that of check.py, or 2 if the script could not be run."""
-    options = _options(words, program)
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Run the lesson and return the checker's exit status, or 2 if the script could not be run."""
+    options = _options(argv, program)
     folder: Path = options.output
     try:
-        _begin(folder, options.script)
+        _prepare(folder, options.script)
         status = _run(folder, ["--no-pipeline"] if options.name else [])
     except OSError as error:
         print(f"error: {error.filename or 'standard input'}: {error.strerror}", file=sys.stderr)
@@ -52,49 +52,53 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
     if status not in (0, 1):
         return status
     page, history = folder / "report.html", folder / "history"
-    about = [f"--title={options.name or 'a random script'}", f"--history={history}", f"--script={folder / 'script'}"]
-    if failed := report.main([f"--output={page}", *about, "--", str(folder / "trace")]):
+    report_options = [
+        f"--title={options.name or 'a random script'}",
+        f"--history={history}",
+        f"--script={folder / 'script'}",
+    ]
+    if failed := report.main([f"--output={page}", *report_options, "--", str(folder / "trace")]):
         return failed
-    print(f"{page} shows what happened, {folder / 'printed'} what was printed, and {history} is", flush=True)
+    print(f"Report: {page}\nOutput: {folder / 'printed'}\nHistory: {history}", flush=True)
     return check.main(["--", str(history)])
 
 
-def _options(words: Sequence[str] | None, program: str | None) -> argparse.Namespace:
-    """What the command line says, with the whole *script*."""
+def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
+    """Parse the command line, and read or generate the script into the attribute `script`."""
     parser = parser_of(
         program,
-        "Runs a script, judges its answers, and makes a page that shows what happened.",
+        "Run a script, check its answers, and write an HTML report.",
         "daadkvs lesson",
         "daadkvs lesson --operations 100 --kill-every 20",
         "daadkvs lesson 2-sessions",
-        more=f"These scripts come with Daadkvs: {', '.join(example_names())}. `daadkvs generate --help` has the "
-        "defaults of the options that are left out; without any of them, a random script is short and has all kinds of "
-        "faults.",
+        more=f"Bundled scripts: {', '.join(example_names())}. Without a script or workload options, a short random "
+        "script with every kind of fault is used. If you give any workload option, the others take the defaults "
+        "shown by `daadkvs generate --help`.",
     )
     add = parser.add_argument
-    add("name", metavar="SCRIPT", nargs="?", help="the script (default: a random one); - is standard input")
-    add("-o", "--output", metavar="DIR", type=Path, default=Path("lesson"), help="where all files go (default: lesson)")
+    add("name", metavar="SCRIPT", nargs="?", help="the script, or - for standard input (default: a random script)")
+    add("-o", "--output", metavar="DIR", type=Path, default=Path("lesson"), help="output directory (default: lesson)")
     add_options(parser)
     parser.set_defaults(**dict.fromkeys(Plan._fields))
-    options = parser.parse_args(words)
-    said = {name: value for name, value in vars(options).items() if name in Plan._fields and value is not None}
-    if options.name and said:
-        parser.error("the options of a random script say nothing about another")
+    options = parser.parse_args(argv)
+    given = {name: value for name, value in vars(options).items() if name in Plan._fields and value is not None}
+    if options.name and given:
+        parser.error("workload options cannot be combined with a script")
     if options.name:
         options.script = _read(options.name, parser)
     else:
-        usual = argparse.ArgumentParser()
-        add_options(usual)
-        plan = {**vars(usual.parse_args([] if said else SHORT.split())), **said}
+        defaults = argparse.ArgumentParser()
+        add_options(defaults)
+        plan = {**vars(defaults.parse_args([] if given else DEFAULT_WORKLOAD.split())), **given}
         options.script = "".join(f"{line}\n" for line in Workload(Plan(**plan)).lines()).encode()
     return options
 
 
 def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
-    """A whole script. Ends the program where it can't be read."""
+    """Read a script, or exit with status 2 if it is unreadable, too large or not text."""
     try:
-        script = sys.stdin.buffer.read() if name == "-" else Path(script_path(name)).read_bytes()
-        clean(script)  # which says so if it is no text
+        script = read_stream(sys.stdin.buffer) if name == "-" else read_file(Path(script_path(name)))
+        clean(script)  # raises NotTextError
     except OSError as error:
         parser.exit(2, f"error: {name}: {error.strerror}\n")
     except NotTextError as error:
@@ -102,8 +106,8 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
     return script
 
 
-def _begin(folder: Path, script: bytes) -> None:
-    """Write the script, and remove what is left of an earlier one. Raises OSError."""
+def _prepare(folder: Path, script: bytes) -> None:
+    """Write the script to *folder* and remove the results of an earlier run. Raises OSError."""
     folder.mkdir(parents=True, exist_ok=True)
     for name in ("history", "printed", "report.html"):
         (folder / name).unlink(missing_ok=True)
@@ -112,14 +116,14 @@ def _begin(folder: Path, script: bytes) -> None:
 
 
 def _run(folder: Path, options: list[str]) -> int:
-    """Run the script in the folder; returns the exit status of the master. Raises OSError."""
+    """Run the script in *folder* and return the master's exit status. Raises OSError."""
     recorded = [f"--history={folder / 'history'}", f"--trace={folder / 'trace'}"]
     command = [sys.executable, "-E", f"{ROOT}/master.py", *options, *recorded, "--", str(folder / "script")]
     with (folder / "printed").open("wb") as printed, subprocess.Popen(command, stdout=printed) as master:
         try:
             return master.wait()
         except KeyboardInterrupt:
-            master.wait()  # the master has got it as well, and ends in good order
+            master.wait()  # the master received the signal too, and is cleaning up
             raise
 
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Turns the trace of a run into a page to look at, a picture, or a log for ShiViz.
+"""Turn the trace of a run into an HTML report, an SVG diagram or a ShiViz log.
 
 ./master --trace DIR script
-scripts/report.py DIR -o report.html            a page that opens in any browser, offline
-scripts/report.py DIR DIR2 -o report.html       two runs side by side, and where they begin to differ
-scripts/report.py DIR --svg diagram.svg         a picture of the diagram
-scripts/report.py DIR --shiviz out.log          a log that ShiViz reads
+scripts/report.py DIR -o report.html            a report that opens offline in any browser
+scripts/report.py DIR DIR2 -o report.html       two runs side by side, with their first difference
+scripts/report.py DIR --svg diagram.svg         the space-time diagram
+scripts/report.py DIR --shiviz out.log          a log for ShiViz
 """
 
 from __future__ import annotations
@@ -21,17 +21,22 @@ environment.enter(__name__)
 
 import argparse
 import gc
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TypeVar
 
+from control.grammar import CommandError
 from formats.text import NotTextError
-from rpc.tracing import TraceError, read_run, stream_run
+from rpc.tracing import TraceError, Traces, stream_run
 from scripts.shared import open_in_browser, parser_of, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
-from tools.report.builder import tell
-from tools.report.html_page import comparison, page, shiviz
-from tools.report.story import Story
+from tools.report.builder import build_timeline
+from tools.report.html_page import comparison, page
+from tools.report.shiviz import shiviz
 from tools.report.svg import draw
+from tools.report.timeline import RunTimeline
+
+T = TypeVar("T")
 
 
 def _write(path: Path, text: str) -> None:
@@ -44,91 +49,101 @@ def _write(path: Path, text: str) -> None:
         raise TraceError(f"{path}: {error.strerror}") from error
 
 
-def _options(words: Sequence[str] | None, program: str | None) -> argparse.Namespace:
+def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
     parser = parser_of(
         program,
-        "Turns the trace of a run into a page to look at.",
+        "Turn the trace of a run into an interactive HTML report.",
         "daadkvs --trace trace tour",
         "daadkvs report trace",
-        more="The page needs no network and no other file. docs/trace.md explains what it shows.",
+        more="The report is a single file that works offline.",
     )
     add = parser.add_argument
-    add("folders", type=Path, nargs="+", metavar="DIR", help="where the trace is; two of them are shown side by side")
+    add(
+        "folders",
+        type=Path,
+        nargs="+",
+        metavar="DIR",
+        help="the directory written by --trace; give two to compare runs",
+    )
     add(
         "-o",
         "--output",
         type=Path,
         metavar="FILE",
-        help="where to write the page (default: report.html, unless --shiviz or --svg is given)",
+        help="write the report to FILE (default: report.html, unless --shiviz or --svg is given)",
     )
-    add("--title", help="the title of the page (default: the names of the scripts)")
-    add(
-        "--history", type=Path, metavar="FILE", help="the history of the run: the page says what the checker says of it"
-    )
+    add("--title", help="the title of the report (default: the names of the scripts)")
+    add("--history", type=Path, metavar="FILE", help="check the run's history and show the verdict")
     add(
         "--script",
         type=Path,
         metavar="FILE",
-        help="the script of the run: the page shows its comments, and what else it could have printed",
+        help="show the comments of the run's script, and its other possible outputs",
     )
-    add("--open", action="store_true", help="open the page in the browser")
-    add("--shiviz", type=Path, metavar="FILE", help="write a log that ShiViz reads")
-    add("--svg", type=Path, metavar="FILE", help="write the space-time diagram as a picture (- is standard output)")
-    options = parser.parse_args(words)
+    add("--open", action="store_true", help="open the report in a browser")
+    add("--shiviz", type=Path, metavar="FILE", help="write a log for ShiViz")
+    add("--svg", type=Path, metavar="FILE", help="write the space-time diagram as SVG (- for standard output)")
+    options = parser.parse_args(argv)
     if len(options.folders) > 2:
         parser.error("at most two runs can be shown side by side")
     if len(options.folders) == 2:
         for name in ("history", "script", "shiviz", "svg"):
             if getattr(options, name):
-                parser.error(f"--{name} is for one run")
+                parser.error(f"--{name} cannot be used with two runs")
     return options
 
 
-def _story(folder: Path) -> Story:
+def _shiviz_log(traces: Traces) -> str:
+    return "\n".join(shiviz(traces)) + "\n"
+
+
+def _convert(folder: Path, converter: Callable[[Traces], T]) -> T:
+    """Apply *converter* to the traces in *folder*. Raises TraceError, also for events with malformed details."""
     try:
-        return tell(stream_run(folder))
-    except (AttributeError, LookupError, TypeError, ValueError) as error:
-        raise TraceError(f"{folder}: the traces are damaged, or are no traces: {error!r}") from error
+        return converter(stream_run(folder))
+    except (AttributeError, CommandError, LookupError, TypeError, ValueError) as error:
+        raise TraceError(f"{folder}: the traces are corrupt or in an unknown format: {error!r}") from error
 
 
-def _page(story: Story, options: argparse.Namespace) -> str:
+def _page(timeline: RunTimeline, options: argparse.Namespace) -> str:
     verdict = outcomes = None
     try:
-        verdict = assess_history(story, options.history) if options.history else None
-        outcomes = assess_script(story, options.script) if options.script else None
+        verdict = assess_history(timeline, options.history) if options.history else None
+        outcomes = assess_script(timeline, options.script) if options.script else None
     except OSError as error:
         raise TraceError(f"{error.filename}: {error.strerror}") from error
     except MismatchError as error:
         raise TraceError(f"{error}") from error
     except NotTextError as error:
         raise TraceError(f"{options.script}: {error}") from error
-    return page(story, options.title or ", ".join(story.scripts) or "a run", verdict=verdict, outcomes=outcomes)
+    return page(timeline, options.title or ", ".join(timeline.scripts) or "a run", verdict=verdict, outcomes=outcomes)
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status."""
-    options = _options(words, program)
-    gc.disable()  # a story is kept as long as this process, so looking for what can go takes a quarter of the time
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Write the requested files and return the exit status."""
+    options = _options(argv, program)
+    gc.disable()  # the timeline lives until exit, and scanning it for garbage would take a quarter of the time
     folder, *others = options.folders
     output = options.output or (None if options.shiviz or options.svg else Path("report.html"))
     try:
         if options.shiviz:
-            _write(options.shiviz, "\n".join(shiviz(read_run(folder))) + "\n")
+            _write(options.shiviz, _convert(folder, _shiviz_log))
         if others:
             names = (str(folder), str(others[0]))
             title = options.title or " and ".join(names)
-            _write(output or Path("report.html"), comparison(_story(folder), _story(others[0]), title, names))
+            first, second = (_convert(path, build_timeline) for path in options.folders)
+            _write(output or Path("report.html"), comparison(first, second, title, names))
         elif output or options.svg:
-            story = _story(folder)
+            timeline = _convert(folder, build_timeline)
             if options.svg:
-                _write(options.svg, draw(story))
+                _write(options.svg, draw(timeline))
             if output:
-                _write(output, _page(story, options))
+                _write(output, _page(timeline, options))
     except TraceError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     if output and not options.output:
-        print(f"the page is {output}", file=sys.stderr)
+        print(f"Report: {output}", file=sys.stderr)
     if output and options.open and output != Path("-"):
         open_in_browser(output.resolve().as_uri(), str(output))
     return 0

@@ -1,16 +1,16 @@
-"""Which gets a master knows can't be ERR_DEP, and what it says of those that are."""
+"""Tests for the master's session tracking and the explanations that `why` shows."""
 
 from __future__ import annotations
 
-from control.explain import SessionTracker
+from control.explain import Explanations, SessionTracker
 from control.membership import ClientOverview, Overview
-from formats.messages import Command, Done, Stored, Unsatisfied, Value
+from formats.messages import Command, Done, NoValue, Stored, Unsatisfied, Value
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 
 
-class Three:
-    """Servers 0 to 2, of which 0 is killed, and client 5: what a witness asks a cluster."""
+class FixedView:
+    """A fixed view of client 5 and servers 0 to 2, of which server 0 is down."""
 
     def __init__(self, connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None]) -> None:
         self._connections = connections
@@ -27,65 +27,82 @@ class Three:
         return self._standing
 
 
-def witness(
+def make_tracker(
     connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None] | None = None
 ) -> SessionTracker:
-    return SessionTracker(lambda: Three(connections, standing or {}))
+    return SessionTracker(lambda: FixedView(connections, standing or {}))
 
 
-def test_a_server_that_has_shown_it_can_answer_as_long_as_it_lives() -> None:
-    seen = witness((1,))
-    assert seen.is_sure(5, b"k")
-    seen.done(PUT, Stored(1, 7), "line 1")
-    assert seen.is_sure(5, b"k") and seen.is_sure(5, b"other")
-    seen.done(Command("joinServer", (2,)), Done(), "line 2")
-    assert seen.is_sure(5, b"k")
-    seen.done(Command("joinServer", (1,)), Done(), "line 3")
-    assert not seen.is_sure(5, b"k")
-    seen.done(GET, Value(b"v", 1, 7), "line 4")
-    assert seen.is_sure(5, b"k")
+def test_no_err_dep_until_restart() -> None:
+    tracker = make_tracker((1,))
+    assert tracker.is_sure(5, b"k")
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert tracker.is_sure(5, b"k") and tracker.is_sure(5, b"other")
+    tracker.done(Command("joinServer", (2,)), Done(), "line 2")
+    assert tracker.is_sure(5, b"k")
+    tracker.done(Command("joinServer", (1,)), Done(), "line 3")
+    assert not tracker.is_sure(5, b"k")
+    tracker.done(GET, Value(b"v", 1, 7), "line 4")
+    assert tracker.is_sure(5, b"k")
 
 
-def test_another_server_may_be_behind() -> None:
-    seen = witness((2,))
-    seen.done(PUT, Stored(1, 7), "line 1")
-    assert not seen.is_sure(5, b"k")
-    assert seen.is_sure(6, b"k")
-    seen.done(GET, Unsatisfied(), "line 2")
-    assert not seen.is_sure(5, b"k")
-    seen.died(5)
-    assert seen.is_sure(5, b"k"), "a new session"
+def test_err_dep_possible_on_another_server() -> None:
+    tracker = make_tracker((2,))
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert not tracker.is_sure(5, b"k")
+    assert tracker.is_sure(6, b"k")
+    tracker.done(GET, Unsatisfied(), "line 2")
+    assert not tracker.is_sure(5, b"k")
+    tracker.died(5)
+    assert tracker.is_sure(5, b"k"), "a new session"
 
 
-def test_what_gossip_has_brought_since_is_said() -> None:
-    seen = witness((2,), {1: (b"v", 7), 2: (b"w", 8)})
-    seen.done(PUT, Stored(1, 7), "line 1")
-    assert seen.why(GET)[1:] == [
-        "Server 2 was behind when it was asked; gossip has brought it w since then.",
+def test_write_arrives_after_the_get() -> None:
+    tracker = make_tracker((2,), {1: (b"v", 7), 2: (b"w", 8)})
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert tracker.why(GET)[1:] == [
+        "Server 2 was out of date at the time, but has since received w by gossip.",
         "At that moment, server 1 could have answered.",
-        "Links led from server 1 to the servers that were asked, but neither stabilize nor gossip had moved the write "
-        "over them yet.",
+        "The client's servers could reach server 1, but the write had not yet been replicated by gossip or stabilize.",
     ]
 
 
-def test_a_server_that_is_dead_may_be_the_only_one() -> None:
-    seen = witness((0, 2), {1: None, 2: (b"u", 3)})
-    seen.uncertain(PUT, 3, "line 1")
-    seen.done(PUT, Stored(0, 7), "line 2")
-    seen.died(0)
-    assert seen.why(GET) == [
-        "Client 5 had itself put k = v in line 2. It must not read anything older from now on (Read Your Writes).",
-        "Server 2 had u, put by client 5 in line 1. This value is older, so the server must not answer.",
+def test_only_copy_on_dead_server() -> None:
+    tracker = make_tracker((0, 2), {1: None, 2: (b"u", 3)})
+    tracker.uncertain(PUT, 3, "line 1")
+    tracker.done(PUT, Stored(0, 7), "line 2")
+    tracker.died(0)
+    assert tracker.why(GET) == [
+        "Client 5 wrote k = v in line 2. It must never read an older value (Read Your Writes).",
+        "Server 2 had u, written by client 5 in line 1. "
+        "That write has an earlier timestamp, so the server must not return it.",
         "At that moment, no running server could have answered.",
-        "Server 0 had it, but had died.",
+        "Server 0 had the write, but had died.",
     ]
 
 
-def test_a_server_that_is_silent_may_have_it_still() -> None:
-    seen = witness((2,), {2: None})
-    seen.done(PUT, Stored(1, 7), "line 1")
-    assert seen.why(GET)[1:] == [
-        "Server 2 had no value for it, which counts as older than any.",
+def test_why_explains_the_latest_get() -> None:
+    tracker, explanations = make_tracker((1,)), Explanations()
+    explanations.add("line 1", GET, tracker.why_answered(GET, NoValue(1)), NoValue(1))
+    tracker.done(PUT, Stored(1, 7), "line 2")
+    explanations.add("line 3", GET, ["a reason"])
+    value = Value(b"v", 1, 7)
+    explanations.add("line 4", GET, tracker.why_answered(GET, value), value)
+    assert explanations.of("") == [
+        "line 4: get 5 k returned v.",
+        "Client 5 wrote k = v in line 2. It must never read an older value (Read Your Writes).",
+        "Server 1 had v, written by client 5 in line 2. That is the write that the client had already seen.",
+    ]
+    assert explanations.of("3") == ["line 3: get 5 k returned ERR_DEP.", "a reason"]
+    assert explanations.of("1")[-1] == "Server 1 had no value for the key: ERR_KEY."
+    assert explanations.none_in("2") == "(no get to explain in line 2; ERR_DEP was returned in line 3)"
+
+
+def test_unresponsive_server() -> None:
+    tracker = make_tracker((2,), {2: None})
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert tracker.why(GET)[1:] == [
+        "Server 2 had no value for the key, which counts as older than any value.",
         "At that moment, no running server could have answered.",
-        "Server 1 is silent, so what it has is unknown.",
+        "Server 1 is unresponsive and may or may not have the write.",
     ]

@@ -4,24 +4,24 @@ from mutants.mutant import Mutant, pytest_run
 
 MUTANTS = [
     Mutant(
-        "a server that was revived is taken for one that has all that it had shown",
+        "a restarted server is assumed to have kept its writes",
         "control/explain.py",
-        "seen.life == self._lives.get(seen.server, 0)",
+        "entry.incarnation == self._incarnations.get(entry.server, 0)",
         "True",
         pytest_run("tests/control/test_explain.py"),
     ),
     Mutant(
-        "a server that is silent is thought to have nothing",
+        "an unresponsive server is assumed to be empty",
         "control/explain.py",
-        "if silent and not able:",
+        "if facts.unresponsive:",
         "if False:",
         pytest_run("tests/control/test_explain.py"),
     ),
     Mutant(
-        "a server that has changed its process is the same as before",
+        "a new pid is not marked as a change",
         "console/status.py",
-        "said[ident] = overview.servers[ident], overview.links[ident], *facts",
-        "said[ident] = overview.links[ident], *facts",
+        "summary[server] = overview.servers[server], overview.links[server], *facts",
+        "summary[server] = overview.links[server], *facts",
         pytest_run("tests/console/test_status.py", "-k", "changed"),
     ),
 ]

@@ -1,85 +1,118 @@
-"""In traces from machines whose clocks differ, no event is older than its cause, and times stay where they can."""
+"""Tests for the trace files that --trace writes."""
 
 from __future__ import annotations
 
+import re
+import signal
+import subprocess
+import sys
 from pathlib import Path
-from random import Random
 
-import pytest
+from support.terminal import Terminal
+from support.timelines import traced
 
 from rpc import tracing
-from rpc.tracing import TraceEvent
+from rpc.tracing import read_run
+from tools.dev.driver import ROOT, MasterProcess, run
+from tools.report.builder import build_timeline
 
 
-def call(time: int, caller: str, number: int, called: str, other: int) -> tuple[TraceEvent, TraceEvent]:
-    """An event that calls, and the event that is called, a microsecond later."""
-    return (
-        TraceEvent(time, number, "call", {"name": "x"}),
-        TraceEvent(time + 1000, other, "called", {"name": "x", "by": caller, "number": number}),
-    )
+def test_events_round_trip(tmp_path: Path) -> None:
+    run("joinServer 0\nnonsen\xffse\n".encode("latin-1"), "--trace", str(tmp_path))
+    events = [event for event in tracing.read(tmp_path / "master.trace") if event.name in ("command", "error")]
+    assert [event.details for event in events] == [
+        {"where": "line 1", "text": b"joinServer 0"},
+        {"text": "line 2: unknown command: nonsen\\xffse"},
+    ]
 
 
-def write(folder: Path, found: dict[str, list[TraceEvent]]) -> None:
-    for process, events in found.items():
-        tracing.write(folder / f"{process.replace(' ', '-')}.trace", events)
+def test_trace_survives_sigkill(tmp_path: Path) -> None:
+    with MasterProcess("--trace", str(tmp_path)) as master:
+        master.do("joinServer 0\njoinClient 5 0\nput 5 k v")
+        master.process.send_signal(signal.SIGKILL)
+        master.process.wait()
+    timeline = build_timeline(read_run(tmp_path))
+    assert [op.outcome for op in timeline.operations] == ["stored"]
 
 
-def read(folder: Path) -> dict[str, list[TraceEvent]]:
-    return {path.stem.replace("-", " "): list(tracing.read(path)) for path in folder.glob("*.trace")}
+def test_an_earlier_trace_is_replaced(tmp_path: Path) -> None:
+    (tmp_path / "notes").write_text("mine")
+    traced("joinServer 0\njoinServer 7\n", tmp_path)
+    timeline, _, _ = traced("joinServer 0\n", tmp_path)
+    assert timeline.processes == ["master", "server 0"]
+    assert (tmp_path / "notes").read_text() == "mine"
 
 
-def talk(seed: int) -> dict[str, list[TraceEvent]]:
-    """What three processes on one machine tell each other."""
-    random = Random(seed)
-    found: dict[str, list[TraceEvent]] = {"master": [], "server 0": [], "client 5": []}
-    for step in range(200):
-        caller, called = random.sample(sorted(found), 2)
-        begin, end = call(step * 10_000, caller, len(found[caller]) + 1, called, len(found[called]) + 1)
-        found[caller].append(begin)
-        found[called].append(end)
-    return found
+def test_unwritable_directory(tmp_path: Path) -> None:
+    (tmp_path / "file").write_text("")
+    result = run("joinServer 0\n", "--trace", str(tmp_path / "file"))
+    assert (result.status, result.stdout) == (2, b"")
+    assert result.stderr == f"error: {tmp_path / 'file'}: File exists\n"
 
 
-@pytest.mark.parametrize("seed", range(20))
-def test_causes_are_older_wherever_clocks_are_known_badly(tmp_path: Path, seed: int) -> None:
-    true = talk(seed)
-    random = Random(-seed)
-    offsets = {"server-0.trace": random.randrange(10**12), "client-5.trace": -random.randrange(10**12)}
-    errors = {name: random.randrange(-50_000, 50_000) for name in offsets}
-
-    def elsewhere(process: str) -> list[TraceEvent]:
-        offset = offsets.get(f"{process.replace(' ', '-')}.trace", 0)
-        return [event._replace(time=event.time - offset) for event in true[process]]
-
-    write(tmp_path, {process: elsewhere(process) for process in true})
-    tracing.align_clocks(tmp_path, {name: offset + errors[name] for name, offset in offsets.items()})
-    found = read(tmp_path)
-    assert {process: [event._replace(time=0) for event in events] for process, events in found.items()} == {
-        process: [event._replace(time=0) for event in events] for process, events in true.items()
-    }
-    times = {(process, number): event.time for process in found for number, event in enumerate(found[process], 1)}
-    for process, events in found.items():
-        assert [event.time for event in events] == sorted(event.time for event in events)
-        for event in events:
-            if "by" in event.details:
-                assert times[event.details["by"], event.details["number"]] < event.time
-        moved = [abs(now.time - then.time) for now, then in zip(events, true[process], strict=True)]
-        assert max(moved) <= 400_000  # the errors of the clocks, and what follows from them
+def test_interactive_run(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--trace", str(tmp_path / "trace")) as terminal:
+        terminal.until_prompt()
+        assert terminal.end("exit\r") == 0
+    assert build_timeline(read_run(tmp_path / "trace")).scripts == ["the prompt"]
 
 
-def test_clocks_that_agree_leave_everything_as_it_is(tmp_path: Path) -> None:
-    true = talk(1)
-    write(tmp_path, true)
-    before = {path: path.stat().st_mtime_ns for path in tmp_path.iterdir()}
-    tracing.align_clocks(tmp_path, {"server-0.trace": 0, "client-5.trace": 0})
-    assert {path: path.stat().st_mtime_ns for path in tmp_path.iterdir()} == before
+def test_non_utf8_script_name(tmp_path: Path) -> None:
+    (tmp_path / "\udcff.txt").write_text("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n")
+    timeline, printed, errors = traced("", tmp_path / "trace", str(tmp_path / "\udcff.txt"))
+    assert (printed, errors) == (["k:v"], [])
+    assert timeline.scripts == [str(tmp_path / "\udcff.txt")]
 
 
-def test_a_cause_whose_trace_was_lost_is_not_waited_for(tmp_path: Path) -> None:
-    true = talk(2)
-    del true["client 5"]
-    write(tmp_path, true)
-    tracing.align_clocks(tmp_path, {"server-0.trace": 10**9})
-    assert {process: len(events) for process, events in read(tmp_path).items()} == {
-        process: len(events) for process, events in true.items()
-    }
+def test_full_disk_warning(tmp_path: Path) -> None:
+    script = "joinServer 0\njoinClient 5 0\n" + "put 5 k v\n" * 500 + "get 5 k\n"
+    limit = "import os, resource, sys; resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 16, 1 << 16)); "
+    limit += "os.execv(sys.argv[1], sys.argv[1:])"
+    limited = (sys.executable, "-c", limit)  # enough for the log
+    result = run(script, "--trace", str(tmp_path), "--no-pipeline", prefix=limited)
+    assert (result.stdout, result.status) == (b"k:v\n", 0)
+    assert re.fullmatch(rf"warning: {tmp_path}: .*; the trace ends before the run\n", result.stderr)
+    assert len(build_timeline(read_run(tmp_path)).operations) > 10
+
+
+RESTARTS = """
+import os, resource, sys
+from pathlib import Path
+from rpc import tracing
+
+def incarnation(*names, then):
+    if os.fork() == 0:
+        tracing.begin("server 0")
+        for name in names:
+            tracing.event(name)
+        then()
+        os._exit(0)
+    os.wait()
+
+def tear():
+    os.write(tracing._file, b"\\x94\\xcf\\x00")
+
+def fill():
+    resource.setrlimit(resource.RLIMIT_FSIZE, (os.fstat(tracing._file).st_size + 100, resource.RLIM_INFINITY))
+    for number in range(20):
+        tracing.event("full", number=number)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+    tracing.event("space again")
+
+tracing.enable(Path(sys.argv[1]))
+incarnation("one", "two", then=tear)
+incarnation("three", then=fill)
+incarnation("four", then=lambda: None)
+"""
+
+
+def test_append_after_torn_event(tmp_path: Path) -> None:
+    """A process is killed in the middle of an event, or its disk is full. Later events continue the count."""
+    subprocess.run([sys.executable, "-c", RESTARTS, str(tmp_path)], cwd=ROOT, check=True)
+    events = list(tracing.read(tmp_path / "server-0.trace"))
+    names = [event.name for event in events]
+    assert names[:3] == ["one", "two", "three"]
+    assert names[-1] == "four"
+    assert 1 < names.count("full") < 20
+    assert len(names) == 4 + names.count("full")
+    assert [event.number for event in events] == list(range(1, len(events) + 1))

@@ -1,4 +1,4 @@
-"""The browsers of tools/dev/driver.py for tests, which are skipped with a reason if there are none."""
+"""Browser fixtures. They skip the test, with a reason, if Playwright or the browser is missing."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def playwright() -> Iterator[Any]:
 
 @pytest.fixture(scope="session")
 def chromium(playwright: Any) -> Iterator[Any]:
-    """A browser for all tests of a session."""
+    """Launch one Chromium for the whole session."""
     try:
         with launched(playwright) as browser:
             yield browser
@@ -32,13 +32,13 @@ def chromium(playwright: Any) -> Iterator[Any]:
 
 @pytest.fixture(scope="session")
 def downloads(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where files lie that were saved in Firefox, which doesn't tell Playwright of them."""
+    """Return Firefox's download directory; Firefox does not report downloads to Playwright."""
     return tmp_path_factory.mktemp("downloads")
 
 
 @pytest.fixture(scope="session")
 def firefox(playwright: Any, downloads: Path) -> Iterator[Any]:
-    """For a few tests that the pages work in another browser as well."""
+    """Launch one Firefox, for the few cross-browser tests."""
     try:
         with launched(playwright, "firefox", downloads_path=downloads) as browser:
             yield browser

@@ -1,8 +1,4 @@
-"""Making reports, and what they are made of.
-
-May live here: calling scripts/report.py, reading the data of a page, and what every test of it in a browser needs. May
-not: starting a browser, nor any test.
-"""
+"""Helpers for making HTML reports and testing pages in a browser."""
 
 from __future__ import annotations
 
@@ -24,24 +20,24 @@ def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 def data_of(page: Path) -> str:
-    """The data of all runs on a page of a report, as JSON; tools/report/html_page.py has the format."""
+    """Return the JSON embedded in a report, in the format of tools/report/packing.py."""
     found = re.findall(r'<script type="text/plain" class="run">(.*?)</script>', page.read_text("utf-8"))
     assert found
     return "\n".join(zlib.decompress(base64.b64decode(run)).decode("utf-8") for run in found)
 
 
 def use(page: Any, control: str) -> None:
-    """Press a button in the menu of a page in a browser."""
+    """Click a control in the report's menu."""
     page.evaluate("document.getElementById('menu').open = true")
     page.click(control)
     page.evaluate("document.getElementById('menu').open = false")
 
 
 def axe(page: Any) -> list[str]:
-    """The faults that axe finds against WCAG 2.2 AA."""
+    """Return the WCAG 2.2 AA violations that axe finds."""
     from axe_playwright_python.sync_playwright import Axe
 
     options = {"runOnly": {"type": "tag", "values": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"]}}
-    options["resultTypes"] = ["violations"]  # what has passed is not described
+    options["resultTypes"] = ["violations"]  # skip the details of checks that pass
     found = Axe().run(page, options=options).response["violations"]
     return [f"{one['id']}: {[node['html'][:120] for node in one['nodes'][:3]]}" for one in found]

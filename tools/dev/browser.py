@@ -8,13 +8,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from rpc.process_table import states as states  # for whoever uses this file
-
-NAMES = {
+EXECUTABLES = {
     "chromium": ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"),
     "firefox": ("firefox-esr", "firefox"),
 }
-"""The programs that will do, the best first: Chromium without its windows needs half of the processor time."""
+"""The executables to try, in order of preference. The headless shell uses half the CPU time of full Chromium."""
 
 FLAGS = (
     "--no-sandbox",  # without this it does not run as root
@@ -28,14 +26,14 @@ FLAGS = (
 
 
 class NoBrowserError(Exception):
-    """There is no browser to use; the text says what is missing."""
+    """Playwright or the browser is not installed. The message says which."""
 
 
 @contextmanager
 def started_playwright() -> Iterator[Any]:
-    """What starts browsers. A process can have only one at a time. Raises NoBrowserError."""
+    """Start Playwright, of which a process can run one instance at a time. Raises NoBrowserError."""
     try:
-        from playwright.sync_api import sync_playwright  # not at the top: it may be missing
+        from playwright.sync_api import sync_playwright  # an optional dependency
     except ImportError:
         raise NoBrowserError("needs Playwright: pip install -r tests/requirements-browser.txt") from None
     with sync_playwright() as playwright:
@@ -44,11 +42,11 @@ def started_playwright() -> Iterator[Any]:
 
 @contextmanager
 def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterator[Any]:
-    """A running browser: "chromium" or "firefox". Raises NoBrowserError. *options*: as for Playwright's `launch`."""
-    path = next(filter(None, map(shutil.which, NAMES[kind])), None)
+    """Launch "chromium" or "firefox", passing *options* to Playwright's `launch`. Raises NoBrowserError."""
+    path = next(filter(None, map(shutil.which, EXECUTABLES[kind])), None)
     if path is None:
-        raise NoBrowserError(f"needs a browser: one of {', '.join(NAMES[kind])}")
-    if kind == "firefox":  # the system's; without a channel, Playwright expects a build of its own
+        raise NoBrowserError(f"needs a browser: one of {', '.join(EXECUTABLES[kind])}")
+    if kind == "firefox":  # without a channel, Playwright expects its own build instead of the system's
         browser = playwright.firefox.launch(executable_path=path, channel="moz-firefox", **options)
     else:
         browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS), **options)
@@ -65,25 +63,25 @@ def launched(playwright: Any, kind: str = "chromium", **options: Any) -> Iterato
 
 @contextmanager
 def opened(browser: Any, path: Path, query: str = "", **options: Any) -> Iterator[Any]:
-    """Open a page, offline. Any message on its console, and any request but the one for the page, is a failure.
+    """Open a local page offline, and assert afterwards that it logged nothing and requested no other URL.
 
-    *query*: what follows the path in the address. *options*: as for Playwright's `Browser.new_context`.
+    *query* is appended to the URL. *options* are passed to Playwright's `Browser.new_context`.
     """
     options = {"viewport": {"width": 1400, "height": 900}, **options}
     context = browser.new_context(offline=True, accept_downloads=True, **options)
     page = context.new_page()
     page.set_default_timeout(20_000)
-    complaints: list[str] = []
-    page.on("console", lambda message: complaints.append(f"{message.type}: {message.text}"))
-    page.on("pageerror", lambda error: complaints.append(f"error: {error}"))
+    problems: list[str] = []
+    page.on("console", lambda message: problems.append(f"{message.type}: {message.text}"))
+    page.on("pageerror", lambda error: problems.append(f"error: {error}"))
 
     def on_request(request: Any) -> None:
         if not request.url.startswith(("blob:", path.as_uri())):
-            complaints.append(request.url)
+            problems.append(request.url)
 
     page.on("request", on_request)
     page.goto(path.as_uri() + query)
     page.wait_for_function("!document.getElementById('paper') || 'ready' in document.documentElement.dataset")
     yield page
-    assert not complaints
+    assert not problems
     context.close()

@@ -1,1 +1,1 @@
-"""From the traces of a run to its story, and from a story to a page, a picture or text."""
+"""Turn the traces of a run into a timeline, and the timeline into an HTML report or an SVG diagram."""

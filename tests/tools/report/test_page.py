@@ -300,7 +300,7 @@ def current(page: Any) -> str:
 
 def test_it_opens_on_the_first_err_dep(page: Any) -> None:
     assert page.locator("#details .big").inner_text() == "get password → ERR_DEP"
-    assert "Client 10 had itself put password = mellon in line 16" in page.locator("#details .why").inner_text()
+    assert "Client 10 wrote password = mellon in line 16" in page.locator("#details .why").inner_text()
     assert current(page) == "get 10 password"
     assert (
         "Client 10 is answered ERR_DEP: it has put password = mellon in line 16" in page.locator("#said").inner_text()

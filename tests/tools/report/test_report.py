@@ -17,7 +17,8 @@ from support.scripts import FAULTS, SESSIONS, generated
 
 from tools.dev.browser import opened
 from tools.dev.driver import ROOT, run
-from tools.report.html_page import EXPORT, IMPORT, MODULES, OWNED, PARTS
+from tools.report.html_page import ASSETS, EXPORT, IMPORT, MODULES
+from tools.report.packing import NESTED
 
 MOST_ELEMENTS = 6_000
 """More than this at once makes a browser slow."""
@@ -147,20 +148,20 @@ def test_the_modules_of_the_page_import_what_stands_before_them() -> None:
     """And each import is exported there; no module is forgotten, or longer than a file may be."""
     exported: dict[str, set[str]] = {}
     for name in MODULES:
-        source = (PARTS / f"{name}.js").read_text("utf-8")
+        source = (ASSETS / f"{name}.js").read_text("utf-8")
         assert len(source.splitlines()) <= 500
         for names, module in re.findall(r'^import \{([^}]*)\} from "\./([\w-]+)\.js";$', source, re.MULTILINE):
             wanted = {one.strip() for one in names.split(",")} - {""}
             assert wanted <= exported.get(module, set()), f"{name}.js imports {wanted} from {module}.js"
         assert len(IMPORT.findall(source)) == source.count("\nimport ") + source.startswith("import ")
         exported[name] = set(EXPORT.findall(source))
-    assert {path.stem for path in PARTS.glob("*.js")} == {*MODULES, "d3.v7.9.0.min"}
+    assert {path.stem for path in ASSETS.glob("*.js")} == {*MODULES, "d3.v7.9.0.min"}
 
 
 def test_the_page_unpacks_what_belongs_to_others() -> None:
-    source = (PARTS / "unpack-and-index.js").read_text("utf-8")
+    source = (ASSETS / "unpack-and-index.js").read_text("utf-8")
     assert {*re.findall(r'gather\(story\.(\w+), story\.(\w+), "(\w+)"', source)} == {
-        (table, *owner) for table, owner in OWNED.items()
+        (table, *owner) for table, owner in NESTED.items()
     }
 
 
@@ -248,8 +249,8 @@ def test_the_page_names_the_run(page: Any) -> None:
 def test_a_click_on_an_err_dep_explains_it(page: Any) -> None:
     page.click("#next-dependency")
     said = page.locator("#details").inner_text()
-    assert "Client 10 had itself put password = mellon in line 8" in said
-    assert "Server 1 had swordfish, put by client 10 in line 5. This value is older, so the server" in said
+    assert "Client 10 wrote password = mellon in line 8" in said
+    assert "Server 1 had swordfish, written by client 10 in line 5. This value is older, so the server" in said
     assert "different partitions" in said
     assert "line 11" in said
     # and leads to what the session had seen

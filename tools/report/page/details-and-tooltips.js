@@ -108,16 +108,16 @@ export class Details {
   /** Describes a write: where it came from, and where it went. */
   write(number) {
     const { run } = this;
-    const { key, value, arrivals, reads, concurrent } = run.writes[number];
+    const { key, value, arrivals, reads, concurrent = [] } = run.writes[number];
     // What came to a server again, by another way, is told once.
     const firsts = arrivals.filter((one) => arrivals.find(({ server }) => server === one.server) === one);
-    const way = firsts.map(({ server, event, source, stood }) =>
+    const way = firsts.map(({ server, event, source, won }) =>
       element(
         "li",
         {},
         this.link(event, run.processes[server]),
         source === null ? ", put there" : `, from ${run.processes[source]}`,
-        stood ? "" : " (it had a later one already)",
+        won ? "" : " (it had a later one already)",
       ),
     );
     const facts = [];
@@ -153,7 +153,7 @@ export class Details {
       facts.push(["took", duration(operation.ended - operation.began)]);
     facts.push(["vector clock of the process", sayClock(run, number)]);
     for (const write of this.writesOf(event)) {
-      const { key, dot, clock, timestamp } = run.writes[write];
+      const { key, dot, clock = [], timestamp } = run.writes[write];
       facts.push(
         [`dot of ${key}`, dot],
         ["its vector clock", clock.map(unbroken).join("; ")],

@@ -289,7 +289,7 @@ export class Diagram {
     const { run, layout } = this;
     const pieces = [];
     for (const [lane, x] of layout.x) {
-      const lives = run.lives.filter(({ process }) => process === lane);
+      const lives = run.uptimes.filter(({ process }) => process === lane);
       if (!lives.length) pieces.push({ x, begin: 0, end: layout.height, dead: false });
       let end = null;
       for (const life of lives) {
@@ -315,7 +315,7 @@ export class Diagram {
       layout.y[ended] <= bottom;
     layer
       .selectAll("path")
-      .data(run.lives.filter(isSeen))
+      .data(run.uptimes.filter(isSeen))
       .join("path")
       .attr("class", "mark killed")
       .attr("d", d3.symbol(d3.symbolTimes, this.crowded ? 30 : 110)())

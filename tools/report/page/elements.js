@@ -54,7 +54,7 @@ export function fitted(text, room, font) {
   const fits = (line) => pixels(line, font) <= room;
   let line = shorten(text, 400);
   if (fits(line)) return line;
-  line = line.replace(/^learns /, ""); // the shape of its mark says that
+  line = line.replace(/^receives /, ""); // the shape of its mark says that
   const [outcome = ""] = line.match(OUTCOME) ?? [];
   const rest = line.slice(0, line.length - outcome.length).trim();
   const words = rest

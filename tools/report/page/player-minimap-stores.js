@@ -133,13 +133,13 @@ export class View {
     this.moment = number;
     slider.max = diagram.layout.positionOf(diagram.limit);
     slider.value = diagram.layout.positionOf(number);
-    slider.setAttribute("aria-valuetext", run.events[number].said || run.events[number].text);
+    slider.setAttribute("aria-valuetext", run.events[number].narration || run.events[number].text);
     this.stores.show(number);
     const chosen = diagram.selected !== null;
     this.time.textContent = duration(run.events[number].time);
     this.time.title = chosen ? "when this happened" : "the last event in sight";
     this.said.textContent = chosen
-      ? run.events[number].said || run.events[number].text
+      ? run.events[number].narration || run.events[number].text
       : "Nothing is chosen: the stores are those at the last event in sight.";
     this.onmoment(number);
   }

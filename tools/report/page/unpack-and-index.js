@@ -32,7 +32,6 @@ export async function unpack(text) {
   gather(story.asked, story.operations, "asked");
   gather(story.reasons, story.operations, "why", ({ text: reason }) => reason);
   gather(story.arrivals, story.writes, "arrivals");
-  gather(story.clocks, story.writes, "clock", ({ text: entry }) => entry);
   return story;
 }
 
@@ -129,7 +128,7 @@ export class Run {
 
   /** Returns which of KINDS a message is. */
   kindOfMessage(message) {
-    if (message.name === "execute" || message.name === "execute_group") return "operations";
+    if (message.name === "execute" || message.name === "execute_batch") return "operations";
     if (message.name === "pull") return message.moves ? "exchanges" : "empty";
     return "calls";
   }
@@ -175,7 +174,7 @@ export class Run {
   /** Returns the servers that run once this event has happened. */
   runningAt(number) {
     return new Set(
-      this.lives
+      this.uptimes
         .filter(({ began, ended }) => began <= number && (ended === null || ended > number))
         .map(({ process }) => process),
     );

@@ -1,0 +1,42 @@
+"""Helpers for tests that run a script and examine its timeline."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from rpc.tracing import read_run
+from tools.dev.driver import run
+from tools.report.builder import build_timeline
+from tools.report.timeline import RunTimeline, TimelineOperation
+
+CONFLICTS = """\
+joinServer 0
+joinServer 1
+joinServer 2
+joinClient 10 0
+joinClient 11 1
+joinClient 12 2
+put 10 colour red
+put 11 colour green
+put 12 colour blue
+breakConnection 10 0
+createConnection 10 2
+put 10 colour white
+put 11 shape round
+"""
+"""Three concurrent writes that never meet. The fourth follows red (same client) and blue (same server)."""
+
+
+def traced(script: str, folder: Path, *options: str) -> tuple[RunTimeline, list[str], list[str]]:
+    """Run a script with tracing, and return its timeline, output lines and error lines."""
+    result = run(script, "--gossip-interval", "0", "--trace", str(folder), *options)
+    return build_timeline(read_run(folder)), result.stdout.decode().splitlines(), result.stderr.splitlines()
+
+
+def process_index(timeline: RunTimeline, name: str) -> int:
+    return timeline.processes.index(name)
+
+
+def operation_at(timeline: RunTimeline, line: int) -> TimelineOperation:
+    (found,) = [op for op in timeline.operations if op.where.endswith(f"line {line}")]
+    return found

@@ -1,0 +1,315 @@
+"""The timeline of a run: what each process did, what caused it, and where each write was at every moment.
+
+builder.py builds it from traces. Its records refer to each other by index: `process`, `server` and `client` are indexes
+into `RunTimeline.processes`, not the ids that a script uses.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from itertools import chain, count
+from operator import itemgetter
+from typing import NamedTuple
+
+from vector_clock import Causality, Version, clock_of
+
+MASTER = "master"
+
+
+@dataclass(slots=True)
+class TimelineEvent:
+    """One event in one process."""
+
+    process: int
+    time: float
+    """Microseconds since the run began."""
+    kind: str
+    """The name of the event, as in rpc/tracing.py."""
+    clock: tuple[int, ...]
+    """The entries of the process's tracing clock that changed, flattened: process, count, process, count, …"""
+    text: str = ""
+    where: str = ""
+    operation: int | None = None
+    writes: list[int] = field(default_factory=list)
+    printed: str = ""
+    """What the command printed."""
+    narration: str = ""
+    """A sentence that describes the event. Empty for calls and replies, which are drawn as arrows."""
+
+
+@dataclass(slots=True)
+class TimelineMessage:
+    """A call or reply that was delivered, with the events in which it was sent and received."""
+
+    sent: int
+    received: int
+    name: str
+    answer: bool
+    operations: list[int] = field(default_factory=list)
+    """The operations that it carried or answered."""
+    writes: list[int] = field(default_factory=list)
+    """The writes that it delivered to a server that was missing them."""
+
+
+@dataclass(slots=True)
+class LostMessage:
+    """A call or reply that a lossy link dropped. It may have been retransmitted."""
+
+    event: int
+    """The caller's event, timed at the moment when the message was sent."""
+    sender: int
+    receiver: int
+    name: str
+    answer: bool
+
+
+@dataclass(slots=True)
+class Arrival:
+    """The arrival of a write at a server."""
+
+    server: int
+    event: int
+    source: int | None
+    """The server that it came from; None if a client put it here."""
+    message: int | None
+    won: bool
+    """False if the server already held a write that supersedes it."""
+
+
+@dataclass(slots=True)
+class TimelineWrite:
+    """A write, with the servers that it reached and the gets that read it."""
+
+    key: str
+    value: str
+    timestamp: int
+    version: Version
+    dot: str
+    """The dot for display, such as "0: 2" for the second write that server 0 accepted."""
+    clock: list[str]
+    """The entries of the vector clock, in the same notation."""
+    vector: list[int]
+    """The vector clock, flattened: index into `RunTimeline.replicas`, counter, index, counter, …"""
+    concurrent: list[int] = field(default_factory=list)
+    operation: int | None = None
+    arrivals: list[Arrival] = field(default_factory=list)
+    reads: list[int] = field(default_factory=list)
+    """The operations that read it."""
+
+    def is_concurrent_with(self, other: TimelineWrite) -> bool:
+        """Return whether *other* is a different write to the same key and neither happened before the other."""
+        if self.key != other.key or self.timestamp == other.timestamp:  # a fail-over can store one put twice
+            return False
+        return clock_of(self.version).compare(clock_of(other.version)) is Causality.CONCURRENT
+
+
+@dataclass(slots=True)
+class ServerAnswer:
+    """One server's answer to an operation."""
+
+    server: int
+    event: int
+    answer: str
+    """One of "stored", "value", "ERR_KEY" and "ERR_DEP"."""
+    held: int | None
+    """The write that the server held for the key before the operation."""
+
+
+@dataclass(slots=True)
+class TimelineOperation:
+    """A client's put or get."""
+
+    client: int
+    put: bool
+    key: str
+    value: str
+    where: str
+    timestamp: int
+    began: float
+    command: int | None
+    ended: float = 0.0
+    event: int | None = None
+    """The event in which the client received the outcome, or None if it never did."""
+    outcome: str = ""
+    asked: list[ServerAnswer] = field(default_factory=list)
+    write: int | None = None
+    """The write that it made or read."""
+    seen: int | None = None
+    """The newest write to the key that the session had seen before."""
+    seen_by: int | None = None
+    """The operation in which the session saw that write."""
+    why: list[str] = field(default_factory=list)
+
+    @property
+    def text(self) -> str:
+        """The operation and its outcome, which is omitted for a successful put."""
+        asked = f"put {self.key} {self.value}" if self.put else f"get {self.key}"
+        if self.outcome == "stored":
+            return asked
+        return f"{asked} → {self.value if self.outcome == 'value' else self.outcome}"
+
+
+@dataclass(slots=True)
+class Uptime:
+    """The events between which one incarnation of a server ran. *ended* is None if it ran to the end."""
+
+    process: int
+    began: int
+    ended: int | None
+
+    def includes(self, event: int) -> bool:
+        """Return whether the server is running after *event*."""
+        return self.began <= event and (self.ended is None or event < self.ended)
+
+
+class StoreChange(NamedTuple):
+    """From *event* on, *server* holds *write* for *key*. None means that it restarted without the key."""
+
+    event: int
+    server: int
+    key: str
+    write: int | None
+
+
+class Staleness(NamedTuple):
+    """From *time* on, how many keys differ between running servers, and how many even within one partition."""
+
+    time: float
+    overall: int
+    within_partition: int
+
+
+@dataclass(slots=True)
+class ScriptLine:
+    """A line of the script that was executed or rejected."""
+
+    event: int
+    """The command event, or the error event if the line could not be parsed."""
+    where: str
+    text: str
+    """The command; empty if the line could not be parsed."""
+    answer: str
+    """What it printed."""
+    error: str = ""
+    """Its error message, without the location."""
+
+
+@dataclass(slots=True)
+class RunTimeline:
+    """Everything that happened in a run, in chronological order."""
+
+    version: str = ""
+    options: list[str] = field(default_factory=list)
+    scripts: list[str] = field(default_factory=list)
+    """Where the commands came from."""
+    length: float = 0.0
+    processes: list[str] = field(default_factory=list)
+    events: list[TimelineEvent] = field(default_factory=list)
+    messages: list[TimelineMessage] = field(default_factory=list)
+    losses: list[LostMessage] = field(default_factory=list)
+    operations: list[TimelineOperation] = field(default_factory=list)
+    writes: list[TimelineWrite] = field(default_factory=list)
+    replicas: list[str] = field(default_factory=list)
+    """Labels of the server incarnations that occur in vector clocks, such as "0" or "0, incarnation 2"."""
+    changes: list[StoreChange] = field(default_factory=list)
+    uptimes: list[Uptime] = field(default_factory=list)
+    partitions: list[tuple[int, list[list[int]]]] = field(default_factory=list)
+    """Pairs of an event and the partitions of the running servers from then on."""
+    colours: list[list[int]] = field(default_factory=list)
+    """For each entry of `partitions`, the colour index of each partition."""
+    staleness: list[Staleness] = field(default_factory=list)
+
+    lines: list[ScriptLine] = field(default_factory=list)
+    opening: int | None = None
+    """The event that the report selects when it opens."""
+
+    def concurrent_with(self, write: TimelineWrite) -> list[TimelineWrite]:
+        """Return every write that is concurrent with *write*, in timestamp order, whether or not they ever met."""
+        return sorted(filter(write.is_concurrent_with, self.writes), key=lambda other: other.timestamp)
+
+    def add_loss(self, event: int, caller: int, called: int, name: str, answer: bool) -> None:
+        """Add a message that was lost."""
+        sender, receiver = (called, caller) if answer else (caller, called)
+        self.losses.append(LostMessage(event, sender, receiver, name, answer))
+
+
+# -- data derived from a complete timeline ---------------------------------------------------------------
+
+WHERE = re.compile(r"(?:.*?: )?line \d+(?=: )")
+"""Matches the location at the start of an error message."""
+
+
+def list_script(timeline: RunTimeline) -> list[ScriptLine]:
+    """List the executed lines in order. A retried line appears once, with its last answer."""
+    lines: list[ScriptLine] = []
+    positions: dict[str, int] = {}  # where -> position in `lines`
+    for number, event in enumerate(timeline.events):
+        if event.kind == "command":
+            line = ScriptLine(number, event.where, event.text, _answer(timeline, event))
+            if event.where and event.where in positions:
+                lines[positions[event.where]].answer = line.answer
+                continue
+        elif event.kind in ("error", "warning"):
+            location = WHERE.match(event.text)
+            where = location[0] if location else ""
+            error = event.text[len(where) :].removeprefix(": ")
+            known = positions.get(where) if where else len(lines) - 1 if lines else None
+            if known is not None:
+                lines[known].error = "; ".join(filter(None, (lines[known].error, error)))
+                continue
+            line = ScriptLine(number, where, "", "", error)
+        else:
+            continue
+        if line.where:
+            positions[line.where] = len(lines)
+        lines.append(line)
+    return lines
+
+
+def _answer(timeline: RunTimeline, event: TimelineEvent) -> str:
+    """Return what a command printed."""
+    if event.operation is None:
+        return event.printed
+    operation = timeline.operations[event.operation]
+    if operation.put or operation.outcome not in ("value", "ERR_KEY", "ERR_DEP"):
+        return ""
+    return f"{operation.key}:{operation.value if operation.outcome == 'value' else operation.outcome}"
+
+
+def opening_event(timeline: RunTimeline, first_conflict: int | None) -> int | None:
+    """Choose the event to show first: an ERR_DEP, else a conflict, else a partition, else any put or get."""
+    candidates = chain(
+        (operation.event for operation in timeline.operations if operation.outcome == "ERR_DEP"),
+        [first_conflict],
+        (event for event, partitions in timeline.partitions if len(partitions) > 1),
+        (operation.event for operation in timeline.operations),
+    )
+    return next((event for event in candidates if event is not None), None)
+
+
+def assign_colours(timeline: RunTimeline) -> list[list[int]]:
+    """Give each partition a colour index that it keeps for as long as it exists.
+
+    After a split or merge, a colour passes to the partition that shares the most servers with its previous owner. A tie
+    goes to the partition that has the same lowest server.
+    """
+    result: list[list[int]] = []
+    before: list[tuple[list[int], int]] = []
+    for _, partitions in timeline.partitions:
+        candidates = [
+            (-len({*servers} & {*earlier}), servers[0] != earlier[0], index, colour)
+            for index, servers in enumerate(partitions)
+            for earlier, colour in before
+            if {*servers} & {*earlier}
+        ]
+        colours: dict[int, int] = {}
+        for _, _, index, colour in sorted(candidates, key=itemgetter(0, 1)):
+            if index not in colours and colour not in colours.values():
+                colours[index] = colour
+        for index in range(len(partitions)):
+            if index not in colours:
+                colours[index] = next(colour for colour in count() if colour not in colours.values())
+        result.append([colours[index] for index in range(len(partitions))])
+        before = list(zip(partitions, result[-1], strict=True))
+    return result
