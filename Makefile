@@ -1,23 +1,19 @@
-# make          two executable files that work from any folder: ./master < script, and ./daadkvs, which has everything
-#               (./daadkvs --help)
-# make run      shows the tour line by line; SCRIPT=path runs another, SCRIPT=- one from standard input
-# make play     a live cluster in the browser; ARGS=2-sessions opens a lesson in it
-# make test     the tests that find a fault quickly, four at a time since many of them wait; ARGS=--all runs all tests,
-#               and ARGS="tests/test_model.py -k pull" some of them
-# make check    ruff and mypy (for Linux and for macOS), and Biome for the pages in the browser
-# make lesson   writes a random script, runs it, checks its history, and makes lesson/report.html, to look at;
-#               ARGS="--operations 100 --kill-every 20" for the script, or SCRIPT=path (or -) for one of yours
-# make pages    the lessons' pages in docs/lessons/, from examples/
-# make book     README, docs and lessons as one site, book/index.html, with search; needs no network once it is built
-# make plots    the pictures in docs/performance.md and docs/protocol.md (some minutes)
-# make clean    removes what these have made
-# make lock     pins what pyproject.toml asks for, with hashes, in the requirements files; versions stay, as far as they
-#               can: ARGS=--upgrade takes the newest, ARGS="--upgrade-package rpyc" that of one
-# Each sets up what it needs in .venv first, and anew where that or the interpreter has changed: what runs from
-# requirements.txt, and for tests and checks more from requirements-dev.txt.
-# PYTHON=… chooses the interpreter, where there is no .venv yet.
+# make          create ./master and ./daadkvs, which work from any directory
+# make run      show the tour line by line; SCRIPT=path runs another script, SCRIPT=- reads standard input
+# make play     open a live cluster in the browser; ARGS=2-sessions opens a lesson
+# make test     run the quick tests; ARGS=--all runs all of them, ARGS="tests/test_model.py -k pull" a selection
+# make check    run ruff, mypy (for Linux and macOS) and Biome
+# make lesson   run a random script, check its history and write lesson/report.html;
+#               ARGS="--operations 100 --kill-every 20" configures the script, SCRIPT=path (or -) replaces it
+# make pages    regenerate docs/lessons/ from examples/
+# make book     build the documentation site, book/index.html, which works offline
+# make plots    regenerate the charts in docs/ (several minutes)
+# make clean    remove .venv, the launchers and other generated files
+# make lock     pin the dependencies of pyproject.toml in the requirements files;
+#               ARGS=--upgrade upgrades all of them, ARGS="--upgrade-package rpyc" one
+# Targets create or update .venv as needed. PYTHON=… selects the interpreter for a new .venv.
 
-# What is given reaches the shell by the environment, as it is, in these: it may have blanks, quotes and dollar signs.
+# Pass arguments through the environment, so that spaces, quotes and dollar signs survive.
 SCRIPT ?= examples/tour.txt
 LESSON ?= lesson
 export python := $(value PYTHON)
@@ -73,7 +69,7 @@ plots: .venv/ready
 	@$(IN_VENV) scripts/simulate.py --plot docs/scaling.svg
 	@$(IN_VENV) scripts/simulate.py --plot-delay docs/staleness.svg
 
-# The index's address stays out of the files: each machine has its own. What several files pin, they pin alike.
+# Index URLs are machine-specific and stay out of the files. Constraints keep versions equal across files.
 COMPILE = .venv/bin/uv pip compile --quiet --no-config --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --no-emit-find-links --annotation-style line --custom-compile-command "make lock"
 lock: .venv/ready
@@ -98,7 +94,7 @@ clean:
 	@sh scripts/setup.sh
 
 .venv/dev: .venv/ready $(STALE_DEV)
-	@echo "adding to .venv what tests and checks need …" >&2
+	@echo "installing development tools into .venv …" >&2
 	@$(INSTALL) -r requirements-dev.txt >&2
 	@cp requirements-dev.txt $@
 

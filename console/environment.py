@@ -1,21 +1,15 @@
-"""The virtual environment that `make` sets up in .venv, which every program that a user starts has to run in.
+"""Make sure that a program runs in an interpreter that has Daadkvs's dependencies.
 
-May live here: finding this environment, and continuing in it. May not: imports other than os and sys, until it is
-certain that no environment variable makes Python import modules from elsewhere; imports from outside of Python's
-standard library at any time; what Python 3.6 can't read, since a `python3` may be that old, and its user is told so.
+Every entry point calls `enter` before its other imports:
 
-A program that a user starts begins with
-
-    import os
-    import sys
-
-    sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))  # python -P leaves it out
+    sys.path.insert(0, os.path.dirname(os.path.realpath(__file__)))  # python -P omits it
 
     from console import environment
 
     environment.enter(__name__)
 
-and then imports what it needs. `./master` starts Python in this environment already, so `enter` changes nothing there.
+This module must parse in Python 3.6, so that it can tell users that their `python3` is too old. It imports only `os`
+and `sys` until it knows that PYTHONPATH can't shadow the standard library.
 """
 
 import os
@@ -27,39 +21,44 @@ if TYPE_CHECKING:
     from typing import NoReturn
 
 OLDEST = (3, 11)
-"""The oldest Python that Daadkvs runs with."""
+"""The oldest supported Python."""
 
 PACKAGES = ("rpyc", "msgpack", "setproctitle", "prompt_toolkit", "tqdm")
 """The packages that Daadkvs needs to run."""
 
 _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")
-"""How the environment variables begin by which packages take settings. (SPT_ are those of setproctitle.)"""
+"""Prefixes of the environment variables that configure dependencies (SPT_ is setproctitle)."""
 
 _ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 _VENV = os.path.join(_ROOT, ".venv")
 
+IS_CHECKOUT = os.path.exists(os.path.join(_ROOT, "daadkvs.py"))
+"""False in an installation, where this code is in daadkvs/app/ (see pyproject.toml)."""
+
 
 def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
-    """Make sure that the program runs where the *packages* are, and that no variable changes Python or a package.
+    """Restart the program, if necessary, so that it has *packages* and ignores Python's environment variables.
 
-    If necessary, the program is started again, with the Python in .venv. A virtual environment of the user's own that
-    has the packages is used as it is. In any other Python, a package may be a different one of the same name, so .venv
-    is preferred. If the packages are nowhere, the program ends with an error. *name*: the caller's `__name__`; nothing
-    is done if the caller is an imported module, and not a program.
+    A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred, since a
+    system Python may have other versions. Exits with an error if the packages can't be found. *name* is the caller's
+    `__name__`; a module that was merely imported is never restarted.
     """
+    install_directory = os.path.dirname(os.path.dirname(_ROOT))
+    if not IS_CHECKOUT and install_directory not in map(os.path.realpath, sys.path):
+        sys.path.insert(1, install_directory)  # `pip install --target` puts the dependencies there
     if name != "__main__":
         return
     if sys.version_info < OLDEST:
         _leave_old_python()
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
-        _start_again(sys.executable)
+        _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         del os.environ[variable]
     import signal
 
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a Ctrl-C must not show a traceback
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # a Ctrl-C may have come while Python was starting
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # deliver a Ctrl-C that arrived during start-up
     if not packages:
         return
     from importlib.machinery import PathFinder  # lighter than importlib.util
@@ -67,26 +66,26 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
     missing = [package for package in packages if not PathFinder.find_spec(package)]
     if not missing and sys.prefix != sys.base_prefix:
         return
-    _go_on_in_venv()
+    _restart_in_venv()
     if missing:
-        _end(f"packages that this needs are missing; {advice(missing)}")
+        _fail(f"required packages are missing; {advice(missing)}")
 
 
 def _leave_old_python() -> "NoReturn":
-    _go_on_in_venv()
-    _end("this needs Python {}.{} or later, and is run by {}.{}; {}".format(*OLDEST, *sys.version_info[:2], advice()))
+    _restart_in_venv()
+    _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], advice()))
 
 
-def _go_on_in_venv() -> None:
-    """Start this program again with the Python in .venv, if that is there and another one."""
+def _restart_in_venv() -> None:
+    """Restart the program with .venv's Python, unless that is missing or already running."""
     python = os.path.join(_VENV, "bin", "python")
     here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, python))
     if here != there and os.access(python, os.X_OK):
-        _start_again(python)
+        _restart(python)
 
 
 def culprit(error: ImportError) -> str:
-    """A description of why a package can't be imported: it is missing, or another package of its name was found."""
+    """Explain an import error: the package is missing, or an incompatible one was found."""
     from importlib.util import find_spec
 
     package = (error.name or "").partition(".")[0]
@@ -95,42 +94,39 @@ def culprit(error: ImportError) -> str:
         problem = f"the package {package} is missing"
     else:
         where = spec.origin or ", ".join(spec.submodule_search_locations or ["?"])
-        problem = f"the package {package} in {where} is not the one that this needs: {error}"
+        problem = f"the package {package} in {where} is incompatible: {error}"
     return f"{problem}; {advice()}"
 
 
 def advice(missing: "Iterable[str]" = ()) -> str:
-    """What a user can do if packages are missing. *missing*: their names, if some may be others than `PACKAGES`."""
-    if not os.path.exists(os.path.join(_ROOT, "Makefile")):
+    """Return the remedy for missing packages. Pass their names if some may not be in `PACKAGES`."""
+    if not IS_CHECKOUT:
         return "reinstall Daadkvs"
     if all(package in PACKAGES for package in missing):
-        return "`make` installs everything in .venv, for ./master"
-    return f"`make check` adds {', '.join(missing)} to .venv, with all that tests need"
+        return "run `make` to set up .venv and ./master"
+    return f"run `make check` to add {', '.join(missing)} to .venv"
 
 
 def _is_used_by_python(variable: str) -> bool:
-    """Whether Python itself uses this environment variable. (Container images have others, such as PYTHON_VERSION.)"""
+    """Return whether Python reads this variable. Container images set unrelated ones, such as PYTHON_VERSION."""
     return variable.startswith("PYTHON") and variable[6:7].isalpha()
 
 
-def _start_again(python: str) -> "NoReturn":
-    """Start this program again, with this Python, which then ignores environment variables.
-
-    A Ctrl-C is held back until the new program calls `enter`.
-    """
-    import _signal  # type: ignore[import-not-found]  # `signal` may still be a module from elsewhere
+def _restart(python: str) -> "NoReturn":
+    """Restart the program with `python -E`, blocking Ctrl-C until it calls `enter` again."""
+    import _signal  # type: ignore[import-not-found]  # PYTHONPATH may still shadow `signal`
 
     _signal.pthread_sigmask(_signal.SIG_BLOCK, [_signal.SIGINT])
-    arguments = sys.orig_argv[1:] if hasattr(sys, "orig_argv") else sys.argv  # which Python 3.9 has not
+    arguments = sys.orig_argv[1:] if hasattr(sys, "orig_argv") else sys.argv  # new in Python 3.10
     try:
         os.execv(python, [python, "-E", *arguments])
     except OSError as error:
-        _end(f"{python}: {error.strerror}; {advice()}")
+        _fail(f"{python}: {error.strerror}; {advice()}")
 
 
-def _end(why: str) -> "NoReturn":
+def _fail(message: str) -> "NoReturn":
     try:
-        os.write(2, f"error: {why}\n".encode("utf-8", "surrogateescape"))
+        os.write(2, f"error: {message}\n".encode("utf-8", "surrogateescape"))
     except OSError:
         pass  # stderr is closed
     sys.exit(2)

@@ -1,7 +1,6 @@
-"""A plugin of pytest for tests that run a cluster: installed, it is found by itself; in a checkout, by
-`pytest_plugins = ["scripts.fixtures"]` in conftest.py.
+"""The pytest fixture `daadkvs_run`.
 
-May live here: fixtures. May not: what a run is (daadkvs.py).
+An installation registers it automatically. With a checkout, put `pytest_plugins = ["scripts.fixtures"]` in conftest.py.
 """
 
 from __future__ import annotations
@@ -17,6 +16,6 @@ __all__ = ["daadkvs_run"]
 
 @pytest.fixture
 def daadkvs_run() -> Iterator[Run]:
-    """A run of Daadkvs without gossip and without servers, which ends with the test."""
+    """Provide an empty cluster with gossip off, and stop it after the test."""
     with Run(gossip_interval=0) as run:
         yield run

@@ -1,10 +1,10 @@
 #!/bin/sh
-# `make` runs this in the folder of the checkout. It sets .venv up anew with the packages that requirements.txt pins, and
-# with the Python that the variable `python` names, or else with the first one that is suitable.
+# Recreates .venv with the packages in requirements.txt. `make` runs this in the checkout.
+# The variable `python` selects the interpreter; the default is the first suitable one.
 set -eu
-unset PYTHONHOME PYTHONPATH # -E does not reach what venv and pip start themselves
+unset PYTHONHOME PYTHONPATH # -E does not apply to the subprocesses of venv and pip
 
-lacks() { # prints what is wrong with a Python; nothing if it is suitable
+unsuitable() { # prints what is wrong with a Python; nothing if it is suitable
     "$1" -E -c '
 import sys
 
@@ -24,7 +24,7 @@ chosen=
 reasons=
 if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.13 python3.12 python3.11 python3.14 python3.15; fi
 for candidate; do
-    reason=$(lacks "$candidate")
+    reason=$(unsuitable "$candidate")
     if [ -z "$reason" ]; then
         chosen=$candidate
         break
@@ -38,16 +38,16 @@ if [ -z "$chosen" ]; then
     exit 2
 fi
 
-# A checkout from a zip file, or by Git for Windows, does not say which files can be run.
+# Zip downloads and Git for Windows lose the executable bits.
 chmod +x $(grep -l '^#!' master.py scripts/*.py scripts/*.sh)
 
 echo "setting up .venv …" >&2
-if [ -L .venv ]; then rm .venv; fi # what a link leads to must not be cleared
+if [ -L .venv ]; then rm .venv; fi # don't clear the target of a symlink
 "$chosen" -I -m venv --clear .venv >&2
 PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes \
     -r requirements.txt >&2
 if ! .venv/bin/python -I -c 'import msgpack, rpyc, setproctitle' 2>/dev/null; then
-    echo "error: pip has not put the packages into .venv; see its settings, and the variables PIP_…" >&2
+    echo "error: pip did not install the packages into .venv; check its configuration and the PIP_* variables" >&2
     exit 2
 fi
 cp requirements.txt .venv/ready

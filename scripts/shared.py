@@ -1,8 +1,6 @@
-"""What the scripts share: their help, numbers on their command lines, optional packages, the progress of a long run,
-and how they end after Ctrl-C or when standard output takes no more.
+"""Command-line support for the scripts: help, argument types, optional packages, progress and exit handling.
 
-May live here: nothing that knows what a script is about, and nothing that needs more than Python itself, since
-cleanup.py works without any packages.
+Uses only the standard library, because cleanup.py must work without any dependencies.
 """
 
 from __future__ import annotations
@@ -13,20 +11,21 @@ import re
 import shlex
 import shutil
 import signal
+import subprocess
 import sys
 import textwrap
+import webbrowser
 from collections.abc import Callable
 from importlib.util import find_spec
 from typing import Any, NoReturn
 
-ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+from console.environment import IS_CHECKOUT
 
-IS_CHECKOUT = os.path.exists(os.path.join(ROOT, "daadkvs.py"))
-"""Whether this is a checkout, and not an installation (see wheel.py)."""
+ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 
 
 def called() -> str:
-    """What a user types here to call `daadkvs`. (./daadkvs says how it was called.)"""
+    """Return the `daadkvs` command as the user would type it here."""
     return shlex.quote(os.environ.get("DAADKVS_COMMAND") or ("./daadkvs" if IS_CHECKOUT else "daadkvs"))
 
 
@@ -38,9 +37,9 @@ def parser_of(
     usage: str | None = None,
     formatter: type[argparse.HelpFormatter] = argparse.RawDescriptionHelpFormatter,
 ) -> argparse.ArgumentParser:
-    """A parser whose help ends with examples, which work as they stand, and with what *more* there is to say.
+    """Create a parser whose help ends with runnable *examples* and the paragraph *more*.
 
-    *program*: how this program was called, if not by its file. In the texts, `daadkvs` is replaced by how it is called.
+    *program* overrides the name in the usage line. `daadkvs` in the texts becomes the command that the user typed.
     """
 
     def filled(text: str) -> str:
@@ -59,10 +58,7 @@ def parser_of(
 
 
 def run_main(main: Callable[[], int]) -> NoReturn:
-    """End the program with the exit status of *main*, or, after Ctrl-C, with 130 and without a traceback.
-
-    If standard output takes no more, the program ends as `output_gone` describes.
-    """
+    """Exit with the status that *main* returns: 130 after Ctrl-C, or 2 if stdout can't be written."""
     _replace_closed_streams()
     if signal.getsignal(signal.SIGINT) == signal.SIG_DFL:
         signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -77,7 +73,7 @@ def run_main(main: Callable[[], int]) -> NoReturn:
     except OSError:
         try:
             sys.stdout.flush()
-        except OSError as error:  # what could not be written is still to be written
+        except OSError as error:  # the flush fails again if stdout caused the error
             status = output_gone(error)
         else:
             raise
@@ -91,7 +87,7 @@ def run_main(main: Callable[[], int]) -> NoReturn:
 
 
 def _replace_closed_streams() -> None:
-    """Give an OSError to who reads or prints where that is closed, and its descriptor to no file. Errors are lost."""
+    """Reserve the descriptors of closed standard streams. Using stdin or stdout then raises OSError."""
     for fd, name, mode in ((0, "stdin", os.O_WRONLY), (1, "stdout", os.O_RDONLY), (2, "stderr", os.O_RDWR)):
         if getattr(sys, name) is None:
             os.dup2(os.open(os.devnull, mode), fd)
@@ -99,15 +95,15 @@ def _replace_closed_streams() -> None:
 
 
 def output_gone(error: OSError) -> int:
-    """Say why standard output takes no more, unless its reader has gone away. Returns the exit status, 2."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # or Python would report it as well, at its end
+    """Report a write error on stdout, unless it is a broken pipe, and return the exit status 2."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # keep Python from reporting it again at exit
     if not isinstance(error, BrokenPipeError):
         print(f"error: standard output: {error.strerror}", file=sys.stderr)
     return 2
 
 
 def at_least(smallest: int) -> Callable[[str], int]:
-    """Return a type for argparse: a whole number from *smallest* up."""
+    """Return an argparse type for integers of at least *smallest*."""
 
     def number(text: str) -> int:
         if not re.fullmatch("[0-9]{1,18}", text) or int(text) < smallest:
@@ -117,23 +113,23 @@ def at_least(smallest: int) -> Callable[[str], int]:
     return number
 
 
-def between(least: float, most: float = 1e6, kind: str = "number") -> Callable[[str], float]:
-    """Return a type for argparse: a number within bounds. *kind*: what an error calls it."""
+def between(minimum: float, maximum: float = 1e6, kind: str = "number") -> Callable[[str], float]:
+    """Return an argparse type for numbers in a closed range. Error messages call the value a *kind*."""
 
     def number(text: str) -> float:
         try:
             found = float(text)
         except ValueError:
             found = float("nan")
-        if not least <= found <= most:
-            raise argparse.ArgumentTypeError(f"not a {kind} from {least:g} to {most:g}: {text!r}")
+        if not minimum <= found <= maximum:
+            raise argparse.ArgumentTypeError(f"not a {kind} from {minimum:g} to {maximum:g}: {text!r}")
         return found
 
     return number
 
 
 def minutes(text: str) -> float:
-    """A type for argparse: a time in minutes, which is returned in seconds."""
+    """Parse a number of minutes for argparse, and return seconds."""
     try:
         seconds = 60 * float(text)
     except ValueError:
@@ -144,7 +140,7 @@ def minutes(text: str) -> float:
 
 
 def need(package: str, requirements: str) -> None:
-    """End the program if a package is missing, and say how to install it. *requirements*: a file beside this one."""
+    """Exit with installation advice if *package* is missing. *requirements* names a file in scripts/."""
     if find_spec(package) is None:
         how = f".venv/bin/python -m pip install -r scripts/{requirements}"
         if not IS_CHECKOUT:
@@ -157,25 +153,19 @@ _OPEN = "import sys, webbrowser; webbrowser.open(sys.argv[1])"
 
 
 def open_in_browser(address: str, name: str) -> None:
-    """Have a browser show a page, if there is one with a window of its own. It may take its time.
-
-    *name*: what the page is called if it can't be opened.
-    """
-    import subprocess  # not at the top: few pages are opened at once
-    import webbrowser
-
-    os.environ.pop("TERM", None)  # without it, no browser counts that would use this terminal
+    """Open a page in a graphical browser without waiting for it. Error messages call the page *name*."""
+    os.environ.pop("TERM", None)  # exclude text-mode browsers
     try:
         webbrowser.get()
     except webbrowser.Error:
         print(f"{name} can't be opened here: there is no browser", file=sys.stderr)
         return
     nowhere = subprocess.DEVNULL
-    command = [sys.executable, "-E", "-c", _OPEN, address]
+    command = [sys.executable, "-I", "-c", _OPEN, address]
     subprocess.Popen(command, stdin=nowhere, stdout=nowhere, stderr=nowhere, start_new_session=True)
 
 
 def show_progress(text: str) -> None:
-    """Show one line on stderr, if that is a terminal, in place of the last one; an empty text removes the line."""
+    """Replace the progress line on stderr, if that is a terminal. An empty text clears it."""
     if sys.stderr.isatty():
         print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)

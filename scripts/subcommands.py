@@ -1,86 +1,95 @@
-"""The command `daadkvs`: ./daadkvs in a checkout, and what an installation adds to the PATH.
-
-May live here: which program the first word asks for. May not: anything that takes time, since each start waits for it.
-"""
-
-# The wheel holds the checkout's files in the folder daadkvs/app/, and nothing beside it (see wheel.py). This folder is
-# on the path of Daadkvs's own processes alone, so its modules keep their names: client, server, model.
+"""The `daadkvs` command: dispatch to a subcommand, or to the master if there is none."""
 
 from __future__ import annotations
 
-import gc
 import os
-import signal
 import sys
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NoReturn
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 
-APP = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+from console import environment
+
+environment.enter(__name__, () if sys.argv[1:2] == ["cleanup"] else environment.PACKAGES)
+
+from difflib import get_close_matches
+from importlib import import_module
+from typing import NoReturn
+
+from scripts.shared import called, parser_of, run_main
 
 PROGRAMS = {
-    "run": "carry out scripts or typed commands, as without a subcommand",
-    "play": "take a live cluster apart in the browser",
-    "lesson": "run a script, judge it, and make a page that shows it",
-    "report": "make a page or a picture of a traced run",
-    "check": "judge whether a run's history is as Daadkvs promises",
-    "outcomes": "say what a script can print, however gossip runs",
+    "run": "run scripts or the interactive prompt (the default)",
+    "play": "explore a live cluster in the browser",
+    "lesson": "run a script, check its history and write an HTML report",
+    "report": "turn a trace into an HTML report or a diagram",
+    "check": "check a recorded history against the consistency guarantees",
+    "outcomes": "list every output that a script can produce",
     "generate": "write a random script",
-    "many": "run many scripts, several at a time",
-    "grade": "grade programs that read the same commands",
-    "autograder": "pack tests for Gradescope",
-    "cleanup": "end what broken runs have left behind",
+    "many": "run many scripts in parallel",
+    "grade": "grade implementations of the nine commands",
+    "autograder": "package tests for Gradescope",
+    "cleanup": "stop leftover processes and remove their temporary files",
 }
-"""The subcommands. Each is the program of that name in scripts/, but for `run`, which is master.py."""
+"""The subcommands. `run` is master.py; each of the others is the module of that name in scripts/."""
 
 
 def main() -> int:
-    """Run what the command line asks for; returns the exit status."""
-    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)  # no traceback from a Ctrl-C
-    sys.path.insert(0, APP)
-    first = sys.argv[1] if len(sys.argv) > 1 else "run"
-    from console import environment
+    """Run the command line and return the exit status.
 
-    environment.enter("__main__", () if first == "cleanup" else environment.PACKAGES)
-    if first in PROGRAMS and first != "run":
+    The store's modules are imported late, because `cleanup` must work without their dependencies.
+    """
+    first = sys.argv[1] if len(sys.argv) > 1 else "run"
+    if first in PROGRAMS and first != "run" and not _is_script(first, sys.argv[2:]):
         _run_program(first)
     if first in ("-h", "--help"):
         _help()
-    if first.isalpha() and first not in PROGRAMS and (why := _why_unknown(first)):
+    if first.isalpha() and first not in PROGRAMS and not _script_exists(first):
         from console.text_output import say
 
-        say(f"error: {why}")
+        say(f"error: {_unknown_command(first)}")
         return 2
     if sys.argv[1:2] == ["run"]:
         del sys.argv[1]
-    gc.disable()  # as master.py does where it is the program
     import master
 
     return master.main()
 
 
+def _is_script(name: str, arguments: list[str]) -> bool:
+    """Return whether a subcommand's name refers to a script file here.
+
+    Release 0.2.0 ran files named `test` and `assignment` as scripts. They still run, unless the arguments could only
+    be meant for the subcommand.
+    """
+    if name not in ("test", "assignment") or not os.path.isfile(name):
+        return False
+    if any(argument.partition("=")[0] in ("-h", "--help", "--master") for argument in arguments):
+        return False
+    if not arguments or arguments[0].startswith("-"):
+        return True
+    return _script_exists(arguments[0]) and not os.path.isdir(arguments[0])
+
+
+def _script_exists(name: str) -> bool:
+    from control.script_reader import script_path
+
+    return os.path.lexists(script_path(name))
+
+
 def _run_program(name: str) -> NoReturn:
-    from importlib import import_module
-
-    from scripts.shared import called, run_main
-
     program = import_module(f"scripts.{name}")
     run_main(lambda: program.main(sys.argv[2:], f"{called()} {name}"))
 
 
 def _help() -> NoReturn:
-    from scripts.shared import called, parser_of, run_main
-
     parser = parser_of(
         called(),
-        "Daadkvs, a distributed key-value store that can be taken apart on one machine. FILE is a script; without one, "
-        "commands are read from standard input, and at a terminal there is a prompt.",
+        "Daadkvs is an eventually consistent key-value store that you can take apart on one machine. It reads commands "
+        "from each FILE, from standard input, or at an interactive prompt.",
         "daadkvs --show tour",
         "daadkvs lesson 2-sessions",
-        more="tour and 2-sessions are scripts that come with Daadkvs. `daadkvs run --help` has the options of a run, "
-        "and the commands. A script that is called like a subcommand is run by `daadkvs run FILE`.",
+        more="tour and 2-sessions are built-in example scripts. `daadkvs run --help` lists the options "
+        "and commands. If a script has the same name as a subcommand, use `daadkvs run FILE`.",
         usage="%(prog)s [-h] [OPTIONS] [FILE ...]\n       %(prog)s SUBCOMMAND [-h] ...",
     )
     listed = parser.add_argument_group("subcommands")
@@ -94,16 +103,8 @@ def _help() -> NoReturn:
     run_main(show)
 
 
-def _why_unknown(word: str) -> str:
-    """Why a word is nothing that can be run; empty if it is a script."""
-    from control.script_reader import script_path
-
-    if os.path.lexists(script_path(word)):
-        return ""
-    from difflib import get_close_matches
-
-    from scripts.shared import called
-
+def _unknown_command(word: str) -> str:
+    """Return the error message for a word that is neither a subcommand nor a script."""
     close = get_close_matches(word.lower(), [*PROGRAMS, "--help", "--version"], 1)
     advice = f"did you mean `{called()} {close[0]}`?" if close else f"`{called()} --help` lists the subcommands"
     return f"{word}: no such file or subcommand; {advice}"

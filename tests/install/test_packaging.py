@@ -1,112 +1,100 @@
-"""What an installed Daadkvs is, and what the requirements files pin."""
+"""The contents of the wheel and the sdist, and every way of installing Daadkvs."""
 
 from __future__ import annotations
 
 import ast
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
-import tomllib
+import sysconfig
 import venv
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from packaging.requirements import Requirement
 from support.examples import assert_examples_work
 from support.playing import played
-from support.sources import FOLDERS
+from support.sources import FOLDERS, copy_sources
 from support.terminal import Terminal
 
 import master
 from scripts.subcommands import PROGRAMS
 from tools.dev.driver import LIMIT_SECONDS, ROOT, processes, run_directory, wait_until
 
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-LOCKS = {
-    "requirements.txt": None,
-    "requirements-dev.txt": ("test", "check", "grading"),
-    "tests/requirements-browser.txt": ("browser",),
-    "tests/requirements-notebook.txt": ("notebook",),
-    "scripts/requirements-book.txt": ("book",),
-    "scripts/requirements-plots.txt": ("plots",),
-    "scripts/requirements-grading.txt": ("grading",),
-    "scripts/requirements-fuzz.txt": ("fuzz",),
-    "scripts/requirements-cluster.txt": ("cluster",),
-}
-"""Each requirements file, with the extras that it is for."""
-
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
 
 
-# -- what is pinned ------------------------------------------------------------------------------------------------
+STRAY_FILES = (
+    "env/lib/stray.py",
+    "submissions/stray/master.py",
+    "feedback/stray.html",
+    "stray.csv",
+    "stray.py",
+    "examples/stray.out",
+    "submissions/stray/tools/grading/x.py",
+)
+"""Files that a checkout collects in use."""
 
 
-def pinned(path: Path) -> dict[str, set[str]]:
-    """The packages of a requirements file with their versions; which one counts may depend on the Python."""
-    found: dict[str, set[str]] = {}
-    for entry in re.split(r"\n(?=[a-zA-Z])", path.read_text()):
-        match = re.match(r"([a-z0-9-]+)==(\S+)", entry)
-        if match:
-            assert re.search(r"--hash=sha256:[0-9a-f]{64}", entry), f"{path.name}: {match[1]} has no hash"
-            found.setdefault(match[1], set()).add(match[2])
-    return found
+def output(*command, cwd: Path, stdin: str = "", **variables: str) -> str:
+    """Run a command that must succeed, and return its stdout."""
+    environment = {**os.environ, "PIP_USER": "0", **variables}
+    done = subprocess.run(command, cwd=cwd, env=environment, input=stdin, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
-@pytest.mark.parametrize("name", LOCKS)
-def test_each_file_pins_what_the_project_asks_for(name: str) -> None:
-    versions = pinned(ROOT / name)
-    asked = [*PROJECT["dependencies"]]
-    for extra in LOCKS[name] or ():
-        asked += PROJECT["optional-dependencies"][extra]
-    for text in asked:
-        requirement = Requirement(text)
-        found = versions.get(requirement.name.replace("_", "-"), set())
-        assert found, f"{name} lacks {requirement.name}; make lock"
-        assert all(requirement.specifier.contains(version) for version in found), f"{text}: {found}; make lock"
-
-
-def test_the_files_agree_on_versions() -> None:
-    first: dict[str, set[str]] = {}
-    for name in LOCKS:
-        for package, versions in pinned(ROOT / name).items():
-            assert first.setdefault(package, versions) == versions, package
-
-
-def test_what_runs_needs_no_tools() -> None:
-    """The exception is pytest, which was asked for."""
-    runs = pinned(ROOT / "requirements.txt")
-    assert runs.keys() >= {"rpyc", "msgpack", "pytest"}
-    assert runs.keys().isdisjoint({"mypy", "ruff", "hypothesis", "pytest-xdist", "uv", "hatchling"})
-
-
-@pytest.mark.parametrize("path", [*LOCKS, "scripts/requirements-lock.txt"])
-def test_no_file_names_an_index(path: str) -> None:
-    text = (ROOT / path).read_text()
-    assert pinned(ROOT / path)
-    assert not re.search(r"://|--(extra-)?index-url|--find-links|--trusted-host", text)
-
-
-# -- what is installed ---------------------------------------------------------------------------------------------
+def copy_project(folder: Path) -> Path:
+    folder.mkdir(exist_ok=True)
+    copy_sources(folder)
+    shutil.copytree(ROOT / "examples", folder / "examples")
+    for name in ("pyproject.toml", "README.md", ".gitignore"):
+        shutil.copy(ROOT / name, folder)
+    return folder
 
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The wheel, built with the hatchling that is installed: nothing is fetched."""
-    pytest.importorskip("hatchling")
-    folder = tmp_path_factory.mktemp("wheel")
-    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(folder)]
-    subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
-    (built,) = folder.iterdir()
-    return built
+    """Build a wheel, and an sdist beside it, in a used checkout."""
+    project = copy_project(tmp_path_factory.mktemp("project"))
+    for name in STRAY_FILES:
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).touch()
+    output(sys.executable, "-I", "-m", "hatchling", "build", cwd=project)
+    return next(project.glob("dist/*.whl"))
+
+
+def wheel_files(wheel: Path) -> set[str]:
+    with zipfile.ZipFile(wheel) as archive:
+        return {name for name in archive.namelist() if ".dist-info/" not in name}
+
+
+def test_wheel_has_exactly_the_product(wheel: Path) -> None:
+    paths = [*ROOT.glob("*.py"), *ROOT.glob("examples/**/*.txt")]
+    paths += [path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.is_file()]
+    names = {str(path.relative_to(ROOT)) for path in paths if path.suffix != ".pyc"}
+    elsewhere = ("scripts/", "outcomes/", "tools/dev/", "daadkvs.py", "console/py.typed")
+    product = {f"daadkvs/app/{name}" for name in names if not name.startswith(elsewhere)}
+    scripts = {name for name in wheel_files(wheel) if name.startswith("daadkvs/app/scripts/")}
+    assert wheel_files(wheel) - scripts == product | {"daadkvs.py", "daadkvs/py.typed"}
+    assert scripts >= {f"daadkvs/app/scripts/{name}.py" for name in PROGRAMS if name != "run"}
+
+
+def test_sdist_builds_the_same_wheel(wheel: Path, tmp_path: Path) -> None:
+    listing = output("tar", "-xvf", next(wheel.parent.glob("*.tar.gz")), cwd=tmp_path)
+    assert "stray" not in listing
+    (project,) = tmp_path.iterdir()
+    output(sys.executable, "-I", "-m", "hatchling", "build", "-t", "wheel", cwd=project)
+    assert wheel_files(project / "dist" / wheel.name) == wheel_files(wheel)
 
 
 @pytest.fixture(scope="module")
 def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """A virtual environment in which only the wheel and its dependencies are installed."""
+    """Create a virtual environment with only requirements.txt and the wheel."""
     folder = tmp_path_factory.mktemp("installed")
     venv.create(folder, with_pip=True)
     python = str(folder / "bin" / "python")
@@ -121,44 +109,24 @@ def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     yield folder
 
 
-def test_the_wheel_has_the_product_and_nothing_else(wheel: Path) -> None:
-    with zipfile.ZipFile(wheel) as archive:
-        names = {name for name in archive.namelist() if ".dist-info/" not in name}
-    listed = subprocess.run(
-        ["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, capture_output=True, text=True, check=False
-    )
-    if listed.returncode:
-        pytest.skip("not a checkout of git")
-    product = {
-        f"daadkvs/app/{name}"
-        for name in listed.stdout.splitlines()
-        if (name.count("/") == 0 and name.endswith(".py") and name != "daadkvs.py")
-        or (name.split("/")[0] in {*FOLDERS} - {"scripts"} and not name.startswith("tools/dev/"))
-        or re.fullmatch(r"examples/.*\.txt", name)
-    } - {"daadkvs/app/console/py.typed"}
-    programs = {name for name in names if name.startswith("daadkvs/app/scripts/")}
-    assert names - programs == product | {"daadkvs/__init__.py", "daadkvs/py.typed"}
-    assert programs >= {f"daadkvs/app/scripts/{name}.py" for name in PROGRAMS if name != "run"}
-
-
-def test_what_a_file_of_the_wheel_imports_is_in_the_wheel(wheel: Path) -> None:
+def test_wheel_is_self_contained(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         files = {name.removeprefix("daadkvs/app/"): archive.read(name) for name in archive.namelist()}
     modules = {name.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for name in files}
     ours = {*FOLDERS, *(path.stem for path in ROOT.glob("*.py"))}
-    lacking = set()
+    missing = set()
     for name, source in files.items():
         for node in ast.walk(ast.parse(source)) if name.endswith(".py") else ():
             if isinstance(node, ast.ImportFrom) and node.module and node.module.split(".")[0] in ours:
-                lacking |= {f"{name}: {node.module}"} if node.module not in modules | {"daadkvs"} else set()
-    assert lacking == set()
+                missing |= {f"{name}: {node.module}"} if node.module not in modules | {"daadkvs"} else set()
+    assert missing == set()
 
 
 @pytest.mark.long
-def test_the_command_is_all_that_is_added_to_an_environment(installed: Path) -> None:
+def test_only_daadkvs_is_installed(installed: Path) -> None:
     (packages,) = installed.glob("lib/python*/site-packages")
     ours = {path.name for path in packages.iterdir() if "daadkvs" in path.name.lower()}
-    assert ours == {"daadkvs", f"daadkvs-{master.__version__}.dist-info"}
+    assert ours == {"daadkvs", "daadkvs.py", f"daadkvs-{master.__version__}.dist-info"}
     assert not {"client.py", "server.py", "model.py", "master.py", "control", "scripts"} & {
         path.name for path in packages.iterdir()
     }
@@ -167,10 +135,8 @@ def test_the_command_is_all_that_is_added_to_an_environment(installed: Path) -> 
 
 
 @pytest.mark.parametrize("variables", [{}, {"PYTHONPATH": "."}, {"PYTHONSAFEPATH": "1"}], ids=str)
-def test_an_installed_daadkvs_runs_files_and_standard_input(
-    installed: Path, tmp_path: Path, variables: dict[str, str]
-) -> None:
-    """It may be started in any folder, also beside modules with the names of its own."""
+def test_command_runs_scripts(installed: Path, tmp_path: Path, variables: dict[str, str]) -> None:
+    """The current directory has modules with the same names as ours."""
     for name in ("client", "model", "console", "control"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('the wrong one')\n")
     (tmp_path / "script").write_text(SCRIPT)
@@ -192,20 +158,9 @@ def test_an_installed_daadkvs_runs_files_and_standard_input(
     assert version == f"Daadkvs {master.__version__}\n"
 
 
-def test_an_installed_daadkvs_names_its_command_in_the_help(installed: Path) -> None:
+def test_help_names_command(installed: Path) -> None:
     done = subprocess.run([installed / "bin" / "daadkvs", "--help"], capture_output=True, text=True, check=True)
     assert done.stdout.startswith("usage: daadkvs [-h]")
-
-
-def test_an_installed_daadkvs_without_its_packages_advises_to_reinstall_it(installed: Path) -> None:
-    (packages,) = installed.glob("lib/python*/site-packages")
-    program = (
-        f"import sys; sys.path.append({str(packages / 'daadkvs' / 'app')!r}); "
-        "import scripts.subcommands; sys.exit(scripts.subcommands.main())"
-    )
-    done = subprocess.run([sys.executable, "-I", "-S", "-c", program], capture_output=True, text=True, check=False)
-    assert done.stderr == "error: packages that this needs are missing; reinstall Daadkvs\n"
-    assert (done.stdout, done.returncode) == ("", 2)
 
 
 USE = """
@@ -228,8 +183,8 @@ def test_a_run_of_its_own(daadkvs_run):
 """
 
 
-def test_an_installed_daadkvs_can_be_imported(installed: Path, tmp_path: Path) -> None:
-    """Beside modules with the names of its own, of which none comes into the importing process."""
+def test_api_and_fixture(installed: Path, tmp_path: Path) -> None:
+    """Importing `daadkvs` neither loads nor collides with the user's modules."""
     for name in ("client", "model", "console", "control"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('the wrong one')\n")
     (tmp_path / "use.py").write_text(USE)
@@ -242,37 +197,35 @@ def test_an_installed_daadkvs_can_be_imported(installed: Path, tmp_path: Path) -
     assert "1 passed" in tested.stdout, tested.stdout
 
 
-def test_an_installed_daadkvs_grades_and_packs(installed: Path, tmp_path: Path) -> None:
+def test_grade_and_autograder(installed: Path, tmp_path: Path) -> None:
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests" / "one.txt").write_text(SCRIPT)
     command = str(installed / "bin" / "daadkvs")
-    for arguments, told in (
+    for arguments, expected in (
         (["grade", "tests", "--master", command], "daadkvs: 1 of 1 points\n  ok    one  1/1  right\n"),
         (["autograder", "tests"], "autograder.zip: 1 test, worth 1 in all\n"),
     ):
         done = subprocess.run(
             [command, *arguments], cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False
         )
-        assert (done.stdout, done.stderr, done.returncode) == (told, "", 0)
+        assert (done.stdout, done.stderr, done.returncode) == (expected, "", 0)
     assert (tmp_path / "autograder.zip").exists()
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["", *(name for name in PROGRAMS if name not in ("cleanup", "play"))])
-def test_examples_in_the_help_of_an_installed_daadkvs_work_as_they_stand(
-    name: str, installed: Path, tmp_path: Path
-) -> None:
+def test_help_examples_run(name: str, installed: Path, tmp_path: Path) -> None:
     assert_examples_work(["daadkvs", *name.split()], tmp_path, installed / "bin")
 
 
-def test_an_installed_play_has_its_page_and_its_lessons(installed: Path, tmp_path: Path) -> None:
+def test_play_serves_page_and_lessons(installed: Path, tmp_path: Path) -> None:
     with played(tmp_path, command=[str(installed / "bin" / "daadkvs"), "play", "--no-browser", "2-sessions"]) as play:
         assert play.until_done(2)[1]["text"] == "# Session guarantees"
-        for part in ("/", "/play.js", "/elements.js", "/diagram.css"):
+        for part in ("/", "/play.js", "/elements.js", "/play.css"):
             assert play.request("GET", part)[0] == 200
 
 
-def test_an_installed_prompt_finds_the_examples_that_its_help_names(installed: Path, tmp_path: Path) -> None:
+def test_prompt_finds_examples(installed: Path, tmp_path: Path) -> None:
     with Terminal(tmp_path, program=[str(installed / "bin" / "daadkvs")]) as terminal:
         terminal.until_prompt()
         assert "colour:ERR_DEP" in terminal.do("run examples/tour.txt")
@@ -280,7 +233,7 @@ def test_an_installed_prompt_finds_the_examples_that_its_help_names(installed: P
 
 
 def started(command: list[str]) -> subprocess.Popen[bytes]:
-    """A master with a server, which goes on until its input ends."""
+    """Start a master with one server. It runs until its stdin closes."""
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdin and process.stdout
     process.stdin.write(SCRIPT.encode())
@@ -290,8 +243,8 @@ def started(command: list[str]) -> subprocess.Popen[bytes]:
 
 
 @pytest.mark.long
-def test_cleanup_ends_the_runs_of_its_own_installation_alone(installed: Path, tmp_path: Path) -> None:
-    """It ends a hung master, one that still waits for its script, and orphans. The runs of the checkout go on."""
+def test_cleanup_spares_other_installations(installed: Path, tmp_path: Path) -> None:
+    """It stops a hung master, a waiting master and orphans, but not the checkout's run."""
     command = str(installed / "bin" / "daadkvs")
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
@@ -326,13 +279,71 @@ def test_cleanup_ends_the_runs_of_its_own_installation_alone(installed: Path, tm
                     stream.close()
 
 
-def test_pre_commit_and_the_workflow_call_the_same_commands() -> None:
-    hooks = re.findall(r"^\s+entry: (.*)$", (ROOT / ".pre-commit-config.yaml").read_text(), re.MULTILINE)
-    assert hooks == ["make check"]
-    workflow = (ROOT / ".github" / "workflows" / "check.yml").read_text()
-    linux, _, macos = workflow.partition("  macos:\n")
-    runs = [re.findall(r"^\s+- run: (.*)$", job, re.MULTILINE) for job in (linux, macos)]
-    some = 'make test ARGS="tests/unit tests/master/test_transcripts.py -n 3"'
-    assert runs == [["make check", "make book", "make test"], ["make", "make run", some]]
-    assert PROJECT["requires-python"] == ">=3.11"
-    assert re.findall(r'"(3\.\d+)"', linux) == ["3.11", "3.15"]
+def test_missing_dependencies_are_reported(wheel: Path, tmp_path: Path) -> None:
+    shutil.unpack_archive(wheel, tmp_path, "zip")
+    command = [sys.executable, "-I", "-S", tmp_path / "daadkvs/app/scripts/subcommands.py"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.stderr, done.returncode) == ("error: required packages are missing; reinstall Daadkvs\n", 2)
+
+
+def test_python_m(installed: Path, tmp_path: Path) -> None:
+    for python, cwd in ((installed / "bin" / "python", tmp_path), (sys.executable, ROOT)):
+        assert output(python, "-m", "daadkvs", cwd=cwd, stdin=SCRIPT) == "k:v\n"
+        assert "joinServer" in output(python, "-m", "daadkvs", "generate", cwd=cwd)
+
+
+def test_pytest_in_checkout(installed: Path) -> None:
+    """requirements.txt is enough to collect the whole suite, and the installed plugin doesn't interfere."""
+    assert "1 passed" in output(installed / "bin" / "pytest", "-k", "test_imports_make_no_cycle", cwd=ROOT)
+
+
+@pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["scripts.fixtures"]'])
+def test_pytest_with_checkout_on_pythonpath(installed: Path, tmp_path: Path, conftest: str) -> None:
+    (tmp_path / "pytest.ini").write_text(f"[pytest]\npythonpath = '{ROOT}'\n")
+    (tmp_path / "conftest.py").write_text(conftest)
+    (tmp_path / "test_use.py").write_text(FIXTURE)
+    assert "1 passed" in output(installed / "bin" / "pytest", cwd=tmp_path)
+
+
+def test_type_checkers_see_annotations(installed: Path, tmp_path: Path) -> None:
+    pytest.importorskip("mypy")
+    program = "import daadkvs; reveal_type(daadkvs.Run().get(5, 'k'))"
+    python = f"--python-executable={installed}/bin/python"
+    assert "daadkvs.Answer" in output(sys.executable, "-m", "mypy", python, "-c", program, cwd=tmp_path)
+
+
+def install_into(folder: Path, *arguments) -> None:
+    """Run `pip install` offline for the virtual environment in *folder*, which borrows our dependencies."""
+    venv.create(folder, symlinks=True)
+    (packages,) = folder.glob("lib/python*/site-packages")
+    (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    output(folder / "bin/python", "-m", "pip", "install", "--no-deps", "--no-build-isolation", *arguments, cwd=folder)
+
+
+@pytest.mark.long
+def test_editable_install_follows_source(tmp_path: Path) -> None:
+    project = copy_project(tmp_path / "project")
+    install_into(tmp_path / "env", "-e", project)
+    for name, old, new in (("master.py", master.__version__, "9.9.9"), ("daadkvs.py", "class Run", "X = 7\nclass Run")):
+        (project / name).write_text((project / name).read_text().replace(old, new, 1))
+    assert output("env/bin/daadkvs", "--version", cwd=tmp_path) == "Daadkvs 9.9.9\n"
+    assert output("env/bin/daadkvs", cwd=tmp_path, stdin=SCRIPT) == "k:v\n"
+    assert output("env/bin/python", "-c", "import daadkvs; print(daadkvs.X)", cwd=tmp_path) == "7\n"
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a clone")
+def test_upgrade_from_first_release(tmp_path: Path) -> None:
+    install_into(tmp_path, f"git+{ROOT.as_uri()}@cfd5edc")
+    install_into(tmp_path, "--upgrade", f"git+{ROOT.as_uri()}")
+    assert output("bin/daadkvs", "--version", cwd=tmp_path) == f"Daadkvs {master.__version__}\n"
+    assert output("bin/python", "-m", "daadkvs", cwd=tmp_path, stdin=SCRIPT) == "k:v\n"
+
+
+@pytest.mark.long
+def test_target_install(wheel: Path, tmp_path: Path) -> None:
+    venv.create(tmp_path / "empty")
+    python, target = tmp_path / "empty/bin/python", str(tmp_path / "target")
+    output(sys.executable, "-m", "pip", "--python", python, "install", "--target", target, wheel, cwd=tmp_path)
+    assert output("target/bin/daadkvs", cwd=tmp_path, stdin=SCRIPT, PYTHONPATH=target) == "k:v\n"
+    assert output(python, "-c", USE, cwd=tmp_path, PYTHONPATH=target) == "v <svg\n[]\n"

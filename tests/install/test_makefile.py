@@ -1,0 +1,242 @@
+"""The Makefile: passing arguments, and creating and updating .venv."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
+
+from tools.dev.driver import ROOT
+
+pytestmark = pytest.mark.long
+
+NAMES = ("a b.txt", "it's.txt", 'say "x".txt', "$HOME.txt", "$(x.txt", "-x.txt", "a;b&c.txt", "`x`#\\.txt")
+
+
+@needs_venv
+@pytest.mark.parametrize("name", NAMES)
+def test_run_accepts_any_file_name(name: str, checkout: Path) -> None:
+    (checkout / name).write_bytes(SCRIPT)
+    done = make(checkout, "run", f"SCRIPT={name}")
+    assert (done.returncode, errors(done)) == (0, [f"running {name}"])
+    assert "k:v\n" in done.stdout
+    assert "k:v\n" in make(checkout, "run", SCRIPT=name).stdout
+
+
+@needs_venv
+def test_lesson_accepts_any_file_name(checkout: Path) -> None:
+    name, folder = '-it\'s "x" $HOME $(x.txt', "-a 'lesson' for $5"
+    (checkout / name).write_bytes(SCRIPT)
+    done = make(checkout, "lesson", f"SCRIPT={name}", f"LESSON={folder}")
+    assert (done.returncode, errors(done)) == (0, [])
+    assert "valid: 4 operations" in done.stdout
+    assert (checkout / folder / "printed").read_bytes() == b"k:v\n"
+    assert "$HOME $(x.txt" in (checkout / folder / "report.html").read_text()
+    done = make(checkout, "lesson", "SCRIPT=-", stdin=SCRIPT.decode(), CDPATH="/tmp")
+    assert "valid: 4 operations" in done.stdout
+
+
+@needs_venv
+def test_args_keeps_quoting(checkout: Path) -> None:
+    done = make(checkout, "lesson", """ARGS=--operations "10" --topology 'a "ring" of $5'""")
+    assert done.returncode
+    assert """argument --topology: invalid choice: 'a "ring" of $5'""" in done.stderr
+    done = make(checkout, "lesson", "ARGS=--operations '10' --keys \"3\"")
+    assert (done.returncode, errors(done)) == (0, [])
+    assert "valid: " in done.stdout
+
+
+FAKE = """#!/bin/sh
+# Imitates a Python for the calls that make uses: $1 -c 'program', -I -m venv and -I -m pip.
+printf '%s %s\\n' "${0##*/}" "$*" >> "$CALLS"
+case $* in
+*'-m venv'*) rm -rf .venv && mkdir -p .venv/bin && cp "$0" .venv/bin/python ;;
+*' -m '* | *' master.py'* | *'import msgpack'* | *'import setproctitle'*) ;;
+*) exec REAL "$1" -c "import sys; PRETENCE; $3" ;;
+esac
+"""
+
+
+class Machine:
+    """A checkout that is not set up, and a PATH that begins with fake Pythons."""
+
+    def __init__(self, checkout: Path) -> None:
+        self.checkout = checkout
+        (checkout / ".venv").unlink()
+        self.pythons = checkout.parent / "pythons, $5 each"
+        self.pythons.mkdir()
+        self.calls = checkout.parent / "calls"
+
+    def add(self, name: str, pretence: str = "pass") -> Path:
+        """Add a fake Python, which runs the statement *pretence* before any program."""
+        path = self.pythons / name
+        path.write_text(FAKE.replace("REAL", bare_python()).replace("PRETENCE", pretence))
+        path.chmod(0o755)
+        return path
+
+    def make(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        self.calls.write_text("")
+        path = f"{self.pythons}:{os.environ['PATH']}"
+        return make(self.checkout, *arguments, PATH=path, CALLS=str(self.calls))
+
+    def master(self) -> tuple[str, int]:
+        """Run ./master and return its stderr and exit status."""
+        done = subprocess.run(
+            [self.checkout / "master"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+        )
+        assert done.stdout == ""
+        return done.stderr, done.returncode
+
+    def set_up_by(self) -> list[str]:
+        """Return the Pythons that created .venv."""
+        return [line.split()[0] for line in self.calls.read_text().splitlines() if " -m venv " in line]
+
+    def added(self) -> list[str]:
+        """Return the requirements files that pip installed with hash checking."""
+        calls = self.calls.read_text().splitlines()
+        return [line.split()[-1] for line in calls if " -m pip install " in line and " --require-hashes " in line]
+
+
+@pytest.fixture
+def machine(checkout: Path) -> Machine:
+    return Machine(checkout)
+
+
+TOO_OLD = "sys.version_info = (3, 10, 13)"
+
+NO_PIP = "sys.modules['ensurepip'] = None"
+
+NEEDS = "error: Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl"
+
+
+@pytest.mark.parametrize(
+    ("pretence", "told"),
+    [(TOO_OLD, "it is 3.10"), (NO_PIP, "it has no module ensurepip"), ("sys.exit(1)", "it cannot be run")],
+)
+def test_unsuitable_python_is_reported(machine: Machine, pretence: str, message: str) -> None:
+    chosen = machine.add("python", pretence)
+    machine.add("python3")
+    done = machine.make(f"PYTHON={chosen}")
+    assert (done.returncode, errors(done)) == (2, [f"{NEEDS} ({chosen}: {message})"])
+    assert not (machine.checkout / ".venv").exists()
+
+
+def test_no_python_at_all(machine: Machine) -> None:
+    done = machine.make("PYTHON=/nowhere/python")
+    assert (done.returncode, errors(done)) == (2, [f"{NEEDS} (/nowhere/python: it cannot be run)"])
+
+
+def test_first_suitable_python_is_chosen(machine: Machine) -> None:
+    machine.add("python3", NO_PIP)
+    machine.add("python3.13", TOO_OLD)
+    machine.add("python3.12")
+    machine.add("python3.11")
+    done = machine.make()
+    assert (done.returncode, machine.set_up_by()) == (0, ["python3.12"])
+    assert errors(done) == ["setting up .venv …", "./master is ready: ./master < script"]
+
+
+def test_python_variable_selects_interpreter(machine: Machine) -> None:
+    machine.add("python3")
+    chosen = machine.add("it's one")
+    assert (machine.make(f"PYTHON={chosen}").returncode, machine.set_up_by()) == (0, ["it's"])
+
+
+@pytest.fixture
+def set_up(machine: Machine) -> Machine:
+    machine.add("python3")
+    assert machine.make().returncode == 0
+    assert machine.set_up_by() == ["python3"]
+    assert (machine.make().returncode, machine.set_up_by()) == (0, [])  # nothing has changed
+    return machine
+
+
+def test_missing_interpreter(set_up: Machine) -> None:
+    python = set_up.checkout / ".venv" / "bin" / "python"
+    python.unlink()
+    python.symlink_to("/usr/bin/python3.gone")
+    message = f"{set_up.checkout}/.venv or its Python is missing; run `make` to recreate it"
+    assert set_up.master() == (f"error: {message}\n", 2)
+    python.unlink()  # the fake would otherwise be copied through the symlink
+    assert (set_up.make().returncode, set_up.set_up_by()) == (0, ["python3"])
+
+
+def test_upgraded_interpreter(set_up: Machine) -> None:
+    """It runs, but doesn't find the previous version's site-packages."""
+    python = set_up.checkout / ".venv" / "bin" / "python"
+    python.unlink()
+    python.symlink_to(bare_python())
+    message, status = set_up.master()
+    assert (message, status) == (
+        "error: required packages are missing; run `make` to set up .venv and ./master\n",
+        2,
+    )
+    python.unlink()
+    python.write_text("#!/bin/sh\nexit 1\n")
+    python.chmod(0o755)
+    assert (set_up.make().returncode, set_up.set_up_by()) == (0, ["python3"])
+
+
+def test_changed_requirements(set_up: Machine) -> None:
+    requirements = set_up.checkout / "requirements.txt"
+    with requirements.open("a") as file:
+        file.write("# one more\n")
+    later = time.time() + 5
+    os.utime(requirements, (later, later))
+    assert set_up.master() == (f"error: {requirements} has changed; run `make` to update .venv\n", 2)
+    assert (set_up.make().returncode, set_up.set_up_by()) == (0, ["python3"])
+    os.utime(requirements, (later + 5, later + 5))  # newer, but unchanged
+    assert (set_up.make().returncode, set_up.set_up_by()) == (0, [])
+
+
+def test_dev_tools_are_installed_on_demand(set_up: Machine) -> None:
+    """Installing or changing them doesn't recreate .venv."""
+    assert set_up.added() == []
+    assert (set_up.make("check").returncode, set_up.added()) == (0, ["requirements-dev.txt"])
+    assert (set_up.make("check").returncode, set_up.added()) == (0, [])
+    with (set_up.checkout / "requirements-dev.txt").open("a") as file:
+        file.write("# one more\n")
+    assert (set_up.make("run").returncode, set_up.added()) == (0, [])
+    assert (set_up.make("test").returncode, set_up.added(), set_up.set_up_by()) == (0, ["requirements-dev.txt"], [])
+    with (set_up.checkout / "requirements.txt").open("a") as file:
+        file.write("# one more\n")
+    assert set_up.make("check").returncode == 0
+    assert (set_up.added(), set_up.set_up_by()) == (["requirements.txt", "requirements-dev.txt"], ["python3"])
+
+
+def test_executable_bits_are_restored(machine: Machine) -> None:
+    """Zip downloads and Git for Windows lose them."""
+    places = [machine.checkout / "master.py", *(machine.checkout / "scripts").iterdir()]
+    programs = [path for path in places if path.is_file() and os.access(path, os.X_OK)]
+    assert programs
+    for path in programs:
+        path.chmod(0o644)
+    machine.add("python3")
+    assert machine.make("run").returncode == 0
+    assert machine.make().returncode == 0
+    assert [path for path in programs if not os.access(path, os.X_OK)] == []
+    assert os.access(machine.checkout / "master", os.X_OK)
+
+
+@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a clone")
+def test_autocrlf_changes_no_file(tmp_path: Path) -> None:
+    clone = tmp_path / "clone"
+    subprocess.run(["git", "-c", "core.autocrlf=true", "clone", "--quiet", str(ROOT), str(clone)], check=True)
+    listed = subprocess.run(
+        ["git", "ls-files", "--eol"], cwd=clone, capture_output=True, text=True, check=True
+    ).stdout.splitlines()
+    assert len(listed) > 100
+    assert [line for line in listed if line.split()[0][1:] != line.split()[1][1:]] == []
+
+
+def test_misdirected_pip_is_reported(machine: Machine) -> None:
+    path = machine.add("python3")
+    path.write_text(path.read_text().replace("*'import msgpack'*", "nothing"))
+    done = machine.make()
+    assert done.returncode == 2
+    assert errors(done)[-1].startswith("error: pip did not install the packages into .venv")
+    assert not (machine.checkout / ".venv" / "ready").exists()

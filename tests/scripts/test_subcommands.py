@@ -1,0 +1,91 @@
+"""The `daadkvs` command in a checkout: dispatch, help and exit behaviour."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.checkouts import SCRIPT, make, needs_venv
+from support.examples import assert_examples_work
+
+from scripts.subcommands import PROGRAMS
+from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
+
+pytestmark = pytest.mark.long
+
+
+@needs_venv
+def test_help_shows_invoked_name(checkout: Path) -> None:
+    assert make(checkout).returncode == 0
+    for called, name in ((["./master"], "./master"), ([sys.executable, "master.py"], "master.py")):
+        done = subprocess.run([*called, "--help"], cwd=checkout, capture_output=True, text=True, check=True)
+        assert done.stdout.startswith(f"usage: {name} [-h]")
+        assert done.stderr == ""
+
+
+@needs_venv
+@pytest.mark.parametrize("name", ["", *(name for name in PROGRAMS if name != "play")])  # that would open a browser
+def test_help_examples_run(name: str, checkout: Path) -> None:
+    assert make(checkout).returncode == 0
+    assert_examples_work(["./daadkvs", *name.split()], checkout)
+
+
+@needs_venv
+def test_script_names_and_typos(checkout: Path) -> None:
+    assert make(checkout).returncode == 0
+    (checkout / "check").write_bytes(SCRIPT)
+    for arguments, stdout, stderr, status in (
+        (["run", "check"], "k:v\n", "", 0),
+        (["./check"], "k:v\n", "", 0),
+        (["reprot"], "", "error: reprot: no such file or subcommand; did you mean `./daadkvs report`?\n", 2),
+        (["zzz"], "", "error: zzz: no such file or subcommand; `./daadkvs --help` lists the subcommands\n", 2),
+        (["missing.txt"], "", "error: missing.txt: No such file or directory\n", 2),
+    ):
+        done = subprocess.run(["./daadkvs", *arguments], cwd=checkout, capture_output=True, text=True, check=False)
+        assert (done.stdout, done.stderr, done.returncode) == (stdout, stderr, status)
+
+
+@needs_venv
+@pytest.mark.parametrize("name", [name for name in PROGRAMS if name not in ("run", "cleanup")])
+def test_broken_pipe_is_silent(name: str, checkout: Path) -> None:
+    assert make(checkout).returncode == 0
+    reader, writer = os.pipe()
+    os.close(reader)
+    argv = [str(checkout / "daadkvs"), name, "--help"]
+    done = subprocess.run(argv, stdout=writer, stderr=subprocess.PIPE, check=False)
+    os.close(writer)
+    assert (done.stderr, done.returncode) == (b"", 2)
+
+
+@needs_venv
+def test_ctrl_c_stops_lesson(checkout: Path) -> None:
+    assert make(checkout).returncode == 0
+    (checkout / "long").write_bytes(SCRIPT + b"put 5 k v\nget 5 k\n" * 100_000)
+    argv = [str(checkout / "daadkvs"), "lesson", "long"]
+    with subprocess.Popen(
+        argv, cwd=checkout, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
+    ) as lesson:
+        printed = checkout / "lesson" / "printed"
+        wait_until(lambda: printed.exists() and printed.stat().st_size, "the run to be up")
+        os.killpg(lesson.pid, signal.SIGINT)
+        assert (*lesson.communicate(timeout=LIMIT_SECONDS), lesson.returncode) == (b"", b"", 130)
+
+
+@pytest.mark.parametrize("name", ["test", "assignment"])
+def test_newer_subcommands_do_not_hide_scripts(name: str, tmp_path: Path) -> None:
+    def stdout(*arguments: str) -> str:
+        command = [sys.executable, ROOT / "scripts" / "subcommands.py", name, *arguments]
+        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+
+    (tmp_path / name).write_bytes(SCRIPT)
+    (tmp_path / "more").write_text("get 5 k\n")
+    assert stdout() == stdout("--timeout", "30") == "k:v\n"
+    assert stdout("more") == "k:v\nk:v\n"
+    assert f"daadkvs {name} " in stdout("--help").splitlines()[0]
+    if name == "assignment":
+        stdout("course")
+        assert (tmp_path / "course" / "tests" / "tests.toml").exists()
