@@ -1,0 +1,193 @@
+"""Run directories and data directories are safe from other users' files and symlinks."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from control.run_directory import open_private
+from tools.dev.driver import ROOT, MasterProcess, Result, run, run_directory
+
+SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nkillServer 1\njoinServer 1\nprintStore 1\n"
+
+
+@pytest.mark.parametrize("umask", [0, 0o777, 0o277])
+def test_with_any_umask_only_the_user_can_enter_a_run(umask: int, tmp_path: Path) -> None:
+    before = os.umask(umask)
+    try:
+        conversation = MasterProcess("--data-dir", str(tmp_path / "a" / "b"))
+    finally:
+        os.umask(before)
+    with conversation:
+        assert conversation.do(SCRIPT) == (b"k:v\n", [])
+        directory = run_directory(conversation.process.pid)
+        assert directory is not None
+        for folder in (directory, tmp_path / "a"):
+            for path in (folder, *folder.rglob("*")):
+                mode = path.lstat().st_mode & 0o777
+                assert mode & 0o077 == 0 or not path.is_dir(), (path, oct(mode))
+                assert mode & 0o600 == 0o600, (path, oct(mode))
+        assert directory.stat().st_mode & 0o777 == 0o700
+
+
+def plain(folder: Path) -> Path:
+    folder.mkdir(mode=0o700)
+    return folder
+
+
+def open_to_all(folder: Path) -> Path:
+    plain(folder).chmod(0o755)
+    return folder
+
+
+def open_to_its_group(folder: Path) -> Path:
+    plain(folder).chmod(0o710)
+    return folder
+
+
+def link_to(folder: Path) -> Path:
+    plain(folder.with_name("target"))
+    folder.symlink_to("target")
+    return folder
+
+
+def file(folder: Path) -> Path:
+    folder.touch(mode=0o700)
+    return folder
+
+
+def somebody_else_s(folder: Path) -> Path:
+    os.chown(plain(folder), 65534, 65534)
+    return folder
+
+
+def test_a_private_folder_is_taken(tmp_path: Path) -> None:
+    os.close(open_private(str(plain(tmp_path / "run"))))
+
+
+@pytest.mark.parametrize("prepare", [open_to_all, open_to_its_group, link_to, file, somebody_else_s])
+def test_a_folder_that_is_not_private_is_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
+    if prepare is somebody_else_s and os.geteuid() != 0:
+        pytest.skip("only root can give a folder away")
+    with pytest.raises(PermissionError, match="this user alone"):
+        open_private(str(prepare(tmp_path / "run")))
+
+
+FOISTED = """
+import sys, tempfile
+folder = sys.argv.pop(1)
+sys.path.insert(0, ".")
+import master
+tempfile.mkdtemp = lambda **_: folder
+sys.exit(master.main())
+"""
+
+
+@pytest.mark.parametrize("prepare", [open_to_all, link_to, file])
+def test_a_run_does_not_begin_in_a_folder_that_another_user_has_made(
+    prepare: Callable[[Path], Path], tmp_path: Path
+) -> None:
+    """As where whoever makes temporary folders for Python is not to be trusted."""
+    folder = prepare(tmp_path / "run")
+    done = subprocess.run(
+        [sys.executable, "-c", FOISTED, str(folder)],
+        input=b"joinServer 0\n",
+        capture_output=True,
+        cwd=ROOT,
+        check=False,
+    )
+    assert (done.stdout, done.returncode) == (b"", 2)
+    assert done.stderr == f"error: {folder}: not a folder that this user alone can enter\n".encode()
+    assert sorted(path.name for path in tmp_path.rglob("*")) in (["run"], ["run", "target"])
+
+
+@pytest.mark.parametrize("where", ["a link", "missing", "a file", "full of odd names"])
+def test_odd_temporary_folders(where: str, tmp_path: Path) -> None:
+    folder = tmp_path / "ö\n\udcff x"
+    if where == "a link":
+        plain(tmp_path / "target")
+        folder.symlink_to("target")
+    elif where == "a file":
+        folder.touch()
+    elif where == "full of odd names":
+        plain(folder)
+    result = run(SCRIPT, "--gossip-interval", "0", environment={"TMPDIR": os.fsdecode(bytes(folder))})
+    assert result == Result(b"k:v\n", "", 0)
+    assert list(tmp_path.rglob("daadkvs*")) == []
+
+
+NOBODY, THIRD = 65534, 65533
+needs_other_user = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a file another user's")
+
+
+@pytest.fixture
+def data(tmp_path: Path) -> Path:
+    """A data directory of another user's, as a shared folder may be."""
+    folder = plain(tmp_path / "data")
+    if os.geteuid() == 0:
+        os.chown(folder, NOBODY, NOBODY)
+    return folder
+
+
+@needs_other_user
+@pytest.mark.parametrize("name", ["lock", "clock"])
+@pytest.mark.parametrize("text", ["", "12\n", "precious\n"], ids=repr)
+def test_no_link_of_another_user_s_leads_to_a_file_that_is_written(data: Path, name: str, text: str) -> None:
+    target = data.with_name("target")
+    target.write_text(text)
+    (data / name).symlink_to(target)
+    os.lchown(data / name, NOBODY, NOBODY)
+    result = run(SCRIPT, "--data-dir", str(data))
+    assert result == Result(b"", f"error: {data / name}: a link that another user has made\n", 2)
+    assert target.read_text() == text
+
+
+@needs_other_user
+@pytest.mark.parametrize("name", ["lock", "log.0", "snapshot.0"])
+def test_nor_in_a_server_s_folder(data: Path, name: str) -> None:
+    folder, target = plain(data / "server-0"), data.with_name("target")
+    target.write_text("precious\n")
+    (folder / name).symlink_to(target)
+    (data / "clock").write_text("1\n")
+    for path in (folder, folder / name):
+        os.lchown(path, NOBODY, NOBODY)
+    result = run("joinServer 0\njoinServer 1\n", "--data-dir", str(data))
+    told = f"server 0 could not be started: {folder / name}: a link that another user has made"
+    assert result == Result(b"", f"error: line 1: joinServer: {told}\n", 1)
+    assert target.read_text() == "precious\n"
+
+
+@needs_other_user
+@pytest.mark.parametrize("what", ["a link", "a folder"])
+def test_a_server_s_folder_that_somebody_else_has_made_is_refused(data: Path, what: str) -> None:
+    folder, target = data / "server-0", plain(data.with_name("target"))
+    if what == "a link":
+        folder.symlink_to(target)
+    else:
+        plain(folder).chmod(0o777)
+    os.lchown(folder, THIRD, THIRD)
+    result = run(SCRIPT, "--data-dir", str(data))
+    told = f"server 0 could not be started: {folder}: {what} that another user has made"
+    assert result.stderr.startswith(f"error: line 1: joinServer: {told}\n")
+    assert (list(folder.iterdir()), list(target.iterdir()), result.status) == ([], [], 1)
+
+
+def test_links_of_the_user_s_own_are_followed(tmp_path: Path) -> None:
+    """A disk for each server, say."""
+    (tmp_path / "data").symlink_to(plain(tmp_path / "elsewhere"))
+    (tmp_path / "elsewhere" / "server-0").symlink_to("../disk")
+    plain(tmp_path / "disk")
+    assert run(SCRIPT, "--data-dir", str(tmp_path / "data")) == Result(b"k:v\n", "", 0)
+    assert (tmp_path / "disk" / "log.0").exists()
+
+
+@pytest.mark.parametrize("name", ["lock", "clock"])
+def test_a_pipe_in_a_data_directory_is_not_waited_for(tmp_path: Path, name: str) -> None:
+    os.mkfifo(tmp_path / name)
+    result = run(SCRIPT, "--data-dir", str(tmp_path))
+    assert result == Result(b"", f"error: {tmp_path / name}: a pipe, not a file\n", 2)

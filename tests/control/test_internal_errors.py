@@ -1,0 +1,155 @@
+"""An exception inside any process becomes one clear error."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT, Result
+
+REPLACED = """
+import sys
+sys.path.insert(0, ".")
+import os, time
+import msgpack
+import client, server, watchdog
+from rpc import spawner, tracing, transport
+from collections.abc import Callable
+
+def fail(*_):
+    raise RuntimeError("on purpose")
+
+def only_server(ident, broken, good):
+    def method(self, *args):
+        return (broken if self._server._options.server == ident else good)(self, *args)
+    return method
+
+def only_client(ident, broken, good):
+    def method(self, *args):
+        return (broken if self._ident == ident else good)(self, *args)
+    return method
+
+def replace(owner, name, by):
+    by.__annotations__ = getattr(owner, name).__annotations__
+    setattr(owner, name, by)
+
+S, C, W, P = server._Service, client._Client, watchdog._Watchdog, spawner.SpawnerService
+exec(sys.argv.pop(1))
+import master
+sys.exit(master.main())
+"""
+"""A run with a part of one of its processes replaced."""
+
+
+def run_replaced(replacement: str, script: str, *options: str, pipeline: bool = False) -> Result:
+    ways = () if pipeline else ("--no-pipeline",)
+    done = subprocess.run(
+        [sys.executable, "-c", REPLACED, replacement, "--gossip-interval", "0", *ways, *options],
+        input=script.encode(),
+        capture_output=True,
+        timeout=LIMIT_SECONDS,
+        check=False,
+        cwd=ROOT,
+    )
+    return Result(done.stdout, done.stderr.decode("utf-8", "surrogateescape"), done.returncode)
+
+
+FAILED = "server 0 failed, and was killed: "
+
+NOT_STARTED = "joinServer: server 0 could not be started: "
+
+ON_PURPOSE = "RuntimeError: on purpose"
+
+SPAWNER = "the process that starts all others has failed: "
+
+TWO = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 5 1\nput 5 k v\n"
+
+CLIENT = "client 5 failed, and was killed: "
+
+
+@pytest.mark.parametrize(
+    ("replacement", "script", "errors"),
+    [
+        ("replace(S, 'exposed_state', fail)", "joinServer 0", [NOT_STARTED + ON_PURPOSE]),
+        (
+            "replace(S, 'exposed_join', only_server(0, fail, S.exposed_join))",
+            "joinServer 0",
+            [f"joinServer: {FAILED}{ON_PURPOSE}", "joinServer: server 0 is not running"],
+        ),
+        (
+            "replace(S, 'exposed_context', only_server(0, fail, S.exposed_context))",
+            TWO + "stabilize",
+            [f"stabilize: {FAILED}{ON_PURPOSE}"],
+        ),
+        (
+            "replace(S, 'exposed_pull', only_server(0, fail, S.exposed_pull))",
+            TWO + "stabilize\nstabilize",
+            [f"stabilize: {FAILED}{ON_PURPOSE}"],
+        ),
+        (
+            "replace(S, 'exposed_pull', only_server(0, lambda *_: b'x', S.exposed_pull))",
+            TWO + "stabilize\nstabilize",
+            [f"stabilize: {FAILED}a malformed answer"],
+        ),
+        (
+            "replace(S, 'exposed_execute', only_server(0, fail, S.exposed_execute))",
+            TWO + "get 5 k",
+            [f"put: {FAILED}{ON_PURPOSE}"],
+        ),
+        (
+            "replace(C, 'exposed_execute', fail)",
+            "joinServer 0\njoinClient 5 0\nget 5 k",
+            [f"get: {CLIENT}{ON_PURPOSE}", "get: client 5 is not running"],
+        ),
+        (
+            "replace(P, 'exposed_start', fail)",
+            "joinServer 0",
+            [f"{NOT_STARTED}{SPAWNER}{ON_PURPOSE}; start Daadkvs anew"],
+        ),
+        ("replace(W, 'exposed_start', fail)", "joinServer 0", [NOT_STARTED + ON_PURPOSE]),
+        ("W.exposed_kill = fail", "joinServer 0\nkillServer 0\njoinServer 0\nkillServer 0", []),
+    ],
+)
+def test_a_failure_is_one_clear_error(replacement: str, script: str, errors: list[str]) -> None:
+    result = run_replaced(replacement, script)
+    assert [error.split(": ", 2)[2] for error in result.errors] == errors
+    assert all(error.startswith("error: line ") for error in result.errors)
+    assert result.status == (1 if errors else 0)
+
+
+GROUP = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\nput 6 k w\nget 5 k\nget 6 k\n"
+
+NO_SERVER = [f"{name}: client 5 has only server 0" for name in ("put", "get")]
+
+NO_CLIENT = [f"{name}: client 5 is not running" for name in ("put", "get")]
+
+
+@pytest.mark.parametrize(
+    ("replacement", "errors"),
+    [
+        (
+            "replace(S, 'exposed_execute_batch', only_server(0, fail, S.exposed_execute_batch))",
+            [f"put: {FAILED}{ON_PURPOSE}", *NO_SERVER],
+        ),
+        (
+            "replace(C, 'exposed_execute_batch', only_client(5, fail, C.exposed_execute_batch))",
+            [f"put: {CLIENT}{ON_PURPOSE}", *NO_CLIENT],
+        ),
+    ],
+)
+def test_a_failure_in_a_group_is_reported_as_well(replacement: str, errors: list[str]) -> None:
+    """Clients of other servers are answered."""
+    result = run_replaced(replacement, GROUP, pipeline=True)
+    told = [error.split(": ", 2)[2].partition(", which")[0] for error in result.errors]
+    assert (result.stdout, told, result.status) == (b"k:w\n", errors, 1)
+
+
+@pytest.mark.parametrize(
+    ("options", "told"), [(("--fsync", "interval"), True), (("--gossip-interval", "1"), True), ((), False)]
+)
+def test_servers_that_wait_for_a_release_are_called(options: tuple[str, ...], told: bool) -> None:
+    """Exchanges wait for it, and a log that is to be written anew; a server that has neither saves the call."""
+    result = run_replaced("replace(S, 'exposed_release_batch', fail)", GROUP, *options, pipeline=True)
+    assert (FAILED in result.stderr) is told

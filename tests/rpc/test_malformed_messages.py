@@ -1,0 +1,388 @@
+"""Servers survive bytes that are not RPyC, and refuse processes from outside the run."""
+
+from __future__ import annotations
+
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import msgpack
+import pytest
+import rpyc
+from rpyc.core import brine, consts, netref
+from rpyc.utils.factory import unix_connect
+from support.lone_server import GET, MIB, Host, connect, hosted, packed, used
+
+from formats.messages import Operation
+from rpc import transport
+from rpc.connection import SERVICE_ID
+from rpc.process_table import memory
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run_directory, wait_until
+
+
+def frame(data: bytes, compressed: int = 0) -> bytes:
+    return struct.pack("!LB", len(data), compressed) + data + b"\n"
+
+
+def request(number: int, handler: int, packed: tuple[Any, ...]) -> bytes:
+    """A frame with a request as RPyC makes it."""
+    return frame(brine.I1.pack(consts.MSG_REQUEST) + brine.dump((number, (handler, packed))))
+
+
+def boxed(*arguments: Any) -> tuple[Any, ...]:
+    """A call of the service's method `execute` with these boxed arguments."""
+    root = consts.LABEL_LOCAL_REF, SERVICE_ID
+    packed = consts.LABEL_TUPLE, (root, (consts.LABEL_VALUE, "execute"), (consts.LABEL_TUPLE, arguments))
+    return consts.HANDLE_CALLATTR, packed
+
+
+def bomb() -> bytes:
+    """A request with a gibibyte of zeros, compressed. One block is repeated, since compressing all takes seconds."""
+    packer = zlib.compressobj(9)
+    head, block = (packer.compress(part) + packer.flush(zlib.Z_FULL_FLUSH) for part in (b"\1", bytes(MIB)))
+    adler32 = struct.pack("!HH", 2 * (1 + 1024 * MIB) % 65521, 2)
+    return head + block * 1024 + packer.flush()[:-4] + adler32
+
+
+NO_RPYC = {
+    "a huge length": struct.pack("!LB", 0xFFFFFFFF, 0) + b"x" * 100,
+    "a length just too large": struct.pack("!LB", transport.MAX_MESSAGE, 0) + b"x" * 100,
+    "compressed": frame(zlib.compress(b"\1\x10\x00"), 1),
+    "a bomb": frame(bomb(), 1),
+    "no kind of message": frame(b"\x09\x00"),
+    "no brine": frame(b"\1\xff\xff\xff"),
+    "brine that ends too soon": frame(b"\1" + brine.TAG_STR_L4 + b"\xff\xff\xff\xff"),
+    "deep tuples": frame(b"\1" + brine.TAG_TUP1 * 200_000 + brine.TAG_NONE),
+    "deep tuples of tuples": frame(b"\1" + (brine.TAG_TUP_L4 + b"\0\0\0\1") * 200_000),
+    "a tuple of 4 billion": frame(b"\1" + brine.TAG_TUP_L4 + b"\xff\xff\xff\xff" + brine.TAG_NONE * 50),
+    "a request that is a number": frame(b"\1" + brine.dump(5)),
+    "a reply to nothing, of a reference": frame(b"\2" + brine.dump((1, (consts.LABEL_REMOTE_REF, ("x", 1, 2))))),
+    "an exception without a form": frame(b"\3" + brine.dump((1, 5))),
+    "an HTTP request": b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n" + b"x" * (1 << 20),
+}
+
+
+def garbage(seed: int) -> bytes:
+    """Random bytes, or a frame with such in it, or a good request with some of its bytes changed."""
+    random = Random(seed)
+    junk = random.randbytes(random.randrange(1, 300))
+    good = bytearray(request(0, *boxed((consts.LABEL_VALUE, GET))))
+    for _ in range(random.randrange(1, 4)):
+        good[random.randrange(5, len(good) - 1)] = random.randrange(256)
+    return random.choice((junk, frame(junk), frame(b"\1" + junk), bytes(good)))
+
+
+def send_all(sock: socket.socket, data: bytes) -> None:
+    try:
+        sock.sendall(data)
+    except OSError:
+        pass  # thrown out already
+
+
+def is_dropped(sock: socket.socket) -> bool:
+    """Whether the other side ends the connection; anything that it sends before is ignored."""
+    try:
+        while sock.recv(1 << 16):
+            pass
+    except TimeoutError:
+        return False
+    except OSError:
+        pass
+    return True
+
+
+@pytest.mark.long
+def test_processes_of_other_runs_are_turned_away_while_the_cluster_works() -> None:
+    with MasterProcess("--gossip-interval", "0.01") as conversation:
+        conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k 0\nstabilize")
+        pids = [conversation.pids()[name] for name in ("server 0", "server 1")]
+        directory = run_directory(conversation.process.pid)
+        assert directory is not None
+        before = {pid: memory(pid, "VmHWM") for pid in pids}
+        at_rest = {pid: used(pid) for pid in pids}
+        over = threading.Event()
+        visits: list[bool] = []
+
+        def attack(seed: int) -> None:
+            random = Random(seed)
+            while not over.is_set():
+                guests = []
+                for path in sorted(directory.glob("*-*-*")):
+                    try:
+                        guests += [connect(str(path)) for _ in range(25)]
+                    except OSError:
+                        pass  # a server that has just been killed, or one that has not begun
+                for guest in guests:
+                    send_all(guest, random.choice((b"", b"\0", garbage(random.randrange(1 << 30)), *NO_RPYC.values())))
+                visits.extend(map(is_dropped, guests))
+                for guest in guests:
+                    guest.close()
+
+        attackers = [threading.Thread(target=attack, args=(seed,)) for seed in range(3)]
+        for attacker in attackers:
+            attacker.start()
+        try:
+            for turn in range(40):
+                output = conversation.do(
+                    f"put 5 k {turn}\nput 6 l {turn}\nstabilize\nget 5 l\nget 6 k\nprintStore 1\n"
+                    f"joinServer {100 + turn}\njoinClient {200 + turn} {100 + turn}\nget {200 + turn} nothing\n"
+                    f"killServer {100 + turn}"
+                )
+                lines = [f"l:{turn}", f"k:{turn}", f"k:{turn}", f"l:{turn}", "nothing:ERR_KEY"]
+                assert (output.lines, output.errors) == (lines, [])
+        finally:
+            over.set()
+            for attacker in attackers:
+                attacker.join()
+        assert len(visits) > 500 and all(visits)
+
+        def attackers_are_gone() -> bool:  # while connections to neighbours come and go
+            return all(now <= then + 12 for pid in pids for now, then in zip(used(pid), at_rest[pid], strict=True))
+
+        wait_until(attackers_are_gone, f"{at_rest} threads and descriptors")
+        assert all(memory(pid, "VmHWM") - before[pid] < 32 * MIB for pid in pids)
+
+
+VISITOR = """
+import socket, sys
+guest = socket.socket(socket.AF_UNIX)
+guest.connect(sys.argv[1])
+print("waiting", flush=True)
+print(guest.recv(1), flush=True)
+"""
+
+
+def test_a_stranger_who_is_faster_than_the_master_does_not_get_the_one_connection(tmp_path: Path) -> None:
+    """A watchdog and a client serve only the first process that connects."""
+    address = transport.new_address(str(tmp_path), "one")
+    listener = transport.listen(address)
+    path = address.removeprefix("unix:")
+    arguments = [sys.executable, "-c", VISITOR, path]
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, start_new_session=True) as stranger:
+        assert stranger.stdout is not None
+        assert stranger.stdout.readline() == b"waiting\n"
+        with closing(connect(path)) as ours, closing(transport.accept_only(listener)) as served:
+            ours.sendall(b"it is me")
+            assert served.recv(100) == b"it is me"
+        assert stranger.stdout.readline() == b"b''\n"
+
+
+def test_a_caller_waits_where_many_wait_already(tmp_path: Path) -> None:
+    """Otherwise a server to which many strangers connect would be taken for dead."""
+    address = transport.new_address(str(tmp_path), "besieged")
+    path = address.removeprefix("unix:")
+    with closing(socket.socket(socket.AF_UNIX)) as listener:
+        listener.bind(path)
+        listener.listen(0)
+        siege = []
+        while True:
+            sock = socket.socket(socket.AF_UNIX)
+            sock.setblocking(False)
+            siege.append(sock)
+            try:
+                sock.connect(path)
+            except BlockingIOError:
+                break
+        reached: list[transport.Remote] = []
+        caller = threading.Thread(target=lambda: reached.append(transport.Remote(address, LIMIT_SECONDS)))
+        caller.start()
+        caller.join(0.3)  # time enough to find no room, and give up
+        assert caller.is_alive()
+        for _ in siege:  # one more than could wait: the caller is the last
+            accepted, _ = listener.accept()
+            accepted.close()
+        caller.join()
+        assert len(reached) == 1
+        reached[0].close()
+        for sock in siege:
+            sock.close()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("what", NO_RPYC)
+def test_a_peer_that_sends_no_rpyc_is_disconnected_at_once(host: Host, what: str) -> None:
+    before = memory(host.pid, "VmHWM")
+    with closing(connect(host.path)) as guest:
+        send_all(guest, NO_RPYC[what])
+        assert is_dropped(guest)
+    host.wait_until_at_rest()
+    assert memory(host.pid, "VmHWM") - before < 64 * MIB
+
+
+def test_random_bytes_do_no_harm(host: Host) -> None:
+    for seed in range(600):
+        with closing(connect(host.path)) as guest:
+            send_all(guest, garbage(seed))
+            guest.shutdown(socket.SHUT_WR)
+            assert is_dropped(guest)
+    host.wait_until_at_rest()
+
+
+def test_three_hundred_idle_connections_hinder_nobody(host: Host) -> None:
+    before = memory(host.pid)
+    guests = [connect(host.path) for _ in range(300)]
+    for guest in guests[::2]:
+        guest.sendall(struct.pack("!LB", 70 << 20, 0) + b"begun, and never ended")
+    wait_until(lambda: used(host.pid)[0] >= host.at_rest[0] + 300, "all to be let in")
+    host.put(b"k", b"v", 2)
+    assert b"k:v\n" in host.call("print_store")
+    assert memory(host.pid) - before < 128 * MIB
+    for guest in guests:
+        guest.close()
+    host.wait_until_at_rest()
+
+
+@pytest.mark.parametrize("part", [frame(bytes(1000))[:500], b"\0", struct.pack("!LB", 10, 0) + b"123"])
+def test_a_peer_that_stops_in_the_middle_of_a_message_is_disconnected(tmp_path: Path, part: bytes) -> None:
+    with hosted(tmp_path, stall_seconds=0.2) as host:
+        with closing(connect(host.path)) as guest:
+            guest.sendall(part)
+            host.put(b"k", b"v", 2)
+            assert is_dropped(guest)
+        host.wait_until_at_rest()
+
+
+def test_a_peer_that_takes_no_answers_is_disconnected(tmp_path: Path) -> None:
+    with hosted(tmp_path, stall_seconds=0.2) as host:
+        host.put(b"k", b"x" * MIB, 2)
+        ask = request(0, *boxed((consts.LABEL_VALUE, packed(Operation(b"k", None, 3, None)))))
+        with closing(connect(host.path)) as guest:
+            send_all(guest, ask * 50)
+            host.wait_until_at_rest()
+            host.put(b"k", b"y", 4)
+
+
+def test_a_message_that_arrives_byte_by_byte_is_carried_out(host: Host) -> None:
+    ask = request(7, *boxed((consts.LABEL_VALUE, GET)))
+    with closing(connect(host.path)) as guest:
+        for number in range(len(ask)):
+            guest.sendall(ask[number : number + 1])
+            if number % 16 == 0:
+                host.put(b"k", b"%d" % number, 3 + number)
+        assert b"1" in guest.recv(1000)
+
+
+def test_exceptions_of_a_thousand_names_are_not_kept(host: Host) -> None:
+    with closing(connect(host.path)) as guest:
+        before = 0
+        for turn in range(3):
+            for number in range(8_000):
+                name = f"Name{turn}-{number}" + "x" * 100
+                raw = 1, (("hostile", name), (), (), "")
+                guest.sendall(frame(bytes([consts.MSG_EXCEPTION]) + brine.dump(raw)))
+            guest.sendall(request(turn, consts.HANDLE_PING, (consts.LABEL_VALUE, (b"all read",))))
+            assert b"all read" in guest.recv(1000)
+            before = before or memory(host.pid)
+        assert memory(host.pid) - before < 8 * MIB
+
+
+@contextmanager
+def stock(path: str) -> Iterator[tuple[rpyc.Connection, Any]]:
+    """A connection as anybody's program makes it, and a proxy of the service."""
+    connection = unix_connect(path, config={"sync_request_timeout": LIMIT_SECONDS, "allow_all_attrs": True})
+    proxy = netref.class_factory(SERVICE_ID, ())(connection, SERVICE_ID)
+    try:
+        yield connection, proxy
+    finally:
+        connection.close()
+
+
+def refused(attempt: Callable[[], Any]) -> str:
+    """The text of the error by which an attempt fails. It must fail."""
+    with pytest.raises(Exception) as caught:
+        attempt()
+    return f"{caught.type.__name__}: {caught.value}"
+
+
+def test_only_calls_by_name_are_answered(host: Host) -> None:
+    requests = [number for name, number in vars(consts).items() if name.startswith("HANDLE_")]
+    answered = []
+    for number in [*requests, 0, 21, -1, 1 << 40, "x", None]:
+        for arguments in ((), ("execute",), ("execute", (GET,)), ("__class__", ()), (GET, 1, 2)):
+            with stock(host.path) as (connection, proxy):
+                try:
+                    connection.sync_request(number, proxy, *arguments)
+                except Exception:
+                    continue
+                answered.append((number, arguments))
+    assert answered == [(consts.HANDLE_CALLATTR, ("execute", (GET,)))]
+    with stock(host.path) as (connection, _):
+        assert connection.ping("hello") is None
+        assert "KeyError" in refused(lambda: connection.root)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("_server", "_protocol", "_lines", "_parameters", "called", "on_connect", "on_disconnect", "_connect"),
+        *("exposed_execute", "execute.__globals__", "exposed_execute.__globals__", "__class__", "__init__"),
+        *("__reduce__", "__reduce_ex__", "__getattribute__", "__dict__", "__subclasshook__", "_rpyc_setattr"),
+        *("get_service_name", "", ".", "execute\0", "ｅxecute", 5, None, b"execute", ("execute",)),
+    ],
+)
+def test_no_other_name_can_be_called(host: Host, name: Any) -> None:
+    for arguments in ((), (GET,), ("execute",)):
+        with host.caller() as caller, pytest.raises(transport.RemoteError, match=r"no such method|TypeError"):
+            caller.call(name, *arguments)
+
+
+@pytest.mark.parametrize("target", ["text", b"bytes", 5, None, (), ("tuple",)])
+def test_methods_of_plain_values_cannot_be_called(host: Host, target: Any) -> None:
+    with stock(host.path) as (connection, _):
+        for name in ("format", "__len__", "exposed_format", "__class__"):
+            call = partial(connection.sync_request, consts.HANDLE_CALLATTR, target, name, ())
+            assert "only methods of the service" in refused(call)
+
+
+def test_hundreds_of_calls_can_be_under_way_over_one_connection(host: Host) -> None:
+    """Each call gets its own answer."""
+    count = 300
+    with host.caller() as caller:
+        sent = []
+        for number in range(count):
+            sent.append(caller.send("execute", packed(Operation(b"k%d" % number, b"v", 2 + number, None))))
+        answered = [msgpack.unpackb(pending.wait()[1])[0] for pending in reversed(sent)]
+    assert [timestamp for timestamp, *_ in answered] == list(reversed(range(2, 2 + count)))
+    counters = [counter for _, _, _, counter, _ in answered]
+    assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
+
+
+METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_batch", "pull", "batch_answers")
+
+
+@pytest.mark.parametrize("method", METHODS)
+def test_a_reference_is_refused_and_nobody_is_called_back(host: Host, method: str) -> None:
+    with stock(host.path) as (connection, proxy):
+        called_back: list[Any] = []
+        connection._dispatch_request = lambda *request: called_back.append(request)
+        trap = bytearray(b"\x90")
+        part = (*GET[:2], trap)
+        for arguments in ((trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)):
+            told = refused(partial(connection.sync_request, 8, proxy, method, arguments))
+            assert "a reference to an object" in told or "wrong arguments" in told
+        assert called_back == []
+
+
+def test_a_peer_that_never_answers_a_call_back_holds_up_nobody(host: Host) -> None:
+    """The peer sends references to objects that claim to be bytes, and then never answers."""
+    guests = []
+    for label in (consts.LABEL_REMOTE_REF, consts.LABEL_LOCAL_REF):
+        for name in ("builtins.bytes", "builtins.list", "unheard.of"):
+            guest = connect(host.path)
+            guest.sendall(request(0, *boxed((label, (name, 1, 2)))))
+            guests.append(guest)
+    for number, guest in enumerate(guests):
+        answer = guest.recv(4096)
+        assert answer[5] == consts.MSG_EXCEPTION
+        host.put(b"k", b"%d" % number, 2 + number)
+        guest.close()

@@ -1,0 +1,161 @@
+"""A server without a master or watchdog, which tests call directly."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import msgpack
+import pytest
+
+from formats.messages import Operation, pack_columns
+from router import Links
+from rpc import transport
+from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
+
+MIB = 1 << 20
+
+
+def packed(*operations: Operation) -> tuple[bytes, ...]:
+    """Puts and gets, as a client sends them."""
+    return tuple(pack_columns(operations))
+
+
+GET = packed(Operation(b"first", None, 3, None))
+
+
+def used(pid: int) -> tuple[int, int]:
+    """How many threads and descriptors a process has."""
+    return len(os.listdir(f"/proc/{pid}/task")), len(os.listdir(f"/proc/{pid}/fd"))
+
+
+def connect(path: str) -> socket.socket:
+    sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", int(LIMIT_SECONDS), 0))
+    try:
+        sock.connect(path)  # waits while as many as may are waiting already
+    except OSError:
+        sock.close()
+        raise
+    sock.settimeout(LIMIT_SECONDS)
+    return sock
+
+
+HOST = """
+import socket, sys
+import server
+from rpc import transport
+address, folder, transport.STALL_SECONDS = sys.argv[1], sys.argv[2], float(sys.argv[3])
+server.main(transport.listen(address), socket.socket(fileno=0), server.Options(3, 1, folder, 0.01, "never", 5.0, False))
+"""
+
+
+class Host:
+    """A server without a watchdog or a master, whose clients we are."""
+
+    def __init__(self, folder: Path, stall_seconds: float) -> None:
+        self.links = Links()
+        """The book of links that the server is told."""
+        self.address = transport.new_address(str(folder), "host")
+        self.path = self.address.removeprefix("unix:")
+        Path(self.path).unlink(missing_ok=True)
+        arguments = [sys.executable, "-c", HOST, self.address, str(folder / "store"), str(stall_seconds)]
+        ours, theirs = socket.socketpair()
+        self._tether = ours
+        self.process = subprocess.Popen(arguments, stdin=theirs.fileno(), stderr=subprocess.PIPE, cwd=ROOT)
+        theirs.close()
+        self.pid = self.process.pid
+
+        def is_up() -> bool:
+            try:
+                connect(self.path).close()
+            except OSError:
+                return False
+            return True
+
+        wait_until(is_up, "the server")
+        with self.caller() as caller:
+            assert caller.call("state", 5.0)[0] == "ready"
+        # One that accepts, one that gossips, and the main thread.
+        wait_until(lambda: used(self.pid)[0] == 3, "the end of the threads that start it")
+        self.at_rest = used(self.pid)
+
+    def wait_until_at_rest(self) -> None:
+        """Wait until there are no more threads and descriptors than at the start."""
+        wait_until(lambda: used(self.pid) == self.at_rest, f"{self.at_rest} threads and descriptors")
+
+    @contextmanager
+    def caller(self) -> Iterator[transport.Remote]:
+        remote = transport.Remote(self.address, LIMIT_SECONDS)
+        try:
+            yield remote
+        finally:
+            remote.close()
+
+    def call(self, name: str, *args: Any) -> Any:
+        with self.caller() as caller:
+            return caller.call(name, *args)
+
+    def tell(self, name: str, *args: Any) -> None:
+        """Call a method by which the server learns of links."""
+        self.call(name, *args, msgpack.packb(self.links.since(0)))
+
+    def put(self, key: bytes, value: bytes, timestamp: int) -> None:
+        answers = self.call("execute", packed(Operation(key, value, timestamp, None)))
+        to_gets, ((stored, server, *_),) = map(msgpack.unpackb, answers)
+        assert (to_gets, stored, server) == ([], timestamp, 3)
+
+    def contents(self) -> tuple[bytes, bytes]:
+        return self.call("print_store"), self.call("context", b"")
+
+    def end(self) -> None:
+        self._tether.close()
+        _, told = self.process.communicate(timeout=LIMIT_SECONDS)
+        assert told == b"", told.decode()
+
+
+@contextmanager
+def hosted(folder: Path, stall_seconds: float = 10.0) -> Iterator[Host]:
+    host = Host(folder, stall_seconds)
+    try:
+        yield host
+        host.end()
+    finally:
+        host.process.kill()
+        host.process.wait()
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    """A server; at the end it must still work, have the same store when it is started again, and have complained of
+    nothing: not of a thread that ended by an exception either."""
+    with hosted(tmp_path) as host:
+        host.put(b"first", b"1", 1)
+        yield host
+        host.put(b"last", b"2", 1 << 61)
+        before = host.call("print_store")
+        assert b"first:1\n" in before and b"last:2\n" in before
+    with hosted(tmp_path) as again:
+        assert again.call("print_store") == before
+
+
+@contextmanager
+def served(service: transport.Service) -> Iterator[transport.Remote]:
+    """A caller of a service that a thread of this process carries out."""
+    ours, theirs = socket.socketpair()
+    thread = threading.Thread(target=transport.serve, args=(theirs, service))
+    thread.start()
+    remote = transport.Remote(ours, LIMIT_SECONDS)
+    try:
+        yield remote
+    finally:
+        remote.close()
+        thread.join()
