@@ -1,4 +1,4 @@
-"""Options and profiles of the tests, and what test files of several folders need: browsers for a whole session."""
+"""Command-line options, Hypothesis profiles and shared fixtures of the test suite."""
 
 from __future__ import annotations
 
@@ -11,10 +11,13 @@ import sys
 import pytest
 from hypothesis import Phase, settings
 from support.browser import chromium, downloads, firefox, playwright
+from support.checkouts import checkout
 from support.hosts import cluster, clusters_can_be_had, fresh_cluster, hosts_can_be_had
+from support.lone_server import host
 from support.storage_fixtures import eager, folders
 
 __all__ = [
+    "checkout",
     "chromium",
     "cluster",
     "clusters_can_be_had",
@@ -23,14 +26,15 @@ __all__ = [
     "firefox",
     "folders",
     "fresh_cluster",
+    "host",
     "hosts_can_be_had",
     "playwright",
 ]
 
 for variable in [name for name in os.environ if name.startswith("PYTHON")]:
-    del os.environ[variable]  # nothing that a test starts is led astray by them
+    del os.environ[variable]  # keep them from affecting child processes
 if sys.flags.optimize:
-    raise pytest.UsageError("python -O, or PYTHONOPTIMIZE, takes the assertions out of the tests")
+    raise pytest.UsageError("python -O and PYTHONOPTIMIZE disable the tests' assertions")
 
 settings.register_profile("default", deadline=None, derandomize=True, database=None)
 settings.load_profile("default")
@@ -43,10 +47,9 @@ SEARCHES = {"seeds": 6, "schedules": 4_000, "hosts": 0, "search": False}
 
 @pytest.fixture(scope="session", autouse=True)
 def ordinary_signals() -> None:
-    """Have what tests start get ordinary signals, also where the tests run in the background or with nohup.
+    """Give child processes default signal handling, even under nohup or in a background job.
 
-    Then some signals are ignored, which programs would inherit. A handler is not inherited. This one does nothing, so
-    that the tests themselves still run on.
+    Children inherit an ignored signal but not a handler, so replace each SIG_IGN with a handler that does nothing.
     """
     for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
         if signal.getsignal(signum) == signal.SIG_IGN:
@@ -54,19 +57,34 @@ def ordinary_signals() -> None:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Lift the limit of a test (faulthandler_timeout in pyproject.toml) where somebody has asked for a long search."""
+    """Disable the per-test timeout (faulthandler_timeout in pyproject.toml) for long searches."""
     if any(item.config.getoption(name) != usual for name, usual in SEARCHES.items()):
         faulthandler.cancel_dump_traceback_later()
 
 
+class FailOnSkip:
+    """A plugin that turns skips into failures, unless the reason says "not applicable"."""
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self):
+        report = yield
+        if report.skipped and "not applicable" not in str(report.longrepr):
+            report.outcome, report.longrepr = "failed", f"--fail-on-skip: {report.longrepr}"
+        return report
+
+    pytest_make_collect_report = pytest_runtest_makereport  # for modules that are skipped as a whole
+
+
 def pytest_configure(config: pytest.Config) -> None:
-    """Whoever names tests gets them, however long they take."""
+    """Include long tests if tests were selected by path or keyword, and apply --fail-on-skip."""
     if config.args_source != config.ArgsSource.TESTPATHS or config.option.keyword:
         config.option.all = True
+    if config.option.fail_on_skip:
+        config.pluginmanager.register(FailOnSkip())
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the long tests out, unless somebody asks for all."""
+    """Deselect long tests unless --all is given."""
     if not config.option.all:
         long = [item for item in items if is_long(item)]
         config.hook.pytest_deselected(items=long)
@@ -74,35 +92,24 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def is_long(item: pytest.Function) -> bool:
-    """Whether a test is marked as long, or needs a browser or an installation, which take long to set up."""
+    """Return whether a test is marked `long` or needs a browser or an installation."""
     return bool(item.get_closest_marker("long") or {"playwright", "installed"} & {*item.fixturenames})
 
 
 def pytest_collection_finish() -> None:
-    gc.freeze()  # thousands of tests, which each full collection would look through again
+    gc.freeze()  # spare the garbage collector from rescanning thousands of test items
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--all", action="store_true", help="run the long tests, too")
-    parser.addoption(
-        "--seeds",
-        type=int,
-        default=SEARCHES["seeds"],
-        help="how many random scripts are run (tests/master/test_batching.py, tests/master/test_aborted_batches.py, tests/checking/history/test_checker.py)",
-    )
-    parser.addoption(
-        "--schedules", type=int, default=SEARCHES["schedules"], help="how many are simulated (test_simulation.py)"
-    )
+    parser.addoption("--all", action="store_true", help="run the long tests too")
+    parser.addoption("--fail-on-skip", action="store_true", help="fail tests whose dependencies are missing")
+    parser.addoption("--seeds", type=int, default=SEARCHES["seeds"], help="number of random scripts per test")
+    parser.addoption("--schedules", type=int, default=SEARCHES["schedules"], help="number of simulated schedules")
     parser.addoption(
         "--hosts",
         type=int,
         default=SEARCHES["hosts"],
-        help="how often each failure on several hosts is tried (tests/control/remote/test_failures.py); then all transcripts are "
-        "told there as well (tests/control/remote/test_transcripts.py). 0: once, and a part of the transcripts",
+        help="repeat each multi-host failure N times and run all transcripts on hosts (default: a sample, once)",
     )
-    parser.addoption(
-        "--search",
-        action="store_true",
-        help="have the simulator find each deliberate mistake at random, too (test_mutants.py)",
-    )
-    parser.addoption("--rewrite", action="store_true", help="write what transcripts print into them, as expected")
+    parser.addoption("--search", action="store_true", help="also find each mutant by random simulation")
+    parser.addoption("--rewrite", action="store_true", help="update the transcripts with their actual output")

@@ -1,12 +1,12 @@
-name: Something is wrong
-description: Daadkvs does something other than docs/semantics.md promises, or shows a traceback
+name: Bug report
+description: Daadkvs contradicts docs/semantics.md, or shows a traceback
 labels: [bug]
 body:
   - type: textarea
     id: script
     attributes:
       label: Script
-      description: The shortest script that shows it, and the options of the command line.
+      description: The shortest script that reproduces it, and the command-line options.
       placeholder: |
         ./master --gossip-interval 0 < script
         joinServer 0
@@ -18,7 +18,7 @@ body:
     id: seen
     attributes:
       label: What happens, and what should happen
-      description: Standard output, standard error, and the exit status. Which section of docs/semantics.md promises otherwise?
+      description: Standard output, standard error, and the exit status. Which section of docs/semantics.md does it contradict?
     validations:
       required: true
   - type: dropdown
@@ -32,7 +32,7 @@ body:
     id: history
     attributes:
       label: History or trace
-      description: If it doesn't happen always, run with `--history FILE` and `--trace DIR` and attach what they wrote.
+      description: If it is intermittent, run with `--history FILE` and `--trace DIR` and attach what they wrote.
   - type: input
     id: version
     attributes:

@@ -1,5 +1,5 @@
-name: A wish
-description: A command, an option, a promise or a page that is missing
+name: Feature request
+description: A command, an option, a guarantee or a page that is missing
 labels: [enhancement]
 body:
   - type: textarea
@@ -11,6 +11,6 @@ body:
   - type: textarea
     id: example
     attributes:
-      label: A script, with the output that you wish for
-      description: This becomes the transcript that the change is made for (see CONTRIBUTING.md).
+      label: A script, with the output that you want
+      description: This becomes the feature's transcript test (see CONTRIBUTING.md).
       render: text

@@ -14,8 +14,8 @@ jobs:
       matrix:
         python: ["3.11", "3.15"] # the oldest and the newest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
           cache: pip
@@ -23,9 +23,21 @@ jobs:
       - run: make check
       - run: make book
       - run: make test
+  full:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: python:3.11-trixie # Debian's own Python 3.13 serves as the second interpreter
+      options: --privileged --init --shm-size 2g # tests create namespaces and mount file systems
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # a test upgrades from the first release
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run
   macos:
     runs-on: ${{ matrix.system }}
-    continue-on-error: ${{ matrix.system == 'macos-26' }} # it informs
+    continue-on-error: ${{ matrix.system == 'macos-26' }} # advisory
     timeout-minutes: 60
     strategy:
       fail-fast: false
@@ -34,12 +46,12 @@ jobs:
     env:
       DAADKVS_PATIENCE: 300 # seconds; these machines are slow at times
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
           cache: pip
           cache-dependency-path: "**/requirements*.txt"
       - run: make
       - run: make run
-      - run: make test ARGS="tests/unit tests/master/test_transcripts.py -n 3"
+      - run: make test ARGS="tests/test_model.py tests/test_router.py tests/test_vector_clock.py tests/protocol tests/formats tests/master/test_transcripts.py -n 3"

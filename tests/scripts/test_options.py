@@ -1,4 +1,4 @@
-"""The command lines of the scripts: wrong options are reported, and nothing begins; and how Ctrl-C ends a script."""
+"""The developer scripts reject invalid options, report missing packages and exit cleanly on Ctrl-C."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -21,7 +20,7 @@ def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("name", "options", "told"),
+    ("name", "options", "message"),
     [
         ("simulate.py", "--servers 0", "argument --servers: not a whole number from 1 up: '0'"),
         ("simulate.py", "--schedules -1", "argument --schedules: not a whole number from 1 up: '-1'"),
@@ -46,10 +45,10 @@ def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
         ("generate.py", "--kill-every -1", "argument --kill-every: not a whole number from 0 up: '-1'"),
     ],
 )
-def test_wrong_numbers(name: str, options: str, told: str) -> None:
+def test_wrong_numbers(name: str, options: str, message: str) -> None:
     done = run_script(name, *options.split())
     assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.splitlines()[-1] == f"{name}: error: {told}"
+    assert done.stderr.splitlines()[-1] == f"{name}: error: {message}"
 
 
 @pytest.mark.parametrize(
@@ -62,17 +61,17 @@ def test_wrong_numbers(name: str, options: str, told: str) -> None:
         ("junitparser", "grade.py", "tests --junit x.xml", "requirements-grading.txt"),
     ],
 )
-def test_a_package_that_is_missing(package: str, name: str, options: str, requirements: str) -> None:
-    if find_spec(package):
-        pytest.skip(f"{package} is there")
-    done = run_script(name, *options.split())
+def test_missing_package(package: str, name: str, options: str, requirements: str) -> None:
+    hide = f"import runpy, sys; sys.modules[{package!r}] = None; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
+    command = [sys.executable, "-c", hide, ROOT / "scripts" / name, *options.split()]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert (done.returncode, done.stdout) == (2, "")
     how = f".venv/bin/python -m pip install -r scripts/{requirements}"
     assert done.stderr == f"error: the package {package} is missing: {how}\n"
     assert (ROOT / "scripts" / requirements).exists()
 
 
-def test_ctrl_c_ends_a_long_search_in_silence() -> None:
+def test_ctrl_c_is_silent() -> None:
     command = [sys.executable, str(ROOT / "scripts" / "simulate.py"), "--schedules", "1000000", "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True) as process:
         children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
