@@ -1,19 +1,14 @@
 #!/usr/bin/env python3
-"""Measures Daadkvs on this machine, against bare programs that are measured in the same run.
+"""Benchmark Daadkvs against baselines measured in the same run.
 
-    scripts/bench.py                    all benchmarks, as a table (a few minutes)
-    scripts/bench.py puts-16 start-up   only these
-    scripts/bench.py --json             JSON in place of the table, for programs
-    scripts/bench.py --profile          what a put costs the master, the clients and the servers
-    scripts/bench.py --against COMMAND  the same scripts through another program that reads the nine commands
-    scripts/bench.py --plot FILE        how the figures change with the number of servers and of keys, as a picture
-                                        (needs matplotlib: make plots)
+    scripts/bench.py                    run all benchmarks and print a table
+    scripts/bench.py puts-16 start-up   run only these
+    scripts/bench.py --json             print JSON
+    scripts/bench.py --profile          show the CPU time of a put in the master, clients and servers
+    scripts/bench.py --against COMMAND  compare with another implementation of the nine commands
+    scripts/bench.py --plot FILE        chart the figures against cluster and store size (needs matplotlib)
 
-Machines differ and are shared, so only ratios within one run count: a figure over its baseline, which is a bare program
-that does nothing else. For commands that wait for each other, this is three processes in a row that pass one put at a
-time over Unix sockets with msgpack; for long scripts, one process that splits lines and keeps a dict. Each figure is
-the median of several runs, by turns with its baseline. Some fixed work before and after all shows how busy the machine
-was; where that has changed, the figures don't count, and the last line asks for another try.
+docs/performance.md describes the method.
 """
 
 from __future__ import annotations
@@ -37,18 +32,19 @@ from typing import NamedTuple
 
 from scripts.shared import need, run_main
 from tools.dev.benchmarks import BENCHMARKS, profile
-from tools.dev.measure import Row, compare
-from tools.dev.scale_benchmarks import plot
+from tools.dev.charts import plot
+from tools.dev.comparison import compare
+from tools.dev.measure import Row
 
 
 def main() -> int:
-    """Run benchmarks; returns the exit status: 1 if a goal was missed."""
+    """Return the exit status: 1 if a target was missed."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"which benchmarks: {', '.join(BENCHMARKS)}")
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument("--profile", action="store_true", help="only show what a put costs each kind of process")
-    parser.add_argument("--plot", metavar="FILE", help="only draw a picture, as SVG")
-    parser.add_argument("--against", metavar="COMMAND", help="only compare with another program, started like this")
+    parser.add_argument("--plot", metavar="FILE", help="only draw the charts, as SVG")
+    parser.add_argument("--against", metavar="COMMAND", help="only compare with this program")
     arguments = parser.parse_args()
     if arguments.profile:
         profile()
@@ -93,26 +89,24 @@ def _run(names: list[str], as_json: bool) -> list[Row]:
     return rows
 
 
-# -- how busy the machine is --------------------------------------------------------------------------------
-#
-# The ratio of two programs changes with the load, since programs that wait for each other suffer more from it than one
-# that computes. So figures count only if the machine was idle, from the beginning to the end.
-
 TRIES = 15
-MOST_DIFFERENCE = 0.1
+MAX_DIFFERENCE = 0.1
 BUSY_SHARE = 0.15
-"""How large a part of its processors others may use during a calibration."""
+"""The share of all processors that other programs may use during a calibration."""
 
 
 class Calibration(NamedTuple):
-    """What the fixed work took, and what others did meanwhile."""
+    """The speed and load of the machine.
+
+    Load distorts even ratios, because it slows communicating processes more than a single one.
+    """
 
     compute: float
     """Seconds for a loop in Python; the median of several tries."""
     wake: float
     """Seconds for a thousand round trips between two processes; the median of several tries."""
     others: float
-    """The part of all processors, from 0 to 1, that other programs used, with what a hypervisor has withheld."""
+    """The share of all processors used by other programs or stolen by the hypervisor."""
 
     def __str__(self) -> str:
         return (
@@ -122,7 +116,7 @@ class Calibration(NamedTuple):
 
 
 def calibrate() -> Calibration:
-    """Do the fixed work. Blocks for about a second."""
+    """Time a fixed workload, which takes about a second."""
     began, used, own = time.monotonic(), _used(), sum(os.times()[:4])
     compute = statistics.median(_loop() for _ in range(TRIES))
     wake = statistics.median(_round_trips() for _ in range(TRIES))
@@ -158,22 +152,22 @@ def _round_trips() -> float:
 
 
 def _used() -> float:
-    """How many seconds all processors together have been busy, or withheld, since the system started."""
+    """Return the busy and stolen seconds of all processors since boot."""
     with open("/proc/stat", encoding="ascii") as file:
         user, nice, system, _, _, interrupt, soft, steal = map(int, file.readline().split()[1:9])
     return (user + nice + system + interrupt + soft + steal) / os.sysconf("SC_CLK_TCK")
 
 
 def difference(before: Calibration, after: Calibration) -> float:
-    """By how much the two differ, from 0 on; 0.1 is ten per cent."""
+    """Return the largest relative change between two calibrations."""
     pairs = (before.compute, after.compute), (before.wake, after.wake)
     return max(max(pair) / min(pair) - 1 for pair in pairs)
 
 
 def warning(before: Calibration, after: Calibration) -> str | None:
-    """Why these figures should not be published, if so."""
+    """Return the reason why the figures are unreliable, if there is one."""
     changed = difference(before, after)
-    if changed > MOST_DIFFERENCE:
+    if changed > MAX_DIFFERENCE:
         return f"the machine's speed changed by {changed:.0%} meanwhile; please try again when it is idle"
     if max(before.others, after.others) > BUSY_SHARE:
         return "other programs were busy on this machine; please try again when it is idle"

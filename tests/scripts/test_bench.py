@@ -1,4 +1,4 @@
-"""What scripts/bench.py says of the machine, and of other programs. Its figures are not looked at: they are times."""
+"""scripts/bench.py: calibration and comparison with other programs. No test asserts a speed."""
 
 from __future__ import annotations
 
@@ -9,20 +9,22 @@ from pathlib import Path
 import pytest
 
 from scripts.bench import Calibration, calibrate, warning
+from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
+from tools.dev.comparison import compare
 from tools.dev.driver import ROOT
-from tools.dev.measure import bare_cpu_seconds, bare_put_seconds, compare, cpu_seconds
+from tools.dev.measure import cpu_seconds
 
 pytestmark = pytest.mark.long
 
 PEERS = ROOT / "tests" / "support" / "peers"
 
 
-def test_figures_of_an_idle_machine_count() -> None:
+def test_idle_machine_gets_no_warning() -> None:
     idle = Calibration(0.010, 0.020, 0.01)
     assert warning(idle, idle._replace(compute=0.0105)) is None
 
 
-def test_figures_of_a_machine_that_became_slower_or_is_shared_don_t_count() -> None:
+def test_busy_machine_gets_a_warning() -> None:
     idle = Calibration(0.010, 0.020, 0.01)
     for slower in (idle._replace(compute=0.012), idle._replace(wake=0.023)):
         for pair in ((idle, slower), (slower, idle)):
@@ -31,7 +33,7 @@ def test_figures_of_a_machine_that_became_slower_or_is_shared_don_t_count() -> N
     assert "other programs were busy" in (warning(busy, busy) or "")
 
 
-def test_the_machine_is_calibrated_and_baselines_are_measured() -> None:
+def test_calibration_and_baselines() -> None:
     found = calibrate()
     assert found.compute > 0
     assert found.wake > 0
@@ -40,7 +42,7 @@ def test_the_machine_is_calibrated_and_baselines_are_measured() -> None:
     assert bare_cpu_seconds(b"put 5 key%d value", 20_000) > 0
 
 
-def test_the_little_time_that_a_new_process_has_used_counts() -> None:
+def test_cpu_time_of_new_process() -> None:
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as new:
         assert new.stdin is not None
         assert new.stdout is not None
@@ -50,7 +52,7 @@ def test_the_little_time_that_a_new_process_has_used_counts() -> None:
         assert cpu_seconds([new.pid]) > 0
 
 
-def test_another_program_is_compared_with_daadkvs() -> None:
+def test_comparison() -> None:
     compared = [one() for one in compare(f"{sys.executable} {PEERS / 'right.py'}", runs=1)]
     assert len(compared) == 4
     for one in compared:
@@ -58,13 +60,13 @@ def test_another_program_is_compared_with_daadkvs() -> None:
         assert one.note == ""
 
 
-def test_a_program_that_fails_or_prints_something_else_is_noted(tmp_path: Path) -> None:
+def test_comparison_notes_failures(tmp_path: Path) -> None:
     silent = tmp_path / "silent"
     silent.write_text("#!/bin/sh\ncat > /dev/null\n")
     silent.chmod(0o755)
     start, *_ = compare(str(silent), runs=1)
-    assert start().note == "prints something else"
-    for command, note in (("false", "its exit status was 1"), (str(tmp_path / "none"), "No such file")):
+    assert start().note == "different output"
+    for command, note in (("false", "exit status 1"), (str(tmp_path / "none"), "No such file")):
         first, *_, gets = compare(command, runs=1)
         assert first().theirs is None
         assert note in first().note

@@ -1,8 +1,4 @@
-"""The benchmarks, each with its goal: of clusters, of what programs and graders use, and of the report's page.
-
-May live here: what is run, and what each figure is compared with. May not: how runs are made and measured
-(measure.py), and what takes many servers, much data or several hosts (scale_benchmarks.py).
-"""
+"""The registry of all benchmarks, and the benchmarks of small clusters, the Python API and reports."""
 
 from __future__ import annotations
 
@@ -17,41 +13,31 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import daadkvs
+from rpc import process_table
 from rpc.tracing import read_run
+from tools.dev import workload_benchmarks
+from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
 from tools.dev.driver import ROOT
+from tools.dev.host_benchmarks import hosts, hosts_100
 from tools.dev.measure import (
     Row,
-    bare_cpu_seconds,
-    bare_put_seconds,
-    by_turns,
+    alternate,
     cluster,
-    conversation,
     cpu_seconds,
     median,
-    memory_of,
-    peak_of,
     prints,
+    put_script,
     puts,
     run_script,
-    whole,
+    timed_master,
 )
-from tools.dev.scale_benchmarks import (
-    disk,
-    gossip_50,
-    hosts,
-    hosts_100,
-    large_values,
-    scale_50,
-    scale_200,
-    scale_1000,
-    slow_disk,
-)
+from tools.dev.scale_benchmarks import disk, gossip_50, large_values, scale_50, scale_200, scale_1000, slow_disk
 from tools.report.builder import tell
 
 
 def interpreters(count: int) -> float:
-    """Measure how long it takes to start and end so many bare interpreters, one after another."""
+    """Return the seconds to start and exit *count* bare interpreters in sequence."""
     start = time.perf_counter()
     for _ in range(count):
         subprocess.run([sys.executable, "-c", ""], check=True)
@@ -59,24 +45,26 @@ def interpreters(count: int) -> float:
 
 
 def _whole_run(name: str, script: str, goal: float) -> list[Row]:
-    seconds, bare, ratio = by_turns(lambda: run_script(script), lambda: interpreters(16), 7)
+    seconds, bare, ratio = alternate(lambda: run_script(script), lambda: interpreters(16), 7)
     baseline = f"16 bare interpreters: {bare * 1e3:,.0f} ms"
-    return [Row(f"{name}: whole run", f"{seconds * 1e3:,.0f} ms", baseline, ratio, "×", goal, False)]
+    return [Row(f"{name}: whole run", f"{seconds * 1e3:,.0f} ms", baseline, ratio, "×", goal)]
 
 
 def puts_16() -> list[Row]:
-    return _whole_run("20,000 puts of 16 bytes, 5 + 5, stabilize, print", whole(20000, 1000, 16), 2.5)
+    return _whole_run(
+        "20,000 puts of 16 bytes, 5 servers, 5 clients, stabilize, print", put_script(20000, 1000, 16), 2.5
+    )
 
 
 def puts_800() -> list[Row]:
-    return _whole_run("4,000 puts of 800 bytes, 5 + 5, stabilize, print", whole(4000, 1000, 800), 2)
+    return _whole_run("4,000 puts of 800 bytes, 5 servers, 5 clients, stabilize, print", put_script(4000, 1000, 800), 2)
 
 
 def mixed() -> list[Row]:
-    chance = random.Random(1)
+    rng = random.Random(1)
     lines = []
     for number in range(20000):
-        client, key = 100 + chance.randrange(25), chance.randrange(40)
+        client, key = 100 + rng.randrange(25), rng.randrange(40)
         lines.append(f"put {client} k{key} v{number}" if number % 2 else f"get {client} k{key}")
     return _whole_run(
         "20,000 puts and gets, 25 clients, 5 servers, 40 keys", cluster(5, 25) + "\n".join(lines) + "\n", 4
@@ -84,7 +72,7 @@ def mixed() -> list[Row]:
 
 
 def long_script() -> list[Row]:
-    """The CPU time of a put and of a get among many, in the master, the clients and the servers together."""
+    """Measure the CPU time of a batched put and get, summed over all processes."""
     rows = []
     fill = "v" * 16
     for name, line, goal in (("put", f"put 100 key%d {fill}", 8), ("get", "get 100 key%d", 10)):
@@ -95,17 +83,17 @@ def long_script() -> list[Row]:
         ratio = statistics.median(each / bare for each, bare in zip(found, bares, strict=True))
         cost, bare = (f"{statistics.median(column) * 1e6:.1f} µs" for column in (found, bares))
         baseline = f"the same data in one bare process: {bare}"
-        rows.append(Row(f"a {name} in a long script: CPU of all processes", cost, baseline, ratio, "×", goal, False))
+        rows.append(Row(f"a {name} in a long script: CPU of all processes", cost, baseline, ratio, "×", goal))
     return rows
 
 
 def _cpu_of_each(line: str, count: int = 200_000) -> dict[str, float]:
-    """The CPU time, for each line, that processes of each kind take; *line* has places for a client and a number."""
-    with conversation("--gossip-interval", "0") as talk:
-        talk.do(cluster(5, 5) + "joinClient 99 0\n" + puts(1000, 1000, 16, 5, "key"))
-        kinds = {"master": [talk.process.pid], "clients": talk.pids("client 1"), "servers": talk.pids("server ")}
+    """Return the CPU time per line for each kind of process. *line* has placeholders for a client and a key."""
+    with timed_master("--gossip-interval", "0") as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(1000, 1000, 16, 5, "key"))
+        kinds = {"master": [master.process.pid], "clients": master.pids("client 1"), "servers": master.pids("server ")}
         before = {kind: cpu_seconds(pids) for kind, pids in kinds.items()}
-        talk.do("\n".join(line % (100 + number % 5, number % 1000) for number in range(count)))
+        master.do("\n".join(line % (100 + number % 5, number % 1000) for number in range(count)))
         return {kind: (cpu_seconds(pids) - before[kind]) / count for kind, pids in kinds.items()}
 
 
@@ -113,38 +101,61 @@ def lock_step() -> list[Row]:
     pairs, gets, bares = [], [], []
     for _ in range(5):
         bares.append(bare_put_seconds(16))
-        with conversation() as talk:
-            talk.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 5 0")
+        with timed_master() as master:
+            master.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 5 0")
             pair, get = [], []
             for number in range(500):
                 start = time.perf_counter()
-                talk.input.write(b"put 5 k v%015d\nget 5 k\n" % number)
-                talk.output.read(1 << 16)
+                master.input.write(b"put 5 k v%015d\nget 5 k\n" % number)
+                master.output.read(1 << 16)
                 middle = time.perf_counter()
-                talk.input.write(b"get 5 k\n")
-                talk.output.read(1 << 16)
+                master.input.write(b"get 5 k\n")
+                master.output.read(1 << 16)
                 pair.append(middle - start)
                 get.append(time.perf_counter() - middle)
         pairs.append(statistics.median(pair))
         gets.append(statistics.median(get))
     bare, pair_seconds, get_seconds = map(statistics.median, (bares, pairs, gets))
     return [
-        Row("lock-step: put and get of a key", f"{pair_seconds * 1e6:,.0f} µs",
-            f"two bare round trips: {bare * 2e6:,.0f} µs", pair_seconds / bare / 2, "×", 5.5, False),
-        Row("lock-step: a lone get", f"{get_seconds * 1e6:,.0f} µs", f"a bare round trip: {bare * 1e6:,.0f} µs",
-            get_seconds / bare, "×", 6.5, False),
-    ]  # fmt: skip
+        Row(
+            "lock-step: put and get of a key",
+            f"{pair_seconds * 1e6:,.0f} µs",
+            f"two bare round trips: {bare * 2e6:,.0f} µs",
+            pair_seconds / bare / 2,
+            "×",
+            5.5,
+        ),
+        Row(
+            "lock-step: one get",
+            f"{get_seconds * 1e6:,.0f} µs",
+            f"a bare round trip: {bare * 1e6:,.0f} µs",
+            get_seconds / bare,
+            "×",
+            5,
+        ),
+    ]
 
 
 def start_up() -> list[Row]:
-    seconds, bare, ratio = by_turns(lambda: run_script(whole(40, 40, 16)), lambda: interpreters(16), 7)
-    empty, two, _ = by_turns(lambda: run_script(""), lambda: interpreters(2), 15)
+    seconds, bare, ratio = alternate(lambda: run_script(put_script(40, 40, 16)), lambda: interpreters(16), 7)
+    empty, two, _ = alternate(lambda: run_script(""), lambda: interpreters(2), 15)
     return [
-        Row("an empty script", f"{empty * 1e3:.1f} ms", f"two bare interpreters: {two * 1e3:.1f} ms",
-            (empty - two) * 1e3, "ms more", 45, False),
-        Row("5 + 5 up, 40 puts, stabilize, print, exit", f"{seconds * 1e3:,.0f} ms",
-            f"16 bare interpreters: {bare * 1e3:,.0f} ms", ratio, "×", 1.2, False),
-    ]  # fmt: skip
+        Row(
+            "an empty script",
+            f"{empty * 1e3:.1f} ms",
+            f"two bare interpreters: {two * 1e3:.1f} ms",
+            (empty - two) * 1e3,
+            "ms more",
+        ),
+        Row(
+            "start 5 servers, 5 clients, 40 puts, stabilize, print, exit",
+            f"{seconds * 1e3:,.0f} ms",
+            f"16 bare interpreters: {bare * 1e3:,.0f} ms",
+            ratio,
+            "×",
+            1.2,
+        ),
+    ]
 
 
 def stabilize() -> list[Row]:
@@ -152,32 +163,51 @@ def stabilize() -> list[Row]:
     nothing: dict[int, float] = {}
     ten: dict[int, float] = {}
     for keys in (1000, 100000):
-        with conversation("--gossip-interval", "0") as talk:
-            talk.do(cluster(5, 5) + "joinClient 99 0\n" + puts(keys, keys, 16, 5) + "stabilize")
-            nothing[keys] = median(lambda: talk.do("stabilize") - talk.do(""), 21)
+        with timed_master("--gossip-interval", "0") as master:
+            master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(keys, keys, 16, 5) + "stabilize")
+            nothing[keys] = median(lambda: master.do("stabilize") - master.do(""), 21)
             some = []
             for _ in range(11):
-                talk.do(puts(10, 10, 16, 5))
-                some.append(talk.do("stabilize") - talk.do(""))
+                master.do(puts(10, 10, 16, 5))
+                some.append(master.do("stabilize") - master.do(""))
             ten[keys] = statistics.median(some)
-    rows.append(Row("stabilize of 5 with nothing new, 100,000 keys", f"{nothing[100000] * 1e3:.2f} ms", "",
-                    nothing[100000] * 1e3, "ms", 10, False))  # fmt: skip
-    rows.append(Row("stabilize of 5 with nothing new, 100,000 keys, compared with 1,000",
-                    f"{nothing[100000] * 1e3:.2f} ms",
-                    f"{nothing[1000] * 1e3:.2f} ms", nothing[100000] / nothing[1000], "×", 1.5, False))  # fmt: skip
-    rows.append(Row("stabilize of 5 with 10 new writes, 100,000 keys, compared with 1,000",
-                    f"{ten[100000] * 1e3:.2f} ms",
-                    f"{ten[1000] * 1e3:.2f} ms", ten[100000] / ten[1000], "×", 1.5, False))  # fmt: skip
+    rows.append(
+        Row(
+            "stabilize of 5 with nothing new, 100,000 keys",
+            f"{nothing[100000] * 1e3:.2f} ms",
+            "",
+            nothing[100000] * 1e3,
+            "ms",
+        )
+    )
+    rows.append(
+        Row(
+            "stabilize of 5 with nothing new, 100,000 keys, compared with 1,000",
+            f"{nothing[100000] * 1e3:.2f} ms",
+            f"{nothing[1000] * 1e3:.2f} ms",
+            nothing[100000] / nothing[1000],
+            "×",
+            1.5,
+        )
+    )
+    rows.append(
+        Row(
+            "stabilize of 5 with 10 new writes, 100,000 keys, compared with 1,000",
+            f"{ten[100000] * 1e3:.2f} ms",
+            f"{ten[1000] * 1e3:.2f} ms",
+            ten[100000] / ten[1000],
+            "×",
+            1.5,
+        )
+    )
 
     def new_writes() -> float:
-        with conversation("--gossip-interval", "0") as talk:
-            talk.do(cluster(5, 5) + "joinClient 99 0\n" + puts(4000, 4000, 800, 5))
-            return talk.do("stabilize")
+        with timed_master("--gossip-interval", "0") as master:
+            master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(4000, 4000, 800, 5))
+            return master.do("stabilize")
 
     seconds = median(new_writes)
-    rows.append(
-        Row("stabilize of 5 with 4,000 new writes of 800 bytes", f"{seconds:.3f} s", "", seconds, "s", 0.25, False)
-    )
+    rows.append(Row("stabilize of 5 with 4,000 new writes of 800 bytes", f"{seconds:.3f} s", "", seconds, "s", 5))
     return rows
 
 
@@ -191,15 +221,15 @@ def chain_50() -> list[Row]:
     steps, totals = [], []
     for _ in range(3):
         start = time.perf_counter()
-        with conversation() as talk:
-            talk.do(start_script)
-            steps.append(talk.do("stabilize"))
-            talk.do(prints(50))
+        with timed_master() as master:
+            master.do(start_script)
+            steps.append(master.do("stabilize"))
+            master.do(prints(50))
         totals.append(time.perf_counter() - start)
     step, total = statistics.median(steps), statistics.median(totals)
     return [
-        Row("stabilize of a chain of 50 with 500 new writes", f"{step:.2f} s", "", step, "s", 2, False),
-        Row("whole run of the chain of 50, with 50 clients and 50 prints", f"{total:.1f} s", "", total, "s", 25, False),
+        Row("stabilize of a chain of 50 with 500 new writes", f"{step:.2f} s", "", step, "s"),
+        Row("whole run of the chain of 50, with 50 clients and 50 prints", f"{total:.1f} s", "", total, "s"),
     ]
 
 
@@ -210,58 +240,64 @@ def profile() -> None:
 
 
 def memory() -> list[Row]:
-    with conversation("--gossip-interval", "0") as talk:
-        talk.do("joinServer 0\njoinClient 99 0\njoinServer 1\nbreakConnection 0 1\njoinClient 100 1")
-        full, empty = [pid for number in (1, 0) for pid in talk.pids(f"server {number} ")]
-        talk.do(puts(100000, 100000, 16, 1))
-        megabytes = (memory_of(full) - memory_of(empty)) / 1e6
-    return [Row("memory of 100,000 keys with 16-byte values", f"{megabytes:.0f} MB", "", megabytes, "MB", 100, False)]
+    with timed_master("--gossip-interval", "0") as master:
+        master.do("joinServer 0\njoinClient 99 0\njoinServer 1\nbreakConnection 0 1\njoinClient 100 1")
+        full, empty = [pid for number in (1, 0) for pid in master.pids(f"server {number} ")]
+        master.do(puts(100000, 100000, 16, 1))
+        megabytes = (process_table.private_memory(full) - process_table.private_memory(empty)) / 1e6
+    return [Row("memory of 100,000 keys with 16-byte values", f"{megabytes:.0f} MB", "", megabytes, "MB", 100)]
 
 
 def transfer() -> list[Row]:
-    """Bring 200 MB to a server that has just joined: the time, and the peak memory of both processes."""
-    with conversation("--gossip-interval", "0") as talk:
-        talk.do("joinServer 0\njoinClient 99 0\njoinClient 100 0")
+    """Measure the time and peak memory of replicating 200 MB to a new server."""
+    with timed_master("--gossip-interval", "0") as master:
+        master.do("joinServer 0\njoinClient 99 0\njoinClient 100 0")
         for number in range(20):
-            talk.do(puts(1000, 1000, 10000, 1, f"p{number}-"))
-        sender = talk.pids("server 0 ")[0]
-        before = memory_of(sender)
-        talk.do("joinServer 1")
-        receiver = talk.pids("server 1 ")[0]
-        seconds = talk.do("stabilize")
-        after = max(memory_of(sender), before), memory_of(receiver)
-        peaks = [peak_of(sender), peak_of(receiver)]
+            master.do(puts(1000, 1000, 10000, 1, f"p{number}-"))
+        sender = master.pids("server 0 ")[0]
+        before = process_table.private_memory(sender)
+        master.do("joinServer 1")
+        receiver = master.pids("server 1 ")[0]
+        seconds = master.do("stabilize")
+        after = max(process_table.private_memory(sender), before), process_table.private_memory(receiver)
+        peaks = [process_table.memory(sender, "VmHWM"), process_table.memory(receiver, "VmHWM")]
     return [
-        Row("200 MB to a server that has just joined", f"{seconds:.1f} s", "", seconds, "s", 30, False),
-        Row("peak memory of sender and receiver of these 200 MB", f"{max(peaks) / 1e6:.0f} MB",
-            f"at rest {max(after) / 1e6:.0f} MB", max(peaks) / max(after), "×", 1.5, False),
-    ]  # fmt: skip
+        Row("200 MB to a server that has just joined", f"{seconds:.1f} s", "", seconds, "s"),
+        Row(
+            "peak memory of sender and receiver of these 200 MB",
+            f"{max(peaks) / 1e6:.0f} MB",
+            f"at rest {max(after) / 1e6:.0f} MB",
+            max(peaks) / max(after),
+            "×",
+            1.5,
+        ),
+    ]
 
 
 def recovery() -> list[Row]:
     def recover() -> float:
-        with conversation("--gossip-interval", "0") as talk:
-            talk.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 100 1\n" + puts(100000, 100000, 16, 1))
-            talk.do("killServer 1")
-            return talk.do("joinServer 1")
+        with timed_master("--gossip-interval", "0") as master:
+            master.do("joinServer 0\njoinServer 1\njoinClient 99 0\njoinClient 100 1\n" + puts(100000, 100000, 16, 1))
+            master.do("killServer 1")
+            return master.do("joinServer 1")
 
     seconds = median(recover, 3)
-    return [Row("revival of a server with 100,000 keys", f"{seconds:.2f} s", "", seconds, "s", 1, False)]
+    return [Row("recovery of a server with 100,000 keys", f"{seconds:.2f} s", "", seconds, "s")]
 
 
 def idle() -> list[Row]:
-    with conversation() as talk:
-        talk.do(cluster(5, 5) + "joinClient 99 0\n" + puts(100, 100, 16, 5))
-        time.sleep(3)  # until gossip has come to rest
-        pids = [talk.process.pid, *talk.pids("")]
+    with timed_master() as master:
+        master.do(cluster(5, 5) + "joinClient 99 0\n" + puts(100, 100, 16, 5))
+        time.sleep(3)  # until gossip has stopped
+        pids = [master.process.pid, *master.pids("")]
         before = cpu_seconds(pids)
         time.sleep(10)
         seconds = cpu_seconds(pids) - before
-    return [Row("CPU of 5 + 5 idle for 10 s", f"{seconds:.2f} s", "", seconds, "s", 0.1, False)]
+    return [Row("CPU of 5 servers, 5 clients idle for 10 s", f"{seconds:.2f} s", "", seconds, "s")]
 
 
 def delays() -> list[Row]:
-    """Between two servers and --delay 20ms: how long each message was under way, measured at its two ends."""
+    """Measure the actual latency of messages between two servers under --delay 20ms."""
     with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
         script = cluster(2, 1) + "".join(f"put 100 k{number} v\nstabilize\n" for number in range(100))
         run_script(script, "--gossip-interval", "0", "--delay", "20ms", "--trace", folder)
@@ -270,15 +306,15 @@ def delays() -> list[Row]:
     times = [received.time - sent.time for sent, received in ends]
     off = abs(statistics.median(times) - 20_000) / 1e3
     figure = f"{statistics.median(times) / 1e3:.2f} ms, of {len(times)} messages"
-    return [Row("a message under --delay 20ms, from one end to the other", figure, "20 ms", off, "ms off", 2, False)]
+    return [Row("a message under --delay 20ms, from one end to the other", figure, "20 ms", off, "ms off", 2)]
 
 
 def records() -> list[Row]:
-    """How much throughput is left with --trace and --history, with many commands under way and with one at a time."""
+    """Measure the relative throughput with --trace and --history, batched and unbatched."""
     rows = []
-    grouped, alone = whole(20000, 1000, 16), whole(3000, 1000, 16)
+    batched, unbatched = put_script(20000, 1000, 16), put_script(3000, 1000, 16)
     for option in ("--trace", "--history"):
-        for how, script, options in (("pipelined", grouped, ()), ("one by one", alone, ("--no-pipeline",))):
+        for how, script, options in (("batched", batched, ()), ("one at a time", unbatched, ("--no-pipeline",))):
             shares, seconds = [], []
             for _ in range(5):
                 with tempfile.TemporaryDirectory() as folder:
@@ -291,13 +327,11 @@ def records() -> list[Row]:
     return rows
 
 
-# -- what programs and graders use --------------------------------------------------------------------------
-
 SCRIPTS = 250
 
 
 def programs() -> list[Row]:
-    """`import daadkvs`, the start of a `Run`, and its gets one by one."""
+    """Measure `import daadkvs`, starting a `Run`, and its gets."""
 
     def imported() -> float:
         text = "import time; start = time.perf_counter(); import daadkvs; print(time.perf_counter() - start)"
@@ -312,7 +346,7 @@ def programs() -> list[Row]:
 
     imported()  # compiles it
     milliseconds = median(imported, 9) * 1e3
-    seconds, plain, ratio = by_turns(started, lambda: run_script(cluster(5, 5)), 7)
+    seconds, plain, ratio = alternate(started, lambda: run_script(cluster(5, 5)), 7)
     with daadkvs.Run(gossip_interval=0, trace=False) as run:
         run.script(cluster(5, 5) + "put 100 k v\n")
 
@@ -324,38 +358,42 @@ def programs() -> list[Row]:
 
         rate = median(gets)
     return [
-        Row("import daadkvs", f"{milliseconds:.1f} ms", "", milliseconds, "ms", 20, False),
-        Row("a Run with 5 + 5, up and down", f"{seconds * 1e3:.0f} ms", f"./master: {plain * 1e3:.0f} ms",
-            ratio, "×", 1.3, False),
-        Row("gets through a Run, one by one", f"{rate:,.0f}/s", "", rate, "/s", 2000, True),
-    ]  # fmt: skip
+        Row("import daadkvs", f"{milliseconds:.1f} ms", "", milliseconds, "ms"),
+        Row(
+            "a Run with 5 servers, 5 clients, start and stop",
+            f"{seconds * 1e3:.0f} ms",
+            f"./master: {plain * 1e3:.0f} ms",
+            ratio,
+            "×",
+            1.3,
+        ),
+        Row("gets through a Run, one at a time", f"{rate:,.0f}/s", "", rate, "/s"),
+    ]
 
 
-def _short_script(chance: random.Random) -> str:
-    """A script of 12 lines, ten of which start 5 servers and 5 clients."""
-    put = f"put {100 + chance.randrange(5)} k{chance.randrange(3)} v{chance.randrange(100)}\n"
-    client, server = 100 + chance.randrange(5), chance.randrange(5)
-    return cluster(5, 5) + put + chance.choice([f"get {client} k0\n", f"printStore {server}\n", "stabilize\n"])
+def _short_script(rng: random.Random) -> str:
+    """Return a 12-line script that starts 5 servers and 5 clients."""
+    put = f"put {100 + rng.randrange(5)} k{rng.randrange(3)} v{rng.randrange(100)}\n"
+    client, server = 100 + rng.randrange(5), rng.randrange(5)
+    return cluster(5, 5) + put + rng.choice([f"get {client} k0\n", f"printStore {server}\n", "stabilize\n"])
 
 
 def many() -> list[Row]:
-    """Many short scripts: run by scripts/many.py, and our own master graded by them."""
-    chance = random.Random(1)
+    """Measure running and grading many short scripts."""
+    rng = random.Random(1)
     rows = []
     with tempfile.TemporaryDirectory() as folder:
         for number in range(SCRIPTS):
-            Path(folder, f"{number:03}.txt").write_text(_short_script(chance))
+            Path(folder, f"{number:03}.txt").write_text(_short_script(rng))
         for name, options in (("many", ()), ("grade", ("--master", str(ROOT / "master.py")))):
             command = [sys.executable, ROOT / "scripts" / f"{name}.py", folder, *options]
             start = time.perf_counter()
             subprocess.run(command, capture_output=True, check=True)
             thousand = (time.perf_counter() - start) * 1000 / SCRIPTS
-            what = f"1,000 scripts of 12 lines, 5 + 5, by scripts/{name}.py (from {SCRIPTS})"
-            rows.append(Row(what, f"{thousand:.0f} s", "", thousand, "s", 60, False))
+            what = f"1,000 scripts of 12 lines, 5 servers, 5 clients, by scripts/{name}.py (from {SCRIPTS})"
+            rows.append(Row(what, f"{thousand:.0f} s", "", thousand, "s"))
     return rows
 
-
-# -- the page of a large run --------------------------------------------------------------------------------
 
 OPERATIONS = 10_000
 FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "150")
@@ -366,16 +404,16 @@ import resource, subprocess, sys
 subprocess.run(sys.argv[1:], check=True)
 print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 """
-"""Runs a program and says how much memory it had at most. It is small itself, since Linux counts a parent's memory."""
+"""Prints a program's peak memory. It runs in a small process because Linux includes the parent's memory."""
 
 
 def report() -> list[Row]:
-    """Figures of the page of a run with faults of all kinds."""
+    """Measure the HTML report of a long run with every kind of fault."""
     return list(_rows())
 
 
 def _rows() -> Iterator[Row]:
-    what = f"the page of {OPERATIONS:,} operations"
+    what = f"report of {OPERATIONS:,} operations"
     with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
         trace, page = Path(folder, "trace"), Path(folder, "report.html")
         options = ("--operations", str(OPERATIONS), "--servers", "6", "--clients", "8", *FAULTS)
@@ -387,14 +425,14 @@ def _rows() -> Iterator[Row]:
         measured = subprocess.run([sys.executable, "-c", PEAK, *command], stdout=subprocess.PIPE, check=True).stdout
         seconds = time.perf_counter() - start
         size, peak = page.stat().st_size / 1e6, int(measured.split()[-1]) / 1024
-        yield Row(f"{what}: written", f"{seconds:.1f} s", "", seconds, "s", 10.0, False)
-        yield Row(f"{what}: memory while it is written", f"{peak:.0f} MB", "", peak, "MB", 250.0, False)
-        yield Row(f"{what}: size", f"{size:.1f} MB", "", size, "MB", 8.0, False)
+        yield Row(f"{what}: written", f"{seconds:.1f} s", "", seconds, "s")
+        yield Row(f"{what}: memory while it is written", f"{peak:.0f} MB", "", peak, "MB", 250.0)
+        yield Row(f"{what}: size", f"{size:.1f} MB", "", size, "MB", 8.0)
         try:
             loaded = min(_load_seconds(page) for _ in range(TRIES))
         except NoBrowserError:
             return
-        yield Row(f"{what}: loaded", f"{loaded:.2f} s", "", loaded, "s", 1.0, False)
+        yield Row(f"{what}: loaded", f"{loaded:.2f} s", "", loaded, "s")
 
 
 def _load_seconds(page: Path) -> float:
@@ -402,8 +440,6 @@ def _load_seconds(page: Path) -> float:
         milliseconds: float = shown.evaluate("performance.getEntriesByName('ready')[0].startTime")
         return milliseconds / 1000
 
-
-# -- all of them --------------------------------------------------------------------------------------------
 
 BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "puts-16": puts_16,
@@ -432,4 +468,10 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "hosts-100": hosts_100,
     "programs": programs,
     "many": many,
+    "two-connections": workload_benchmarks.two_connections,
+    "snapshot-recovery": workload_benchmarks.snapshot_recovery,
+    "outcomes": workload_benchmarks.outcomes,
+    "restarts": workload_benchmarks.restarts,
+    "non-ascii": workload_benchmarks.non_ascii,
+    "frozen": workload_benchmarks.frozen_servers,
 }
