@@ -1,4 +1,4 @@
-# The same checks as `make check`, with the versions that requirements-dev.txt pins: .venv has them.
+# Runs `make check` with the versions pinned in requirements-dev.txt.
 # Set it up with `pipx run pre-commit install`, or `uvx pre-commit install`.
 repos:
   - repo: local

@@ -1,1 +1,1 @@
-"""What the master does: commands and their effects, who has died, groups, stabilize, the run's own files."""
+"""The master's logic: executing commands, supervising processes and managing a run's files."""

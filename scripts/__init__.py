@@ -1,1 +1,1 @@
-"""Programs for the shell: short files that parse options, call the other folders, and print the results."""
+"""Entry points, which parse options, call the other packages and print the results."""

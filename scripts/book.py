@@ -1,10 +1,7 @@
 #!/usr/bin/env python3
-"""Makes one site of README, docs and lessons, with search and navigation, which opens offline from the file system.
+"""Build the README, docs and lessons into a searchable site that works offline.
 
-    scripts/book.py                book/index.html; needs MkDocs: scripts/requirements-book.txt (`make book`)
-    scripts/book.py -o DIR         elsewhere
-
-The exit status is 1 if anything is wrong in the pages, such as a link or an anchor that leads nowhere.
+Needs MkDocs (`make book` installs it). Exits with status 1 if a link or anchor is broken.
 """
 
 from __future__ import annotations
@@ -31,23 +28,23 @@ from scripts.shared import need, run_main
 
 ROOT = Path(__file__).resolve().parent.parent
 
-USING = ["play", "reference", "semantics", "outcomes", "json", "python", "grading", "trace", "history"]
-WORKING = ["architecture", "protocol", "performance", "reliability"]
-"""The pages of docs/ in two chapters. Those that aren't named here come at the end of the first one."""
+USER_PAGES = ["play", "reference", "semantics", "outcomes", "json", "python", "grading", "trace", "history"]
+DESIGN_PAGES = ["architecture", "protocol", "performance", "reliability"]
+"""The order of the pages in two sections. Unlisted pages go at the end of the first."""
 
 BOOK = ROOT / "docs" / "book"
-LOOKS, STYLE, WORKER = BOOK / "mkdocs.yml", BOOK / "book.css", BOOK / "worker.js"
+CONFIG, STYLE, WORKER = BOOK / "mkdocs.yml", BOOK / "book.css", BOOK / "worker.js"
 SHIM = "https://unpkg.com/iframe-worker/shim"
-"""What Material's plugin for offline pages would fetch in place of `WORKER`."""
+"""The script that Material's offline plugin would download. `WORKER` replaces it."""
 
 LINK = re.compile(r"\]\(([^)#:\s]+)")
 
 
 def main() -> int:
-    """Returns the exit status."""
-    parser = argparse.ArgumentParser(description="Makes one site of README, docs and lessons.")
+    """Return the exit status."""
+    parser = argparse.ArgumentParser(description="Build the documentation site.")
     parser.add_argument(
-        "-o", "--output", type=Path, default=ROOT / "book", metavar="DIR", help="where to (default: book/)"
+        "-o", "--output", type=Path, default=ROOT / "book", metavar="DIR", help="output directory (default: book/)"
     )
     arguments = parser.parse_args()
     need("mkdocs", "requirements-book.txt")
@@ -58,22 +55,22 @@ def main() -> int:
         config = folder / "mkdocs.yml"
         added = {"docs_dir": str(pages), "site_dir": str(arguments.output.absolute()), "nav": navigation()}
         lines = [f"{key}: {json.dumps(value)}\n" for key, value in added.items()]
-        config.write_text(LOOKS.read_text("utf-8") + "".join(lines), "utf-8")
+        config.write_text(CONFIG.read_text("utf-8") + "".join(lines), "utf-8")
         build = [sys.executable, "-I", "-m", "mkdocs", "build", "--strict", "--clean", "-f", str(config)]
-        # (--quiet would count no warnings.) What Material says about its own future is no news of the book's.
+        # Silence only Material's notice about MkDocs 2; --quiet would also disable --strict's warnings.
         variables = {**os.environ, "NO_MKDOCS_2_WARNING": "1"}
         done = subprocess.run(build, env=variables, capture_output=True, text=True, check=False)
     if done.returncode:
-        said = [line for line in done.stderr.splitlines() if not line.startswith("INFO")]
-        print("\n".join(said), file=sys.stderr)
+        errors = [line for line in done.stderr.splitlines() if not line.startswith("INFO")]
+        print("\n".join(errors), file=sys.stderr)
         return 1
-    make_whole(arguments.output)
-    print(f"{arguments.output / 'index.html'} is the book")
+    replace_shim(arguments.output)
+    print(f"Documentation site: {arguments.output / 'index.html'}")
     return 0
 
 
 def gather(pages: Path) -> None:
-    """Copy all pages into a folder, and the files beside them that they link to, each under its own name."""
+    """Copy all pages, and the files that they link to, into a folder."""
     pages.mkdir()
     shutil.copyfile(STYLE, pages / STYLE.name)
     found = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md", *sorted(ROOT.glob("docs/**/*.md"))]
@@ -90,8 +87,8 @@ def gather(pages: Path) -> None:
                 shutil.copyfile(linked, copy)
 
 
-def make_whole(site: Path) -> None:
-    """Have each page load a script of ours where it would fetch one from elsewhere."""
+def replace_shim(site: Path) -> None:
+    """Make every page load our local script instead of `SHIM`."""
     shutil.copyfile(WORKER, site / WORKER.name)
     for page in site.glob("**/*.html"):
         up = "../" * (len(page.relative_to(site).parts) - 1)
@@ -99,14 +96,14 @@ def make_whole(site: Path) -> None:
 
 
 def navigation() -> list[Any]:
-    """The pages in their order, as MkDocs wants them."""
-    others = sorted({path.stem for path in ROOT.glob("docs/*.md")} - {*USING, *WORKING})
+    """Return the `nav` setting for MkDocs."""
+    others = sorted({path.stem for path in ROOT.glob("docs/*.md")} - {*USER_PAGES, *DESIGN_PAGES})
     return [
         {"Daadkvs": "README.md"},
         {"Lessons": [f"docs/lessons/{path.name}" for path in sorted(ROOT.glob("docs/lessons/*.md"))]},
-        {"Using it": [f"docs/{name}.md" for name in USING + others]},
-        {"How it works": [f"docs/{name}.md" for name in WORKING]},
-        {"Changing it": ["CONTRIBUTING.md", "CHANGELOG.md"]},
+        {"User guide": [f"docs/{name}.md" for name in USER_PAGES + others]},
+        {"How it works": [f"docs/{name}.md" for name in DESIGN_PAGES]},
+        {"Development": ["CONTRIBUTING.md", "CHANGELOG.md"]},
     ]
 
 

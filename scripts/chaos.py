@@ -1,19 +1,15 @@
 #!/usr/bin/env python3
-"""Runs random scripts on real processes, which are killed, frozen and woken from outside at random instants.
+"""Run random scripts on real processes while killing, freezing and resuming them at random.
 
-    scripts/chaos.py                        ten minutes, or until something is wrong
-    scripts/chaos.py --kills 200            until this many processes have been killed
-    scripts/chaos.py --seed 7 --rounds 1    one round; its script and its events depend on the seed alone, but the
-                                            instants of the events differ from run to run
-    scripts/chaos.py --hosts                on several hosts, whose workers are killed and whose cables are cut as well
+    scripts/chaos.py                        run for ten minutes, or until a violation
+    scripts/chaos.py --kills 200            run until 200 processes have been killed
+    scripts/chaos.py --seed 7 --rounds 1    repeat a round's script and faults (their timing varies)
+    scripts/chaos.py --hosts                use several hosts, and also kill workers and cut their network
 
-Afterwards everything that was acknowledged must be there, all servers must hold the same, no session may have read an
-older value after a newer one, and no process or file may be left. What is expected follows from the contract alone:
-each value is put only once, so a value that is read names its put. (Jepsen's nemeses do the same.)
-
-A round is one master and some *epochs*; some masters are killed themselves, and another one continues with the same
-data directory. In an epoch, a few hundred commands run while faults happen; then all servers are woken, joined,
-connected and stabilized, and their stores are compared.
+A round consists of several *epochs*. In each, a few hundred commands run under faults; then all servers are restarted,
+reconnected and stabilized. Every acknowledged write must have survived, the stores must be equal, and no session
+guarantee may have been violated. Some rounds also kill the master and continue from its data directory. At the end no
+process or file may be left.
 """
 
 from __future__ import annotations
@@ -39,7 +35,7 @@ from tools.dev.lab import LabError
 
 @contextmanager
 def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
-    """A function that makes a round on the hosts of a new lab."""
+    """Yield a factory for rounds that run on the hosts of a new lab."""
     need("distributed", "requirements-cluster.txt")
     from tools.dev.lab_cluster import ClusterRound, cluster_in_a_lab
 
@@ -47,14 +43,14 @@ def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
         with cluster_in_a_lab(["alpha", "beta", "gamma"]) as cluster:
             yield lambda seed: ClusterRound(seed, cluster)
     except LabError as error:
-        sys.exit(f"error: hosts can't be had here: {error}")
+        sys.exit(f"error: can't create virtual hosts: {error}")
 
 
 def main() -> int:
-    """Returns the exit status: 1 for a violation."""
+    """Return the exit status: 1 for a violation."""
     parser = argparse.ArgumentParser(
-        description="Runs random scripts on real processes, which are killed, frozen and woken at random instants.",
-        epilog="The seed decides the scripts and the events, but the instants of the events differ from run to run.",
+        description="Run random scripts on real processes while killing, freezing and resuming them at random.",
+        epilog="The seed determines the scripts and the faults, but not their timing.",
     )
     parser.add_argument(
         "--seed", type=at_least(0), default=0, metavar="N", help="the seed of the first round (default: %(default)s)"
@@ -63,17 +59,17 @@ def main() -> int:
         "--minutes",
         type=minutes,
         metavar="M",
-        help="end after this time (default: 10, unless another limit is given)",
+        help="stop after this time (default: 10, unless another limit is given)",
         dest="seconds",
     )
-    parser.add_argument("--kills", type=at_least(1), metavar="N", help="end when this many processes have been killed")
+    parser.add_argument("--kills", type=at_least(1), metavar="N", help="stop when this many processes have been killed")
     parser.add_argument(
         "--hosts",
         action="store_true",
-        help="with servers and clients on three hosts, whose workers are killed and whose cables are cut as well "
-        "(only as root, or where user namespaces are allowed; needs scripts/requirements-cluster.txt)",
+        help="use three virtual hosts, and also kill their workers and cut their network "
+        "(needs root or user namespaces, and scripts/requirements-cluster.txt)",
     )
-    parser.add_argument("--rounds", type=at_least(1), metavar="N", help="end after this many rounds")
+    parser.add_argument("--rounds", type=at_least(1), metavar="N", help="stop after this many rounds")
     options = parser.parse_args()
     endless = float("inf")
     seconds = options.seconds or (endless if options.kills or options.rounds else 600.0)

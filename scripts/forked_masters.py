@@ -1,10 +1,7 @@
-"""Masters that start warm: forked from a process that has everything imported, instead of started by an interpreter.
+"""Run masters in parallel by forking a process that has already imported everything.
 
-May live here: being such a master; many of them at a time, with their time limit and their end. May not: which scripts
-are run, and what is said about them (scripts/many.py).
-
-Most of a short run is the start of Python and the import of RPyC, so a warm start takes less time. Such a run has a run
-directory, a spawner and servers of its own, like any other, and shares nothing with others but unchanged memory.
+Starting Python and importing RPyC take most of a short run. A forked master skips both, but still has its own run
+directory, fork server and servers.
 """
 
 from __future__ import annotations
@@ -24,14 +21,14 @@ from control.hosts import load_roles
 
 
 def get_ready() -> None:
-    """Import what a run imports, also in the processes that it starts."""
+    """Preload the modules that a master and its child processes need."""
     import control.cluster  # noqa: F401
 
     load_roles()
 
 
 def be_master(options: Sequence[str]) -> NoReturn:
-    """Be a master that was called with these options, in a process that was forked for it and has its streams open."""
+    """Run a master with these options in a forked process, then exit."""
     status: object = 2
     try:
         sys.argv = ["master.py", *options]
@@ -42,10 +39,8 @@ def be_master(options: Sequence[str]) -> NoReturn:
         os._exit(status if isinstance(status, int) else 1)
 
 
-# -- many runs at a time ------------------------------------------------------------------------------------
-
 END_TIMEOUT_SECONDS = 5.0
-"""How long a run may take to end after its time limit, before it is killed."""
+"""The grace period between SIGTERM and SIGKILL for a run that has timed out."""
 
 
 class Job(NamedTuple):
@@ -57,17 +52,17 @@ class Job(NamedTuple):
 
 
 class Result(NamedTuple):
-    """How a run has ended."""
+    """The outcome of a run."""
 
     script: Path
     status: int
-    """As a shell has it: 128 + n where signal n has ended the run."""
+    """The exit status, or 128 + n if signal n terminated the run."""
     seconds: float
     timed_out: bool
 
 
 class _Run:
-    """A run under way."""
+    """A run in progress."""
 
     def __init__(self, number: int, job: Job, time_limit: float, be_master: Callable[[], NoReturn]) -> None:
         self.number = number
@@ -75,34 +70,36 @@ class _Run:
         self.started = time.monotonic()
         self.deadline = self.started + time_limit
         self.timed_out = False
-        sys.stdout.flush()  # or the fork would have a copy of what stands in its buffer
-        self.ended, alive = os.pipe()  # which the master alone holds open, so that its end can be read
+        sys.stdout.flush()  # don't duplicate buffered output in the child
+        self.ended, alive = os.pipe()  # reaches end of file when the master exits
         self.pid = os.fork()
         if self.pid == 0:
-            _carry_out(job, be_master)
+            _run_child(job, be_master)
         os.close(alive)
 
     def end(self) -> None:
-        """Have it end, by force where it has been asked before."""
+        """Send SIGTERM, or SIGKILL on the second call."""
         os.kill(self.pid, signal.SIGKILL if self.timed_out else signal.SIGTERM)
         self.timed_out = True
         self.deadline = time.monotonic() + END_TIMEOUT_SECONDS
 
     def result(self) -> Result:
-        """How it has ended; blocks until it has."""
+        """Wait for the run to exit and return its result."""
         status = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
         os.close(self.ended)
         status = status if status >= 0 else 128 - status
         return Result(self.job.script, status, time.monotonic() - self.started, self.timed_out)
 
 
-def run_all(jobs: list[Job], at_a_time: int, time_limit: float, be_master: Callable[[], NoReturn]) -> Iterator[Result]:
-    """Carry out all, and yield their results in the order of the jobs. Those under way end with the iterator.
+def run_all(
+    jobs: list[Job], max_parallel: int, time_limit: float, be_master: Callable[[], NoReturn]
+) -> Iterator[Result]:
+    """Run the jobs and yield their results in order. Closing the iterator stops any that are still running.
 
-    *time_limit*: of each run, in seconds. *be_master*: called in a process that was forked for it, whose standard input
-    is the script. This process must have one thread.
+    *time_limit* is in seconds per run. *be_master* is called in each forked child, with the script on stdin. The
+    calling process must be single-threaded.
     """
-    gc.freeze()  # what is there already stays shared with what is forked
+    gc.freeze()  # keep existing objects in pages that the children share
     waiting = list(enumerate(jobs))[::-1]
     running: dict[int, _Run] = {}
     results: dict[int, Result] = {}
@@ -110,7 +107,7 @@ def run_all(jobs: list[Job], at_a_time: int, time_limit: float, be_master: Calla
     try:
         for number in range(len(jobs)):
             while number not in results:
-                while waiting and len(running) < at_a_time:
+                while waiting and len(running) < max_parallel:
                     run = _Run(*waiting.pop(), time_limit, be_master)
                     running[run.ended] = run
                     poller.register(run.ended, select.POLLIN)
@@ -130,8 +127,8 @@ def run_all(jobs: list[Job], at_a_time: int, time_limit: float, be_master: Calla
             run.result()
 
 
-def _carry_out(job: Job, be_master: Callable[[], NoReturn]) -> NoReturn:
-    """Be a master that carries out the script, in a process that has just been forked."""
+def _run_child(job: Job, be_master: Callable[[], NoReturn]) -> NoReturn:
+    """Redirect the standard streams of a forked child and run the master."""
     try:
         for fd, path, flags in (
             (0, job.script, os.O_RDONLY),

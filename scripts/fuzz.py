@@ -1,15 +1,11 @@
 #!/usr/bin/env python3
-"""Feeds random lines to the master's line reader and parser, and compares what they make of them with the grammar.
+"""Fuzz the script parser against a second implementation of the grammar.
 
-    scripts/fuzz.py                     a million lines, from seed 1
+    scripts/fuzz.py                            a million lines
     scripts/fuzz.py --lines 50000 --seed 7
-    scripts/fuzz.py --coverage --minutes 10
-                                        lines that are chosen by coverage, with atheris
-                                        (pip install -r scripts/requirements-fuzz.txt)
+    scripts/fuzz.py --coverage --minutes 10    coverage-guided (needs scripts/requirements-fuzz.txt)
 
-A line must give a Command, or nothing, or a CommandError; tools/dev/fuzz.py, which states the grammar once more, says
-which of them. The exit status is 1 if the two disagree; then the smallest part of the lines that still fails is
-shown.
+If the two disagree, it prints the shrunk input and exits with status 1.
 """
 
 from __future__ import annotations
@@ -33,27 +29,25 @@ if __name__ == "__main__" and "--coverage" in sys.argv:
     import atheris
 
     with atheris.instrument_imports(include=["control.grammar", "control.script_reader"]):
-        import control.script_reader  # noqa: F401 - which imports control.cluster
+        import control.script_reader  # noqa: F401 - also imports control.grammar
 
 from tools.dev import fuzz
 
 
 def main() -> int:
-    """Returns the exit status: 1 if the master and the contract disagree."""
+    """Return the exit status: 1 if the parsers disagree."""
     parser = argparse.ArgumentParser(
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,  # --coverage is looked for above as it stands
+        allow_abbrev=False,  # the check above needs --coverage spelled out
     )
     parser.add_argument(
         "--lines", type=at_least(1), default=1_000_000, metavar="N", help="how many lines (default: a million)"
     )
-    parser.add_argument("--seed", type=at_least(0), default=1, metavar="N", help="default: %(default)s")
+    parser.add_argument("--seed", type=at_least(0), default=1, metavar="N", help="random seed (default: %(default)s)")
+    parser.add_argument("--minutes", type=minutes, metavar="N", help="time limit", dest="seconds")
     parser.add_argument(
-        "--minutes", type=minutes, metavar="N", help="end after this time at the latest", dest="seconds"
-    )
-    parser.add_argument(
-        "--coverage", action="store_true", help="choose lines by coverage, with atheris; for one minute, or --minutes"
+        "--coverage", action="store_true", help="coverage-guided fuzzing with atheris (default: one minute)"
     )
     arguments = parser.parse_args()
     if arguments.coverage:

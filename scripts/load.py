@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""A long run of puts, gets and topology changes through one master: are all answers right, and does anything grow?
+"""Soak test: check every answer of a long run, and look for leaks.
 
-    scripts/load.py                         1,000,000 operations, 10 servers, 50 clients, then 200 kills and joins
-    scripts/load.py --operations 50000      fewer
+    scripts/load.py                         1,000,000 operations, 10 servers, 50 clients, then 200 restarts
+    scripts/load.py --operations 50000      a shorter run
 
-It prints a table: the memory of the processes, and how many descriptors and threads they have, as the run goes on.
-What each get must print is predicted by tools/dev/oracle.py, which knows nothing of how the store works. Gossip is off.
-The number of keys is bounded, and with it the size of a store; so memory must be bounded as well.
+Prints a table of memory, descriptors and threads over time. The key space is bounded, so these must be too. Gossip is
+off, which lets tools/dev/oracle.py predict each answer exactly.
 """
 
 from __future__ import annotations
@@ -23,10 +22,10 @@ environment.enter(__name__)
 import argparse
 import time
 from collections.abc import Callable
-from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
+from rpc import process_table
 from scripts.shared import at_least, run_main
 from tools.dev.driver import MasterProcess
 from tools.dev.oracle import Oracle, PredictionError
@@ -35,11 +34,11 @@ SERVERS = tuple(range(10))
 CLIENTS = tuple(range(100, 150))
 KEYS = 2_000
 CHUNK_LINES = 1000
-"""How many puts and gets are sent at a time; after them comes a change of the topology."""
+"""The number of puts and gets between two topology changes."""
 
 
 class Usage(NamedTuple):
-    """What the processes of one kind use: memory in MB (the sum, and the largest), descriptors and threads (sums)."""
+    """The resources of one kind of process: total and largest memory in MB, descriptors and threads."""
 
     memory: float
     largest: float
@@ -50,21 +49,21 @@ class Usage(NamedTuple):
 class Load:
     """The run: a master, and an oracle that follows it."""
 
-    def __init__(self, conversation: MasterProcess, seed: int) -> None:
+    def __init__(self, master: MasterProcess, seed: int) -> None:
         self.oracle = Oracle(gossip=False)
-        self._conversation = conversation
-        self._random = Random(seed)
+        self._master = master
+        self._rng = Random(seed)
         self._puts = 0
         self.do([b"joinServer %d" % server for server in SERVERS])
         self.do([b"joinClient %d %d" % (client, SERVERS[client % len(SERVERS)]) for client in CLIENTS])
 
     def do(self, lines: list[bytes]) -> None:
-        """Have the master carry out these commands, and check what it prints. Raises PredictionError."""
-        output = self._conversation.do(b"\n".join(lines))
+        """Execute commands and check their output. Raises PredictionError."""
+        output = self._master.do(b"\n".join(lines))
         self.oracle.answers.extend(output.stdout.splitlines())
         wrong = [number for number, line in enumerate(lines, 1) if self.oracle.step(line)]
         self.oracle.check_end()
-        if self._conversation.numbers != wrong:
+        if self._master.numbers != wrong:
             wrong_lines = [lines[number - 1] for number in wrong[:5]]
             raise PredictionError(f"the errors are {output.errors[:5]}, but the wrong lines are {wrong_lines}")
 
@@ -72,9 +71,9 @@ class Load:
         """Make random puts and gets."""
         lines = []
         for client, key, is_put in zip(
-            self._random.choices(CLIENTS, k=count),
-            self._random.choices(range(KEYS), k=count),
-            self._random.choices((True, False), k=count),
+            self._rng.choices(CLIENTS, k=count),
+            self._rng.choices(range(KEYS), k=count),
+            self._rng.choices((True, False), k=count),
             strict=True,
         ):
             self._puts += is_put
@@ -82,12 +81,12 @@ class Load:
         return lines
 
     def topology(self) -> list[bytes]:
-        """Choose a change: of a link, of a client's connections for a while, or a kill and a revival of a server."""
-        one, other = self._random.sample(SERVERS, 2)
-        client = self._random.choice(CLIENTS)
+        """Return a random link change, client move, server restart or stabilize."""
+        one, other = self._rng.sample(SERVERS, 2)
+        client = self._rng.choice(CLIENTS)
         home = SERVERS[client % len(SERVERS)]
-        away = SERVERS[(client + self._random.randrange(1, len(SERVERS))) % len(SERVERS)]
-        return self._random.choice(
+        away = SERVERS[(client + self._rng.randrange(1, len(SERVERS))) % len(SERVERS)]
+        return self._rng.choice(
             [
                 [b"breakConnection %d %d" % (one, other)],
                 [b"createConnection %d %d" % (one, other)],
@@ -108,19 +107,16 @@ class Load:
 
     def usage(self) -> dict[str, Usage]:
         """Measure what the processes of each kind use now."""
-        pids = {"master": [self._conversation.process.pid]}
-        for name, pid in self._conversation.pids().items():
+        pids = {"master": [self._master.process.pid]}
+        for name, pid in self._master.pids().items():
             pids.setdefault(name.split()[0], []).append(pid)
         return {kind: _usage(found) for kind, found in sorted(pids.items())}
 
 
 def _usage(pids: list[int]) -> Usage:
-    memory, descriptors, threads = [], 0, 0
-    for pid in pids:
-        status = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-        memory.append(int(status["VmRSS"].split()[0]) / 1024)
-        threads += int(status["Threads"])
-        descriptors += len(os.listdir(f"/proc/{pid}/fd"))
+    memory = [process_table.memory(pid) / (1 << 20) for pid in pids]
+    descriptors = sum(map(process_table.descriptors, pids))
+    threads = sum(int(process_table.status(pid)["Threads"]) for pid in pids)
     return Usage(sum(memory), max(memory), descriptors, threads)
 
 
@@ -132,12 +128,12 @@ def row(done: str, usage: dict[str, Usage], kinds: tuple[str, ...] = ("master", 
 
 
 def run(operations: int, cycles: int, seed: int, show: Callable[[str], None] = print) -> list[str]:
-    """Run the load, and *show* the lines of the table. Returns what has grown; raises PredictionError for a wrong answer."""
+    """Run the test and *show* the table. Return the leaks found; raise PredictionError for a wrong answer."""
     show("| operations | master, MB | clients, MB (largest) | servers, MB (largest) | descriptors | threads |")
     show("|---|---|---|---|---|---|")
     wrong = []
-    with MasterProcess("--gossip-interval", "0") as conversation:
-        load = Load(conversation, seed)
+    with MasterProcess("--gossip-interval", "0") as master:
+        load = Load(master, seed)
         # About ten rows; the first tenth of the operations fills the stores and the sessions.
         every = max(CHUNK_LINES, operations // 10)
         memory: list[float] = []
@@ -156,7 +152,7 @@ def run(operations: int, cycles: int, seed: int, show: Callable[[str], None] = p
         load.cycles(cycles)
         after = load.usage()
         show(row("after the cycles", after))
-    show(f"\n{done / seconds:,.0f} operations/s with all checks; {cycles} kills and joins; every answer was right")
+    show(f"\n{done / seconds:,.0f} operations/s with all checks; {cycles} kills and joins; every answer was correct")
     if len(memory) > 4 and memory[-1] > 1.1 * memory[len(memory) // 2] + 1:
         wrong.append(f"the master's memory has grown in the second half: {memory}")
     for kind in before:
@@ -167,15 +163,17 @@ def run(operations: int, cycles: int, seed: int, show: Callable[[str], None] = p
 
 
 def main() -> int:
-    """Returns the exit status: 1 if anything was wrong."""
+    """Return the exit status: 1 for a wrong answer or a leak."""
     parser = argparse.ArgumentParser(
-        description="Checks all answers of a long run of puts and gets, and whether its processes grow."
+        description="Check every answer of a long run, and look for memory, descriptor and thread leaks."
     )
-    parser.add_argument("--operations", type=at_least(1), default=1_000_000, metavar="N", help="default: %(default)s")
+    parser.add_argument(
+        "--operations", type=at_least(1), default=1_000_000, metavar="N", help="puts and gets (default: %(default)s)"
+    )
     parser.add_argument(
         "--cycles", type=at_least(0), default=200, metavar="N", help="kills and joins (default: %(default)s)"
     )
-    parser.add_argument("--seed", type=at_least(0), default=0, metavar="N", help="default: %(default)s")
+    parser.add_argument("--seed", type=at_least(0), default=0, metavar="N", help="random seed (default: %(default)s)")
     options = parser.parse_args()
     try:
         wrong = run(options.operations, options.cycles, options.seed, lambda line: print(line, flush=True))

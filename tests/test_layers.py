@@ -54,7 +54,7 @@ MODULES = {name_of(path): path for path in PRODUCT}
 
 
 def imported_by(path: Path) -> Iterator[str]:
-    """The modules of ours that a file imports: at its top, within functions, or for types only."""
+    """Yield the modules of ours that a file imports, including inside functions and for type checking."""
     for node in ast.walk(ast.parse(source(path))):
         names = []
         if isinstance(node, ast.Import):

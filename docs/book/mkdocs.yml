@@ -1,10 +1,10 @@
-# How the book looks and what is checked in it (MkDocs, Material). scripts/book.py adds where its pages are, and their order.
+# MkDocs settings for the documentation site. scripts/book.py adds the pages and their order.
 site_name: Daadkvs
-site_description: A distributed key-value store that can be taken apart on one machine
-use_directory_urls: false  # links to files, so that the book opens without a server
+site_description: An eventually consistent key-value store that you can take apart on one machine
+use_directory_urls: false  # link to files, so that the site opens without a server
 theme:
   name: material
-  font: false  # those of the system: nothing is fetched
+  font: false  # use system fonts
   features: [navigation.indexes, navigation.sections, navigation.top, navigation.footer, search.highlight, search.suggest]
   palette:
     - media: "(prefers-color-scheme: light)"
@@ -16,7 +16,7 @@ theme:
 extra_css: [book.css]
 plugins:
   - search
-  - offline  # the index of the search is a script, since files can't be fetched from the file system
+  - offline  # embed the search index, since local pages can't fetch it
 markdown_extensions:
   - tables
   - md_in_html

@@ -1,4 +1,4 @@
-"""The transcripts, with everything taken from Python that only Linux has: what is left is what macOS has, too."""
+"""The transcripts pass in a Python without Linux-only APIs, which approximates macOS."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class OtherSystem(Ground):
-    """This machine, as another system has it."""
+    """Runs the master in that Python."""
 
     def __init__(self, directory: Path, python: Path) -> None:
         super().__init__(directory)

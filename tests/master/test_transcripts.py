@@ -8,9 +8,9 @@ A transcript is a script with what it prints:
     + put 5 colour red                  a command that is sent together with the next one
     > colour:red                        what it prints on stdout, a line each
     ! get: client 5 is not running      its errors and warnings, without `error: line 3: `
-    @kill server 3                      a failure from outside: @kill, @stop or @continue a process
-    @await get 5 colour                 a command that is repeated until it prints what stands below it
-    @restart                            end the master, and start one with the same options
+    @kill server 3                      an external fault: @kill, @stop or @continue a process
+    @await get 5 colour                 a command that is repeated until it prints the lines below
+    @restart                            restart the master with the same options
     @damage server-3/log.0              flip a byte in the middle of a file below the data directory; where that is in
                                         the file depends on sizes, so what is reported reads `offset N: damage`
     @remove server-3                    remove a folder below the data directory
@@ -20,7 +20,7 @@ one before is done, unless they are sent together. At the end no process and no 
 
     python -m pytest tests/master/test_transcripts.py --rewrite
 
-writes what was printed into the files, to be read before it is committed.
+updates the files with the actual output. Review the diff before committing it.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     lines = path.read_bytes().split(b"\n")
-    told = Story(lines, Ground(tmp_path / "data")).tell()
+    actual = Story(lines, Ground(tmp_path / "data")).tell()
     if pytestconfig.getoption("--rewrite"):
-        path.write_bytes(b"\n".join(told))
+        path.write_bytes(b"\n".join(actual))
     else:
-        assert told == lines
+        assert actual == lines
 
 
 def test_there_are_transcripts() -> None:

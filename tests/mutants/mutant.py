@@ -8,12 +8,12 @@ SIMULATOR = ("scripts/simulate.py", "--schedules", "4000", "--no-shrink")
 
 
 def pytest_run(*arguments: str) -> tuple[str, ...]:
-    """A run of some tests."""
+    """Return the arguments that run some tests."""
     return ("-m", "pytest", "-x", "--tb=line", "--hypothesis-profile=unshrunk", *arguments)
 
 
 def given_up(which: str, seeds: int) -> tuple[str, ...]:
-    """A run of random scripts whose groups are given up."""
+    """Return the arguments that run random scripts with aborted batches."""
     return pytest_run(
         "tests/master/test_aborted_batches.py", "-k", f"random_scripts and {which}", "--seeds", str(seeds)
     )
@@ -27,7 +27,7 @@ OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "tiny_sc
 
 
 class Mutant(NamedTuple):
-    """A mistake: *right* in *file* becomes *wrong*."""
+    """A deliberate bug: *right* in *file* becomes *wrong*."""
 
     name: str
     file: str

@@ -1,10 +1,8 @@
-"""Deliberate mistakes, each of which the tests must catch: a checker that catches nothing proves nothing.
+"""Mutation tests: every deliberate bug must be caught.
 
-Each mutant is one small change to one file, as somebody might make it. It is applied to a copy of the project, and
-what should catch it is run there: the simulator, or a test. The simulator must name a promise that was broken; that
-the code falls over is not enough. For each that the simulator catches, the smallest schedule that shows it stands in
-tests/schedules/, as it was shrunk: a story of a few steps in which the mistake breaks a promise. It must still do so.
-With --search, the simulator must also find the mistake again among a few thousand random schedules.
+Each mutant changes one line in a copy of the project, where a test or the simulator must then fail. The simulator has
+to report a violated invariant; a crash doesn't count. It replays the mutant's shrunk schedule from tests/schedules/,
+and with --search it must also find the bug among a few thousand random schedules.
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ MUTANTS = [*replication.MUTANTS, *runtime.MUTANTS, *explanations.MUTANTS, *check
 
 
 def copy(folder: Path) -> None:
-    """A copy of the project, without its documents and tools; but with what Python has compiled, and when."""
+    """Copy the source and the tests, including compiled files and their timestamps."""
     for pattern in PARTS:
         for path in ROOT.glob(pattern):
             if path.is_dir():
@@ -41,7 +39,7 @@ def copy(folder: Path) -> None:
 
 
 def link(path: str, to: str) -> None:
-    """Have a file in a second place. Whoever writes it anew there must remove it first."""
+    """Hard-link a file if possible. Unlink the copy before changing it."""
     try:
         os.link(path, to)
     except OSError:  # another file system
@@ -49,7 +47,7 @@ def link(path: str, to: str) -> None:
 
 
 def run(folder: Path, catcher: tuple[str, ...]) -> subprocess.CompletedProcess[str]:
-    environment = os.environ | {"DAADKVS_PATIENCE": "15"}  # with a mistake, what is awaited may never come
+    environment = os.environ | {"DAADKVS_PATIENCE": "15"}  # a mutant may hang
     command = [sys.executable, *catcher]
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
 
@@ -57,13 +55,13 @@ def run(folder: Path, catcher: tuple[str, ...]) -> subprocess.CompletedProcess[s
 @pytest.mark.parametrize(
     "mutant",
     [
-        # A schedule for the simulator catches a mistake in a second, and any other catcher takes longer.
+        # Replaying a schedule takes a second; running a test takes longer.
         pytest.param(mutant, marks=() if mutant.catcher is SIMULATOR else pytest.mark.long)
         for mutant in MUTANTS
     ],
     ids=lambda mutant: mutant.name.replace(" ", "-"),
 )
-def test_a_deliberate_mistake_is_caught(mutant: Mutant, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_mutant_is_caught(mutant: Mutant, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     make(mutant, tmp_path)
     if mutant.catcher is not SIMULATOR or request.config.getoption("--search"):
         assert_catches(tmp_path, mutant.catcher)
@@ -77,13 +75,13 @@ def test_a_deliberate_mistake_is_caught(mutant: Mutant, tmp_path: Path, request:
 @pytest.mark.parametrize(
     "mutant", [mutant for mutant in MUTANTS if mutant.differential], ids=lambda mutant: mutant.name.replace(" ", "-")
 )
-def test_a_mistake_about_groups_is_caught_by_random_scripts_as_well(mutant: Mutant, tmp_path: Path) -> None:
+def test_random_scripts_catch_batch_mutants(mutant: Mutant, tmp_path: Path) -> None:
     make(mutant, tmp_path)
     assert_catches(tmp_path, mutant.differential)
 
 
 def make(mutant: Mutant, folder: Path) -> None:
-    """A copy of the project, with the mistake."""
+    """Copy the project and apply the mutant."""
     copy(folder)
     file = folder / mutant.file
     text = file.read_text()
@@ -99,17 +97,17 @@ def assert_catches(folder: Path, catcher: tuple[str, ...]) -> None:
 
 
 def schedule_of(mutant: Mutant) -> Path:
-    """The smallest schedule that shows a mistake."""
+    """Return the path of the mutant's shrunk schedule."""
     return SCHEDULES / (re.sub("[^a-z0-9]+", "-", mutant.name) + ".txt")
 
 
-def test_each_schedule_is_that_of_a_mistake() -> None:
+def test_every_schedule_has_a_mutant() -> None:
     assert sorted(SCHEDULES.iterdir()) == sorted(schedule_of(m) for m in MUTANTS if m.catcher is SIMULATOR)
 
 
 @pytest.mark.long
-def test_a_copy_without_a_mistake_passes(tmp_path: Path) -> None:
-    """(All of the catchers pass in the project itself: they are part of its tests.)"""
+def test_unmodified_copy_passes(tmp_path: Path) -> None:
+    """Otherwise a broken copy would appear to catch every mutant."""
     copy(tmp_path)
     for catcher in (("scripts/simulate.py", "--schedules", "100"), pytest_run("tests/test_router.py")):
         done = run(tmp_path, catcher)

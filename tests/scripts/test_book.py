@@ -1,4 +1,4 @@
-"""The book that `make book` makes, in a real browser, offline and from the file system."""
+"""The documentation site, opened offline from the file system in a real browser."""
 
 from __future__ import annotations
 
@@ -34,29 +34,29 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def page(chromium: Any, site: Path) -> Iterator[Any]:
-    """The book's first page, offline; a request that leaves the book is a failure, and so is an error."""
+    """Open the front page offline. Any external request or script error fails the test."""
     context = chromium.new_context(offline=True)
     opened = context.new_page()
     opened.set_default_timeout(20_000)
-    complaints: list[str] = []
-    opened.on("pageerror", lambda error: complaints.append(str(error)))
+    errors: list[str] = []
+    opened.on("pageerror", lambda error: errors.append(str(error)))
     opened.on(
         "request",
-        lambda request: None if request.url.startswith(("blob:", site.as_uri())) else complaints.append(request.url),
+        lambda request: None if request.url.startswith(("blob:", site.as_uri())) else errors.append(request.url),
     )
     opened.goto((site / "index.html").as_uri())
     yield opened
-    assert complaints == []
+    assert errors == []
     context.close()
 
 
-def test_all_pages_are_in_it(site: Path) -> None:
+def test_has_all_pages(site: Path) -> None:
     pages = [*ROOT.glob("docs/**/*.md"), ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
     for source in pages:
         assert (site / source.relative_to(ROOT)).with_suffix(".html").exists(), source
 
 
-def test_nothing_is_fetched_from_elsewhere(site: Path) -> None:
+def test_loads_no_external_resources(site: Path) -> None:
     for path in site.glob("**/*.html"):
         fetched = re.findall(
             r"<(?:script|img|link|iframe)\b[^>]*?\b(?:src|href)=[\"']?(https?:[^\"' >]+)", path.read_text()
@@ -65,12 +65,12 @@ def test_nothing_is_fetched_from_elsewhere(site: Path) -> None:
 
 
 @pytest.mark.long
-def test_it_is_searched_offline(page: Any) -> None:
+def test_offline_search(page: Any) -> None:
     page.locator("[data-md-component=search-query]").press_sequentially("hybrid logical clock")
     page.wait_for_selector(".md-search-result__item a[href*='protocol.html']")
 
 
-def test_one_gets_from_page_to_page_and_answers_are_folded(page: Any) -> None:
+def test_navigation_and_folded_answers(page: Any) -> None:
     page.click("nav >> text=Session guarantees")
     page.wait_for_selector("h1:has-text('Session guarantees')")
     answer = page.locator("details:has-text('password:ERR_DEP')").first
@@ -80,7 +80,7 @@ def test_one_gets_from_page_to_page_and_answers_are_folded(page: Any) -> None:
     assert page.locator("img").first.evaluate("image => image.naturalWidth") > 0
 
 
-def test_a_link_that_leads_nowhere_is_an_error(
+def test_broken_links_fail_the_build(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     gather = book.gather
@@ -94,5 +94,5 @@ def test_a_link_that_leads_nowhere_is_an_error(
     monkeypatch.setattr(book, "gather", gather_and_spoil)
     monkeypatch.setattr(sys, "argv", ["book.py", "-o", str(tmp_path / "site")])
     assert book.main() == 1
-    told = capsys.readouterr().err
-    assert [link for link in links if f"'{link}'" not in told] == []
+    stderr = capsys.readouterr().err
+    assert [link for link in links if f"'{link}'" not in stderr] == []

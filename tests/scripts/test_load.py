@@ -1,4 +1,4 @@
-"""A short form of scripts/load.py: nothing grows, and nothing is left of killed servers."""
+"""A short run of scripts/load.py."""
 
 from __future__ import annotations
 
@@ -9,5 +9,5 @@ from scripts.load import run
 pytestmark = pytest.mark.long
 
 
-def test_two_hundred_kills_and_joins_leave_no_descriptor_and_no_thread() -> None:
+def test_restarts_leak_nothing() -> None:
     assert run(operations=20_000, cycles=200, seed=1) == []

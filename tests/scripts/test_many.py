@@ -1,4 +1,4 @@
-"""scripts/many.py: many scripts, each in a run of its own."""
+"""scripts/many.py runs each script in its own cluster."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def folder(tmp_path: Path) -> Path:
     return made
 
 
-def test_each_script_has_a_run_of_its_own_that_prints_what_a_master_prints(folder: Path, tmp_path: Path) -> None:
+def test_output_matches_a_plain_master(folder: Path, tmp_path: Path) -> None:
     done = many(folder, "-o", tmp_path / "answers", "--jobs", "3")
     assert (done.returncode, done.stderr) == (1, "")
     lines = [re.sub(", [0-9.]+ s$", "", line) for line in done.stdout.splitlines()]
@@ -47,7 +47,7 @@ def test_each_script_has_a_run_of_its_own_that_prints_what_a_master_prints(folde
         assert (tmp_path / "answers" / f"{name}.err").read_text() == alone.stderr
 
 
-def test_options_behind_two_dashes_are_those_of_each_run(folder: Path, tmp_path: Path) -> None:
+def test_master_options_are_passed_on(folder: Path, tmp_path: Path) -> None:
     done = many("--json", "-o", tmp_path, folder / "answers.txt", "--", "--show")
     (result,) = map(json.loads, done.stdout.splitlines())
     assert {**result, "seconds": 0} == {
@@ -56,15 +56,15 @@ def test_options_behind_two_dashes_are_those_of_each_run(folder: Path, tmp_path:
     assert (tmp_path / "answers.out").read_text().startswith("> joinServer 0\n")
 
 
-def test_a_run_that_takes_too_long_is_ended_and_the_others_are_not(folder: Path, tmp_path: Path) -> None:
+def test_timeout_stops_only_the_slow_run(folder: Path, tmp_path: Path) -> None:
     (folder / "long.txt").write_text(UP + "put 5 k v\nget 5 k\n" * 1_000_000)
     done = many(folder, "--time-limit", "1", "--jobs", "2", "--", "--no-pipeline")
-    (ended,) = [line for line in done.stdout.splitlines() if "too long" in line]
-    assert ended.startswith(f"{folder}/long.txt: ended, since it took too long")
+    (ended,) = [line for line in done.stdout.splitlines() if "timed out" in line]
+    assert ended.startswith(f"{folder}/long.txt: timed out")
     assert len(done.stdout.splitlines()) == len(SCRIPTS) + 1
 
 
-def test_an_interrupt_ends_all_runs(folder: Path) -> None:
+def test_ctrl_c_stops_all_runs(folder: Path) -> None:
     (folder / "long.txt").write_text(UP + "put 5 k v\nget 5 k\n" * 1_000_000)
     process = subprocess.Popen([*MANY, folder / "long.txt", "--", "--no-pipeline"], stderr=subprocess.PIPE, text=True)
     children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
@@ -81,10 +81,10 @@ def test_an_interrupt_ends_all_runs(folder: Path) -> None:
     ("arguments", "why"),
     [
         (["missing.txt"], "missing.txt: No such file or directory"),
-        (["."], ".: no *.txt is in there"),
+        (["."], ".: contains no *.txt files"),
         (["a.txt", "--", "--gossip-interval", "x"], "argument --gossip-interval: not a number of seconds"),
-        (["a.txt", "--", "--data-dir", "d"], "--data-dir, --history and --trace can't be the same for many runs"),
-        (["-o", "out", "a.txt", "b/a.txt"], "b/a.txt: what it prints would go where that of a.txt goes"),
+        (["a.txt", "--", "--data-dir", "d"], "--data-dir, --history and --trace can't be shared by several runs"),
+        (["-o", "out", "a.txt", "b/a.txt"], "b/a.txt: its output would overwrite the output of a.txt"),
     ],
 )  # fmt: skip
 def test_wrong_options(arguments: list[str], why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

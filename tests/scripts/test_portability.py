@@ -1,4 +1,4 @@
-"""The tools run with a Python that lacks what only Linux has, or say in one line that they need Linux."""
+"""The scripts work without Linux-only APIs, or report that they need Linux."""
 
 from __future__ import annotations
 

@@ -1,11 +1,9 @@
-"""A Python that lacks what only Linux has, and some builds of Python for Linux lack as well.
+"""A virtual environment whose Python has no Linux-only APIs, to approximate macOS and minimal Linux builds.
 
-`environment` makes a virtual environment whose Python is so, with the packages of this one; whatever it runs is a
-program on another system, as far as Linux can be one. What a program asks of /proc by `os.stat` and `os.readlink` is
-still answered.
+/proc can be hidden from `open` and directory listings, but not from `os.stat` and `os.readlink`.
 """
 
-# The environment's Python imports a copy of this file when it starts: nothing but Python itself can be used here.
+# That Python imports a copy of this file at start-up, so use only the standard library here.
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ import venv
 from pathlib import Path
 from types import ModuleType
 
-LACKING: dict[ModuleType, tuple[str, ...]] = {
+LINUX_ONLY: dict[ModuleType, tuple[str, ...]] = {
     os: (
         *("pidfd_open", "memfd_create", "eventfd", "pipe2", "splice", "copy_file_range", "fdatasync", "getrandom"),
         *("posix_fadvise", "posix_fallocate", "sched_getaffinity", "sched_setaffinity", "setns", "unshare"),
@@ -30,27 +28,24 @@ LACKING: dict[ModuleType, tuple[str, ...]] = {
     signal: ("pidfd_send_signal", "sigtimedwait", "sigwaitinfo"),
     socket: ("SO_PEERCRED", "SOCK_SEQPACKET", "SOCK_CLOEXEC", "SOCK_NONBLOCK"),
 }
-"""What macOS lacks, by module."""
+"""The APIs that macOS doesn't have, by module."""
 
 
 def environment(folder: Path, hides_proc: bool = True) -> Path:
-    """Make such a virtual environment in *folder*; returns its Python.
-
-    *hides_proc*: False for a Python on Linux that was built without those functions.
-    """
+    """Create the environment in *folder* and return its Python. Pass hides_proc=False for a minimal Linux build."""
     venv.create(folder, symlinks=True)
     paths = {"base": str(folder), "platbase": str(folder)}
     packages = Path(sysconfig.get_path("purelib", "venv", paths))
     shutil.copy(__file__, packages)
     ours = dict.fromkeys(sysconfig.get_path(kind) for kind in ("purelib", "platlib"))
-    begin = f"import elsewhere; elsewhere.take_away({hides_proc})"
+    begin = f"import elsewhere; elsewhere.remove_linux_apis({hides_proc})"
     (packages / "elsewhere.pth").write_text("\n".join([*ours, begin, ""]))
     return folder / "bin" / "python"
 
 
-def take_away(hides_proc: bool) -> None:
-    """Take from this process what other systems lack."""
-    for module, names in LACKING.items():
+def remove_linux_apis(hides_proc: bool) -> None:
+    """Remove the Linux-only APIs from this process."""
+    for module, names in LINUX_ONLY.items():
         for name in names:
             if hasattr(module, name):
                 delattr(module, name)

@@ -1,4 +1,4 @@
-"""What a program reads from `master.py --json`: objects, and what plain output and errors would be of them."""
+"""Parse the output of `master.py --json`, and derive the equivalent plain output."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _VALIDATOR = jsonschema.Draft202012Validator(SCHEMA)
 
 
 def objects_of(output: bytes) -> list[dict[str, Any]]:
-    """The objects, each of which is as the schema says."""
+    """Parse the objects and validate each against the schema."""
     output.decode("ascii")
     lines = output.split(b"\n")
     assert lines.pop() == b""
@@ -26,7 +26,7 @@ def objects_of(output: bytes) -> list[dict[str, Any]]:
 
 
 def commands_of(objects: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Those that answer a line."""
+    """Return the objects that answer a script line."""
     return [found for found in objects if found["type"] in ("ok", "error", "uncertain", "skipped") and "line" in found]
 
 
@@ -35,7 +35,7 @@ def spelled(text: str) -> bytes:
 
 
 def stdout_of(objects: list[dict[str, Any]]) -> bytes:
-    """What a plain run would have printed."""
+    """Return the stdout of the equivalent plain run."""
     printed = b""
     for found in objects:
         if found.get("f") == "get" and found["type"] == "ok":
@@ -46,7 +46,7 @@ def stdout_of(objects: list[dict[str, Any]]) -> bytes:
 
 
 def errors_of(objects: list[dict[str, Any]]) -> list[str]:
-    """The errors and warnings that a plain run would have written to stderr, without the places of events."""
+    """Return the stderr lines of the equivalent plain run, without the locations of events."""
     lines = []
     for found in objects:
         if found["type"] in ("error", "uncertain"):

@@ -29,6 +29,6 @@ FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30",
 
 
 def generated(*options: str) -> str:
-    """A random script that scripts/generate.py writes with these options."""
+    """Return the script that scripts/generate.py writes with these options."""
     command = [sys.executable, str(ROOT / "scripts" / "generate.py"), *options]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout

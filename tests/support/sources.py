@@ -1,4 +1,4 @@
-"""The product's own files, for tests that need another checkout, or a changed one."""
+"""Copies of the source tree, for tests that need a second or a modified checkout."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 
 
 def copy_sources(folder: Path) -> None:
-    """Copy all modules of the product into a folder, with what stands beside them."""
+    """Copy all modules and their data files into a folder."""
     for source in ROOT.glob("*.py"):
         shutil.copy2(source, folder)
     for name in FOLDERS:

@@ -1,7 +1,4 @@
-"""Telling a transcript: its commands are given to a real master, and its lines come back with what was printed.
-
-May live here: what each line of a transcript does. May not: which transcripts there are, and what is asserted of them.
-"""
+"""Run a transcript against a real master. tests/master/test_transcripts.py describes the format."""
 
 from __future__ import annotations
 
@@ -20,12 +17,12 @@ def is_printed(line: bytes) -> bool:
 
 
 def is_idle(line: bytes) -> bool:
-    """Whether it is empty or a comment: such lines start no master, so that they may stand above @options."""
+    """Return whether a line is blank or a comment. Those don't start the master, so they may precede @options."""
     return not line.strip() or line.strip().startswith(b"#")
 
 
 class Ground:
-    """Where a transcript is told: on this machine, with its stores in *directory*."""
+    """Where a transcript runs: on this machine, with its stores in *directory*."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -35,7 +32,7 @@ class Ground:
         return MasterProcess(*options)
 
     def find(self, name: str) -> Path:
-        """Where a file or folder below the directory is."""
+        """Return the path of a file in the data directory."""
         return self.directory / name
 
 
@@ -46,21 +43,21 @@ class Story:
         self._lines = lines
         self._ground = ground
         self._options = ["--gossip-interval", "0"]
-        self._conversation: MasterProcess | None = None
+        self._master: MasterProcess | None = None
         self._waiting = b""  # commands to be sent with the next one
 
     def tell(self) -> list[bytes]:
         """Run the transcript; returns its lines with the actual output in place of the expected output."""
-        told: list[bytes] = []
+        actual: list[bytes] = []
         try:
             for number, line in enumerate(self._lines):
                 if not is_printed(line):
-                    told += [line, *self._step(line, self._expected_below(number))]
+                    actual += [line, *self._step(line, self._expected_below(number))]
             self._stop()
         finally:
-            if self._conversation is not None:
-                self._conversation.process.kill()
-        return told
+            if self._master is not None:
+                self._master.process.kill()
+        return actual
 
     def _expected_below(self, number: int) -> list[bytes]:
         expected = []
@@ -73,7 +70,7 @@ class Story:
     def _step(self, line: bytes, expected: list[bytes]) -> list[bytes]:
         word, *rest = line.decode("utf-8", "surrogateescape").split(" ")
         if word == "@options":
-            assert self._conversation is None, "@options stands above the commands"
+            assert self._master is None, "@options must precede the commands"
             self._options = [option.replace("{data}", str(self._ground.directory)) for option in rest]
         elif word in SIGNALS:
             self._running().signal(" ".join(rest), SIGNALS[word])
@@ -88,7 +85,7 @@ class Story:
             path.write_bytes(data)
         elif word == "@remove":
             shutil.rmtree(self._ground.find(rest[0]))
-        elif self._conversation is not None or not is_idle(line):
+        elif self._master is not None or not is_idle(line):
             return self._printed(line)
         return []
 
@@ -99,8 +96,8 @@ class Story:
         output = self._running().do(self._waiting + line)
         self._waiting = b""
         where = str(self._ground.directory).encode()
-        told = [error.encode("utf-8", "surrogateescape").replace(where, b"{data}") for error in output.errors]
-        errors = [b"! " + re.sub(rb"offset \d+: [^;]*", b"offset N: damage", error) for error in told]
+        actual = [error.encode("utf-8", "surrogateescape").replace(where, b"{data}") for error in output.errors]
+        errors = [b"! " + re.sub(rb"offset \d+: [^;]*", b"offset N: damage", error) for error in actual]
         return errors + [b"> " + printed for printed in output.stdout.split(b"\n")[:-1]]
 
     def _await(self, line: bytes, expected: list[bytes]) -> list[bytes]:
@@ -114,12 +111,12 @@ class Story:
         return printed
 
     def _running(self) -> MasterProcess:
-        if self._conversation is None:
-            self._conversation = self._ground.start(self._options)
-        return self._conversation
+        if self._master is None:
+            self._master = self._ground.start(self._options)
+        return self._master
 
     def _stop(self) -> None:
-        with self._running() as conversation:
-            conversation.do()  # the mark is an error of its own, so the status is always 1
-            assert conversation.end() == 1
-        self._conversation = None
+        with self._running() as master:
+            master.do()  # the mark is an error of its own, so the status is always 1
+            assert master.end() == 1
+        self._master = None

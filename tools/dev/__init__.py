@@ -1,1 +1,1 @@
-"""What who works on Daadkvs needs: benchmarks, chaos, a lab of hosts, the lessons. It is in no wheel."""
+"""Developer tools: benchmarks, chaos tests, fuzzing, a lab of virtual hosts and the lesson pages. Not installed."""

@@ -1,10 +1,4 @@
-"""Random scripts on a real cluster whose processes are killed and frozen, and what it may answer by the contract alone.
-
-May live here: the scripts, when there are faults and when there is peace, what is done to processes, and which answers
-and errors are possible. May not: several hosts (lab_cluster.py).
-
-Each value is put once, so a value that is read names its put.
-"""
+"""Chaos tests: run random scripts on a real cluster while a nemesis kills and freezes its processes."""
 
 from __future__ import annotations
 
@@ -24,13 +18,13 @@ from typing import NamedTuple
 from rpc import tracing
 from tools.dev.driver import MasterProcess, Output, processes, run_directory, states, wait_until
 
-# -- killing, freezing and waking processes (Jepsen calls who does it a nemesis) ----------------------------
-
 TIMEOUT_SECONDS = 1.0
 
 FREEZES_SECONDS = {0.01: 6, 0.05: 6, 0.2: 6, 0.4: 3, 0.6 * TIMEOUT_SECONDS: 4, 1.6 * TIMEOUT_SECONDS: 1}
-"""How long processes are frozen, with weights. Some are frozen for more than half a timeout, after which a server goes
-on without a client, and some until they are taken for dead."""
+"""Freeze durations and their weights.
+
+After half a timeout a server stops waiting for a client; after a whole one the process is considered dead.
+"""
 
 EVENTS_PER_SECOND = 25
 CALM_EVENTS_PER_SECOND = 8
@@ -40,7 +34,7 @@ class Nemesis:
     """Kills, freezes and wakes processes of a run at random instants until `stop` is called."""
 
     def __init__(self, conversation: MasterProcess, random: Random, log: list[str], calm: bool) -> None:
-        """*calm*: act rarely, and mostly freeze clients."""
+        """Start injecting faults. A *calm* nemesis acts rarely and mostly freezes clients."""
         self.kills: Counter[str] = Counter()
         self._conversation = conversation
         self._random = random
@@ -52,7 +46,7 @@ class Nemesis:
         self._thread.start()
 
     def stop(self) -> None:
-        """End the thread, and wake every process that is frozen."""
+        """Stop injecting faults and resume all frozen processes."""
         self._over.set()
         self._thread.join()
         self._wake(float("inf"))
@@ -64,7 +58,7 @@ class Nemesis:
             self._act(weights)
 
     def _act(self, weights: tuple[int, int, int]) -> None:
-        """Hit a process. *weights*: how often those of servers, watchdogs and clients are chosen."""
+        """Kill or freeze a random process. *weights* are for servers, watchdogs and clients."""
         found = self._conversation.pids()
         (kind,) = self._random.choices(("server", "watchdog", "client"), weights)
         victims = sorted(name for name in found if name.startswith(kind))
@@ -92,14 +86,12 @@ class Nemesis:
 
 
 def wake(pid: int) -> None:
-    """Wake a process, which may be frozen, or gone."""
+    """Resume a process, if it still exists."""
     try:
         os.kill(pid, signal.SIGCONT)
     except ProcessLookupError:
         pass
 
-
-# -- rounds -------------------------------------------------------------------------------------------------
 
 SERVERS = (0, 1, 2, 3, 4)
 CLIENTS = tuple(range(10, 20))
@@ -116,42 +108,42 @@ WEIGHTS = {
     "killServer": 1,
     "stabilize": 0.5,
 }
-"""How often each command comes in an epoch with many faults."""
+"""Command weights in an epoch with many faults."""
 
 CALM_WEIGHTS = {"put": 40, "get": 30, "joinServer": 2, "joinClient": 0.3, "createConnection": 0.3, "stabilize": 0.5}
-"""How often each command comes in a calm epoch, where many puts and gets are under way together."""
+"""Command weights in a calm epoch, which produces long batches."""
 
 BURST = 0.01
-"""How often a large value is put, and then read by many clients, in place of a single put or get."""
+"""The probability that a put or get is replaced by a large put that many clients then read."""
 
 SIZES = {(1, 1): 80, (1, 1000): 10, (1000, 10_000): 8, (10_000, 100_000): 2}
-"""(smallest, largest) size of a value -> how often values have such a size."""
+"""Ranges of value sizes and their weights."""
 
 BATCH_LIMITS = (None, None, 0, 300, 20_000, 200_000)
-"""With how many bytes a group may answer until it is given up; None for the default."""
+"""The answer size, in bytes, at which a batch is aborted; None for the default."""
 
 
-class Plan(NamedTuple):
+class RoundOptions(NamedTuple):
     """The options of a round."""
 
     gossip: str
     pipeline: bool
     keep: bool
-    """Whether the stores are kept, so that the master may be killed as well."""
+    """Whether the stores are persisted, so that the master can be killed too."""
     limit: int | None
     traced: bool
-    """Whether there is a trace, from which the groups that were given up are counted."""
+    """Whether to record a trace, from which aborted batches are counted."""
     delay: str
-    """That of each message between two servers."""
+    """The delay of links between servers."""
 
 
 class Round:
-    """A random script, the faults during it, and the masters that carry it out."""
+    """A random script, its faults, and the masters that execute it."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.random = Random(seed)
-        self.plan = Plan(
+        self.plan = RoundOptions(
             gossip=self.random.choice(("0", "0.002", "0.02", "1")),
             pipeline=self.random.random() < 0.8,
             keep=self.random.random() < 0.4,
@@ -185,7 +177,7 @@ class Round:
                 with self._start() as self._conversation:
                     epochs = self._run_master(epochs)
                 if self.plan.traced:
-                    self.judge.counts["groups given up, in the rounds that were traced"] += tracing.given_up(trace)
+                    self.judge.counts["aborted batches in traced rounds"] += tracing.given_up(trace)
 
     def _make_folder(self, stack: ExitStack) -> str:
         """Make a data directory, which *stack* removes."""
@@ -196,13 +188,13 @@ class Round:
         return MasterProcess(*self._options)
 
     def _nemesis(self, calm: bool) -> Nemesis:
-        """Begin with the faults of an epoch."""
+        """Start injecting an epoch's faults."""
         return Nemesis(self._conversation, self.random, self.log, calm)
 
     def _run_master(self, epochs: int) -> int:
         """Run epochs until none is left, or the master is killed; returns how many are left."""
         self._do(b"joinServer 0\n" + b"".join(b"joinClient %d 0\n" % client for client in CLIENTS))
-        self._make_peace()
+        self._recover()
         while epochs:
             epochs -= 1
             calm = self.random.random() < 0.5
@@ -216,11 +208,11 @@ class Round:
             finally:
                 nemesis.stop()
                 self.kills += nemesis.kills
-            self._make_peace()
+            self._recover()
         return 0
 
     def _kill_master(self) -> None:
-        """Kill the master during a script; how far the script came is then unknown."""
+        """Kill the master in the middle of a script, which makes all of its puts uncertain."""
         script = self._script(200, calm=False)
         self._conversation.send(script)
         threading.Event().wait(self.random.random() / 20)  # so that the kill comes at a random instant
@@ -230,7 +222,7 @@ class Round:
         for line in script.splitlines():
             if line.startswith(b"put"):
                 _, _, key, value = line.split(b" ", 3)
-                self.judge.doubt(key, value)
+                self.judge.mark_uncertain(key, value)
         for client in CLIENTS:
             self.judge.forget(client)
 
@@ -247,26 +239,26 @@ class Round:
     def _do(self, script: bytes) -> None:
         self.log += [f"{time.monotonic():.4f} send {line[:100]!r}" for line in script.splitlines()]
         output = self._conversation.do(script)
-        self._judge(script.splitlines(), output, self._conversation.numbers)
+        self._check(script.splitlines(), output, self._conversation.numbers)
 
-    def _judge(self, lines: list[bytes], output: Output, numbers: list[int]) -> None:
-        """*numbers*: for each error, the line that it is about."""
+    def _check(self, lines: list[bytes], output: Output, numbers: list[int]) -> None:
+        """Check the output of some commands. *numbers* has the line number of each error."""
         errors: dict[int, list[str]] = {}
         for number, error in zip(numbers, output.errors, strict=True):
             if not 1 <= number <= len(lines) + 1:
-                raise ViolationError(f"this error is about no line: {error}")
+                raise ViolationError(f"error without a line: {error}")
             errors.setdefault(number, []).append(error)
         answers = output.stdout.splitlines()
         for number, line in enumerate(lines, 1):
             self.judge.outcome(line, errors.get(number, []), answers)
         if answers:
-            raise ViolationError(f"no command has asked for {answers}")
+            raise ViolationError(f"unexpected output: {answers}")
 
     def _heal(self) -> None:
         """Wait until all processes can be started."""
 
-    def _make_peace(self) -> None:
-        """Start and connect all processes, stabilize, and check that all servers hold the same."""
+    def _recover(self) -> None:
+        """Restart and reconnect everything, stabilize, and check that the stores converged."""
         self._heal()
         # Each server twice, since a joinServer may be the first command to notice a death.
         self._do(b"".join(b"joinServer %d\n" % server for server in (*SERVERS, *SERVERS)))
@@ -274,8 +266,8 @@ class Round:
         self._do(b"".join(b"createConnection %d %d\n" % pair for pair in pairs))
         for client in CLIENTS:
             home = self.random.choice(SERVERS)
-            settled = self.random.random() < 0.7  # it has one connection, so several of its commands may be under way
-            away = [server for server in SERVERS if server != home and settled]
+            single = self.random.random() < 0.7  # a single connection lets its gets be batched
+            away = [server for server in SERVERS if server != home and single]
             moves = [b"breakConnection %d %d\n" % (client, server) for server in away]
             self._do(b"joinClient %d %d\n" % (client, home) + b"".join(moves))
         self._do(b"stabilize\n")
@@ -336,39 +328,37 @@ def run_rounds(
     progress: Callable[[str], None] = lambda _: None,
     make: Callable[[int], Round] = Round,
 ) -> tuple[Counter[str], Counter[str], int]:
-    """Run rounds until one of the three limits is reached; returns kills, counts and the number of rounds.
+    """Run rounds until a limit is reached. Return the kills, the event counts and the number of rounds.
 
-    *progress* is called after each round; *make* makes a round of a seed. Raises what `Round.run` raises, with the
-    round in its notes.
+    *make* creates a round from a seed, and *progress* is called after each one. Exceptions from `Round.run` get notes
+    on how to reproduce them.
     """
     deadline = time.monotonic() + seconds
     killed: Counter[str] = Counter()
     counts: Counter[str] = Counter()
     done = 0
     while done < rounds and killed.total() < kills and time.monotonic() < deadline:
-        this = make(seed + done)
+        current = make(seed + done)
         try:
-            this.run()
+            current.run()
         except Exception as error:
-            fd, file = tempfile.mkstemp(".log", f"daadkvs-chaos-{this.seed}-")
+            fd, file = tempfile.mkstemp(".log", f"daadkvs-chaos-{current.seed}-")
             with open(fd, "w") as log:
-                log.write("\n".join(this.log) + "\n")
-            error.add_note(f"in a round with {this.plan}; what was sent and done, with times in seconds, is in {file}")
-            error.add_note(f"to run a similar round: scripts/chaos.py --seed {this.seed} --rounds 1")
+                log.write("\n".join(current.log) + "\n")
+            error.add_note(f"in a round with {current.plan}; its commands and faults are logged in {file}")
+            error.add_note(f"to run a similar round: scripts/chaos.py --seed {current.seed} --rounds 1")
             raise
-        killed += this.kills
-        counts += this.judge.counts
+        killed += current.kills
+        counts += current.judge.counts
         done += 1
         progress(f"{done} rounds, {killed.total()} kills")
     return killed, counts, done
 
 
-# -- what a cluster may answer ------------------------------------------------------------------------------
-
 NOTICES = re.compile(
     r"\w+: (server|client) (\d+) (died(?: with its host, \S+)?|made no progress for \S+ s, and was killed)"
 )
-"""Errors about other processes, after which the command itself went on."""
+"""Errors that report another process's death. The command itself still runs."""
 
 FAILURES = re.compile(
     r"(put|get): ("
@@ -394,13 +384,13 @@ class ViolationError(Exception):
 
 
 class ChaosChecker:
-    """Knows what was put, acknowledged and seen. Its methods raise Violation if an answer cannot be true."""
+    """Tracks puts and sessions, and raises ViolationError for an impossible answer."""
 
     def __init__(self) -> None:
-        self.last = 0  # put
+        self.last = 0  # the number of the latest put
         self.puts: dict[bytes, tuple[bytes, int]] = {}  # value -> its key, and the number of its put
-        self.acknowledged: dict[bytes, int] = {}  # key -> the last put that certainly stands
-        self.uncertain: dict[bytes, set[int]] = {}  # key -> puts that may stand
+        self.acknowledged: dict[bytes, int] = {}  # key -> the last put that was certainly stored
+        self.uncertain: dict[bytes, set[int]] = {}  # key -> puts that may have been stored
         self.seen: dict[tuple[int, bytes], int] = {}  # (client, key) -> the last put that the client has made or read
         self.counts: Counter[str] = Counter()
 
@@ -410,7 +400,7 @@ class ChaosChecker:
         self.puts[value] = key, self.last
 
     def outcome(self, line: bytes, errors: list[str], answers: list[bytes]) -> None:
-        """Judge a command that is done. *errors*: its own; its answer is taken from *answers*, the rest of stdout."""
+        """Check a finished command, given its *errors*. A get consumes the first of *answers*."""
         failure = self._take_errors(line, errors)
         self.counts["commands"] += 1
         word, *words = line.split(b" ", 3)
@@ -422,7 +412,7 @@ class ChaosChecker:
             self._conclude_get(int(words[0]), words[1], answers.pop(0))
 
     def _take_errors(self, line: bytes, errors: list[str]) -> re.Match[str] | None:
-        """Judge the error lines of a command; returns why it failed, or None."""
+        """Check a command's error lines. Return the reason why it failed, or None."""
         failure = None
         for error in errors:
             notice = NOTICES.fullmatch(error)
@@ -449,12 +439,12 @@ class ChaosChecker:
             self.acknowledged[key] = self.seen[client, key] = number
             self.counts["acknowledged puts"] += 1
         elif failure["uncertain"] or failure["cut"]:
-            self.doubt(key, value)
+            self.mark_uncertain(key, value)
         else:
-            del self.puts[value]  # it was not carried out, so no client may ever read it
+            del self.puts[value]  # it was not executed, so no client may ever read it
 
-    def doubt(self, key: bytes, value: bytes) -> None:
-        """Note that it is unknown whether this put was carried out."""
+    def mark_uncertain(self, key: bytes, value: bytes) -> None:
+        """Record that a put may or may not have been stored."""
         self.uncertain.setdefault(key, set()).add(self.puts[value][1])
         self.counts["uncertain puts"] += 1
 
@@ -479,7 +469,7 @@ class ChaosChecker:
         self.seen[client, key] = number
 
     def stores(self, stores: dict[int, list[bytes]]) -> None:
-        """Judge the stores of all servers, as printStore shows them after these were connected and stabilized."""
+        """Check the printStore output of all servers after they were reconnected and stabilized."""
         first = stores[min(stores)]
         for server, store in stores.items():
             if store != first:

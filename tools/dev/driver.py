@@ -1,10 +1,7 @@
-"""Drives a real master from a test or a program: a whole script of commands at once, or step by step.
+"""Drive a real master from tests and developer tools, and find and signal its processes.
 
-May live here: starting a master, talking to it, and finding and signalling the processes of its run; starting a
-headless browser, and opening pages that must not report any error. May not: what the answers and pages should be.
-
-`run` pipes a script into a master and waits for its end. `MasterProcess` feeds a running master: `do` returns when its
-commands are done, without sleeping. It sends an unknown word after them, and waits for the error about that word.
+`run` pipes in a whole script. `MasterProcess.do` feeds a running master and waits without sleeping: it sends an unknown
+command as a sentinel, and waits for the resulting error.
 """
 
 from __future__ import annotations
@@ -18,19 +15,20 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple, Self
 
 from rpc.process_table import commands, started
-from rpc.process_table import states as states  # for whoever uses this file
+from rpc.process_table import states as states  # re-exported
 
 ROOT = Path(__file__).resolve().parents[2]
 LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "60"))
-"""How long is waited for what is bound to come. A test of a deliberate mistake, where it may not come, sets less."""
+"""The timeout for events that should always happen. Mutation tests lower it."""
 
 
 class Result(NamedTuple):
-    """What a master that has ended left: its output and its exit status."""
+    """The output and exit status of a finished master."""
 
     stdout: bytes
     stderr: str
@@ -42,7 +40,7 @@ class Result(NamedTuple):
 
 
 def command(*options: str) -> list[str]:
-    """The command line of a master."""
+    """Return the command line that starts a master."""
     return [sys.executable, str(ROOT / "master.py"), *options]
 
 
@@ -54,9 +52,9 @@ def run(
     environment: dict[str, str] | None = None,
     prefix: tuple[str, ...] = (),
 ) -> Result:
-    """Pipe a script into a master and wait for its end.
+    """Pipe a script into a master and wait for it to exit.
 
-    *environment*: variables to set besides the inherited ones. *prefix*: a command that becomes the master.
+    *environment* adds variables. *prefix* is a wrapper command that execs the master.
     """
     data = script.encode() if isinstance(script, str) else script
     variables = {**os.environ, **(environment or {})}
@@ -73,7 +71,7 @@ def run(
 
 
 class Output(NamedTuple):
-    """What commands printed: raw stdout, and the error lines without `error: line N: `."""
+    """The output of some commands: raw stdout, and the errors without their `error: line N: ` prefix."""
 
     stdout: bytes
     errors: list[str]
@@ -84,7 +82,7 @@ class Output(NamedTuple):
 
 
 class MasterProcess:
-    """A running master. At the end of its `with` block it is ended, and nothing of it may be left."""
+    """A running master. Leaving the `with` block stops it and asserts that it left nothing behind."""
 
     def __init__(
         self,
@@ -93,7 +91,7 @@ class MasterProcess:
         prefix: tuple[str, ...] = (),
         begin: tuple[str, ...] = (),
     ) -> None:
-        """*prefix*: a command that becomes the master. *begin*: the command that starts it, before the options."""
+        """Start a master. *prefix* is a wrapper that execs it; *begin* replaces `python master.py`."""
         self.process = subprocess.Popen(
             [*prefix, *((*begin, *options) if begin else command(*options))],
             stdin=subprocess.PIPE,
@@ -109,7 +107,7 @@ class MasterProcess:
         self._sent = 0  # lines
         self._printed = bytearray()
         self.numbers: list[int] = []
-        """For each error of the last `do`: its line, counted from 1 for the first one sent; 0 if it names no line."""
+        """The line of each error of the last `do`, relative to its script, or 0 if the error names none."""
         self.run_directory: str | None = None
 
     def _read_errors(self) -> None:
@@ -124,7 +122,7 @@ class MasterProcess:
         self.send_raw(data if data.endswith(b"\n") else data + b"\n")
 
     def send_raw(self, data: bytes) -> None:
-        """Send bytes as they are. Meanwhile read what is printed, or a master that prints much would wait forever."""
+        """Send raw bytes, draining stdout meanwhile so that neither pipe fills up."""
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         self._sent += data.count(b"\n")
@@ -150,7 +148,7 @@ class MasterProcess:
         self.numbers = []
         deadline = time.monotonic() + LIMIT_SECONDS
         while True:
-            self._printed += self._available()  # or a master that prints much would wait forever
+            self._printed += self._available()  # keep the pipe from filling up
             try:
                 line = self._errors.get(timeout=0.02 if self._printed else 0.2)
             except queue.Empty:
@@ -167,18 +165,16 @@ class MasterProcess:
             self.numbers.append(int(match[1]) - before if match[1] else 0)
 
     def _available(self) -> bytes:
-        """Read what is on stdout now."""
+        """Read stdout without blocking."""
         assert self.process.stdout is not None
         fd = self.process.stdout.fileno()
         data = bytearray()
         while select.select([fd], [], [], 0)[0]:
-            piece = os.read(fd, 1 << 20)
-            if not piece:
+            chunk = os.read(fd, 1 << 20)
+            if not chunk:
                 break
-            data += piece
+            data += chunk
         return bytes(data)
-
-    # -- failures from outside -----------------------------------------------------------------------------
 
     def pids(self) -> dict[str, int]:
         """Find the processes of this run: name ("spawner", "watchdog 3", "server 3", "client 5") -> process id."""
@@ -204,13 +200,11 @@ class MasterProcess:
         """Send a signal to one process by its name, and wait until it has taken effect."""
         send_signal(self.pids()[name], signum, name)
 
-    # -- the end -------------------------------------------------------------------------------------------
-
     def end(self) -> int:
         """Close stdin, and return the exit status."""
         assert self.process.stdin is not None
         self.process.stdin.close()
-        self._reader.join(LIMIT_SECONDS)  # first, since `wait` with a limit only looks now and then
+        self._reader.join(LIMIT_SECONDS)  # faster than `wait` with a timeout, which polls
         return self.process.wait(LIMIT_SECONDS)
 
     def __enter__(self) -> Self:
@@ -235,7 +229,7 @@ class MasterProcess:
 
 
 def run_directory(master: int) -> Path | None:
-    """Return the directory of a master's run; None if there is none yet, or none any more."""
+    """Return a master's run directory, or None if it doesn't exist."""
     for owner in Path("/tmp").glob(f"daadkvs-{os.geteuid()}-*/owner"):
         try:
             if owner.parent.lstat().st_uid == os.geteuid() and owner.read_text().split()[:3] == [
@@ -245,7 +239,7 @@ def run_directory(master: int) -> Path | None:
             ]:
                 return owner.parent
         except OSError:
-            pass  # it has just gone
+            pass  # removed in the meantime
     return None
 
 
@@ -260,7 +254,7 @@ def processes(directory: Path) -> dict[str, int]:
 
 
 def state(pid: int) -> str:
-    """Return the letter of the state of a process, as `ps` has it; "x" if it has ended."""
+    """Return a process's state letter as in `ps`, or "x" if it has exited."""
     return states(pid)[:1] or "x"
 
 
@@ -272,17 +266,19 @@ def send_signal(pid: int, signum: int, name: str) -> None:
 
 
 def titles(*pids: int) -> dict[int, str]:
-    """Return process id -> command line, for these processes, or all of this machine, that have not ended."""
+    """Return the command lines of these processes (default: all), by pid."""
     return {pid: " ".join(words).strip() for pid, words in commands(*pids).items() if any(words)}
 
 
-def wait_until(condition: object, what: str, seconds: float = LIMIT_SECONDS, poll_seconds: float = 0.005) -> None:
-    """Poll for something that cannot be awaited, such as the end of a process that is not a child of ours.
+def wait_until(
+    condition: Callable[[], object], what: str, seconds: float = LIMIT_SECONDS, poll_seconds: float = 0.005
+) -> None:
+    """Poll with backoff until *condition* is true. Raises AssertionError after *seconds*.
 
-    The longer it takes, the less often it is looked for. Raises AssertionError after *seconds*.
+    Use this only for events that can't be awaited, such as the exit of a process that is not our child.
     """
-    begun = time.monotonic()
-    while not condition():  # type: ignore[operator]
-        waited = time.monotonic() - begun
+    start = time.monotonic()
+    while not condition():
+        waited = time.monotonic() - start
         assert waited < seconds, f"still waiting for {what}"
         time.sleep(max(poll_seconds, waited / 50))

@@ -1,10 +1,7 @@
-"""Random lines for the master's line reader and parser, and what they mean by the grammar, stated once more.
+"""Differential fuzzing of the script reader and parser.
 
-May live here: making lines, and comparing what the master makes of them with `meaning`. May not: options
-(scripts/fuzz.py).
-
-A line must give a Command, or nothing, or a CommandError. `meaning` says which of them, in another way than the parser
-does. Where the two disagree, the smallest part of the lines that still fails is told.
+`meaning` is a second implementation of the grammar, written with regular expressions. Any input on which the two
+disagree is shrunk and reported.
 """
 
 from __future__ import annotations
@@ -25,11 +22,11 @@ STREAM_LINES = 2000
 """How many lines are read as one stream."""
 
 SMALL_LIMITS = (12, 20, 60)
-"""The longest key, value and line in half of the streams; so short that random ones exceed them."""
+"""The key, value and line limits for half of the streams: low enough for random input to exceed them."""
 
 READ_BYTES = (100, 4096, script_reader.READ_BYTES)
 SMALL_READ_BYTES = (1, 7, 29, 60, 60)
-"""How many bytes are read at once: never more than the longest line has, as in the master itself."""
+"""Read sizes. As in the master, they never exceed the line limit."""
 
 ERROR = "error"
 Meaning = grammar.Command | str | None
@@ -38,7 +35,7 @@ Meaning = grammar.Command | str | None
 # -- the grammar, once more ---------------------------------------------------------------------------------
 
 _BLANK = "[ \t\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"
-"""What counts as a blank around ids. A key ends at a space or a tab alone."""
+"""Whitespace around ids. Only a space or a tab ends a key."""
 
 _ID, _WORD, _REST = "0*([0-9]{1,18})", "([^ \t]+)", "([^ \t](?:.*[^ \t])?)"
 
@@ -73,13 +70,13 @@ _OTHER_FILES = re.compile(
     rb"\xff\xfe|\xfe\xff|\0\0\xfe\xff|\{\\rtf|PK\x03\x04|\xd0\xcf\x11\xe0|\x1f\x8b|%PDF-|\s*<(!doctype\s+html|html\b)",
     re.IGNORECASE,
 )
-"""How streams begin that are in another encoding, or no text: nothing is said about them here."""
+"""Signatures of other encodings and binary formats, which this fuzzer skips."""
 
-_MARK = b"\xef\xbb\xbf"
+_BOM = b"\xef\xbb\xbf"
 
 
 def meaning(line: bytes) -> Meaning:
-    """Return what a line, without its end, means by the contract: a command, nothing, or an error."""
+    """Parse a line with the reference grammar into a command, None or ERROR."""
     text = line.decode("utf-8", "surrogateescape")
     if _NOTHING.fullmatch(text):
         return None
@@ -101,18 +98,18 @@ def meaning(line: bytes) -> Meaning:
 
 
 def meanings(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
-    """Return what a stream means by the contract: for each line that means something, its number and its meaning."""
+    """Parse a stream with the reference grammar into (line number, command or ERROR) pairs."""
     found = []
     for number, (raw, line) in enumerate(_lines(stream), 1):
-        # The reader keeps no more of a line than a command can have, so it cannot know that a longer one is a comment.
-        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else meaning(line.removeprefix(_MARK))
+        # The reader discards an overlong line, so it is an error even if it is a comment.
+        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else meaning(line.removeprefix(_BOM))
         if meant is not None:
             found.append((number, meant))
     return found
 
 
 def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
-    """The lines as they stand, and without their ends. None if lines end in CR alone, and are not all commands."""
+    """Split a stream into (raw, stripped) lines. CR-only text with anything but commands yields none."""
     *whole, last = stream.split(b"\n")
     if whole or len(last) > grammar.MAX_LINE + 1:
         end = last if len(last) > grammar.MAX_LINE + 1 else last.removesuffix(b"\x1a")
@@ -130,7 +127,7 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
 
 
 def understood(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> list[tuple[int, grammar.Command | str]]:
-    """Return what the master's reader and parser understand, as `meanings` does. Raises whatever they let through."""
+    """Parse a stream with the master's reader, into the same form as `meanings`."""
     script_reader.READ_BYTES = read_bytes
     with tempfile.TemporaryFile() as file:
         file.write(stream)
@@ -146,7 +143,7 @@ def understood(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> lis
 
 
 def disagreement(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> str:
-    """Say how the master and the contract disagree about a stream; empty if they agree."""
+    """Describe the first difference between the two parsers, or return an empty string."""
     if _OTHER_FILES.match(stream):
         return ""
     try:
@@ -160,7 +157,7 @@ def disagreement(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> s
 
 
 def smallest(stream: bytes, fails: Callable[[bytes], object]) -> bytes:
-    """Return a part of *stream* that still fails: pieces are taken out as long as the rest fails."""
+    """Shrink a failing stream by removing chunks for as long as it still fails."""
     size = len(stream) // 2
     while size:
         start = 0
@@ -185,21 +182,21 @@ _SHAPES = (b"200ms", b"1.5s 3ms", b"20us\t20us  5%", b"0s 0.50%", b"61s", b"5%",
 _ENDS = (b"\n", b"\n", b"\n", b"\r\n", b"\r\r\n", b"\n\n", b" \n", b"\t\r\n")
 
 
-def random_line(source: random.Random) -> bytes:
-    """Make a line without its end; most lines are nearly right."""
-    chance = source.random()
+def random_line(rng: random.Random) -> bytes:
+    """Return a random line without its newline. Most are nearly valid."""
+    chance = rng.random()
     if chance < 0.05:
-        return source.randbytes(source.randrange(80)).replace(b"\n", b"")
+        return rng.randbytes(rng.randrange(80)).replace(b"\n", b"")
     if chance < 0.1:
-        return source.choice((b"", b" \t", b"#", b" # put 1 a b", b"#\0\xff", b"\r", b" #\x0b\xfe put"))
-    line = b"".join(_parts(source))
+        return rng.choice((b"", b" \t", b"#", b" # put 1 a b", b"#\0\xff", b"\r", b" #\x0b\xfe put"))
+    line = b"".join(_parts(rng))
     if chance < 0.4:
-        line = _damaged(line, source)
+        line = _mutate(line, rng)
     return line.replace(b"\n", b"")
 
 
-def _parts(source: random.Random) -> list[bytes]:
-    choice, chance = source.choice, source.random
+def _parts(rng: random.Random) -> list[bytes]:
+    choice, chance = rng.choice, rng.random
     name = choice(_NAMES)
     ids = _FORMS[name.decode()].count(_ID)
     parts = [choice(_BLANKS) if chance() < 0.1 else b"", name]
@@ -211,24 +208,24 @@ def _parts(source: random.Random) -> list[bytes]:
         elif name == b"shapeConnection":
             parts.append(choice(_SHAPES))
         else:
-            parts.append(source.randbytes(choice((1, 2, 5, 12, 13, 20, 21))) if chance() < 0.5 else b"key")
+            parts.append(rng.randbytes(choice((1, 2, 5, 12, 13, 20, 21))) if chance() < 0.5 else b"key")
     if chance() < 0.1:
         parts.append(choice(_BLANKS) * choice((1, 1, 50)))
     return parts
 
 
-def _damaged(line: bytes, source: random.Random) -> bytes:
+def _mutate(line: bytes, rng: random.Random) -> bytes:
     """Change, remove or insert a byte, or double a piece of the line."""
-    position, kind = source.randrange(len(line)), source.randrange(4)
+    position, kind = rng.randrange(len(line)), rng.randrange(4)
     if kind == 3:
-        return line[:position] + line[: source.randrange(len(line))] + line[position:]
-    return line[:position] + (source.randbytes(1) if kind else b"") + line[position + (kind < 2) :]
+        return line[:position] + line[: rng.randrange(len(line))] + line[position:]
+    return line[:position] + (rng.randbytes(1) if kind else b"") + line[position + (kind < 2) :]
 
 
-def random_stream(source: random.Random, lines: int) -> bytes:
+def random_stream(rng: random.Random, lines: int) -> bytes:
     """Make this many lines with several kinds of line ends; the last one may have none."""
-    stream = b"".join(random_line(source) + source.choice(_ENDS) for _ in range(lines))
-    return stream if source.random() < 0.5 else stream.rstrip(b"\n")
+    stream = b"".join(random_line(rng) + rng.choice(_ENDS) for _ in range(lines))
+    return stream if rng.random() < 0.5 else stream.rstrip(b"\n")
 
 
 # -- running ------------------------------------------------------------------------------------------------
@@ -246,15 +243,15 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
     """
     limits = grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE
     read_bytes = script_reader.READ_BYTES
-    source = random.Random(seed)
+    rng = random.Random(seed)
     deadline = time.monotonic() + seconds
     done = 0
     try:
         while done < lines and time.monotonic() < deadline:
             count = min(STREAM_LINES, lines - done)
-            small_ones = source.random() < 0.5
+            small_ones = rng.random() < 0.5
             set_limits(*(SMALL_LIMITS if small_ones else limits))
-            stream, piece = random_stream(source, count), source.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
+            stream, piece = random_stream(rng, count), rng.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
             if disagreement(stream, piece):
                 small = smallest(stream, lambda part: disagreement(part, piece))  # noqa: B023 - used at once
                 raise AssertionError(f"{small!r}, read by {piece} bytes: {disagreement(small, piece)}")
@@ -267,14 +264,10 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
 
 
 def fuzz_by_coverage(seconds: float, seed: int) -> int:
-    """Compare lines chosen by coverage until something is found or the time is over; returns the exit status.
+    """Run coverage-guided fuzzing and return the exit status. scripts/fuzz.py instruments the modules first."""
+    import atheris  # optional
 
-    Atheris must have instrumented control/grammar.py and control/script_reader.py when they were imported
-    (scripts/fuzz.py).
-    """
-    import atheris  # not at the top: it may be missing
-
-    source = random.Random(seed)
+    rng = random.Random(seed)
 
     def one(stream: bytes) -> None:
         set_limits(*SMALL_LIMITS)
@@ -284,10 +277,10 @@ def fuzz_by_coverage(seconds: float, seed: int) -> int:
 
     with tempfile.TemporaryDirectory() as corpus:
         for number in range(300):
-            Path(corpus, str(number)).write_bytes(random_stream(source, 2))
+            Path(corpus, str(number)).write_bytes(random_stream(rng, 2))
         options = f"-max_total_time={seconds:.0f} -seed={seed} -max_len=200 -artifact_prefix={corpus}/".split()
         child = os.fork()
-        if not child:  # libFuzzer ends its process in its own way
+        if not child:  # libFuzzer exits the process when it is done
             atheris.Setup([sys.argv[0], *options, corpus], one)
             atheris.Fuzz()
         return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])

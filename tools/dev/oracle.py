@@ -1,12 +1,9 @@
-"""An independent opinion: random scripts, and what a master may print for each of them.
+"""A reference model that predicts a master's output, and random scripts to test it with.
 
-May live here: what the contract says, and scripts to try it with. May not: any module of the store.
-
-The oracle knows nothing of vector clocks, contexts or exchanges: all writes are numbered in the order of the script,
-and of two writes to a key the one with the larger number stands. For each server and key it keeps the *set* of writes
-that may stand there (0 for none). Without gossip that set always has one element, so every answer is predicted exactly.
-With gossip, what a server holds may reach any server that it has been connected to since, at any time up to the next
-stabilize; an answer narrows the set down again.
+The oracle imports nothing from the store and has no vector clocks. It numbers writes in script order, and the highest
+number wins. For each server and key it tracks the *set* of writes that may be current. Without gossip the set has one
+element, so predictions are exact. With gossip, a write may have reached any server in its partition, and each answer
+narrows the set again.
 """
 
 from __future__ import annotations
@@ -17,10 +14,10 @@ from collections.abc import Callable, Iterable
 from random import Random
 
 NOTHING = 0
-"""The number that stands for no write."""
+"""The write number of a missing value."""
 
 FENCE = b"~fence"
-"""Keys that begin with this are never written; a get of one shows where the output of a printStore ends."""
+"""The prefix of keys that are never written. A get of one marks the end of a printStore's output."""
 
 OBSERVER = 900
 """The client that gets the keys of `FENCE`."""
@@ -35,7 +32,7 @@ class FaultError(Exception):
 
 
 class Oracle:
-    """What the cluster may look like after each command."""
+    """The possible states of the cluster after each command."""
 
     def __init__(self, gossip: bool) -> None:
         self.gossip = gossip
@@ -48,10 +45,7 @@ class Oracle:
         self.answers: deque[bytes] = deque()
 
     def step(self, line: bytes) -> bool:
-        """Carry out a line; returns whether it is an error. Raises PredictionError.
-
-        What the line has printed is taken from `answers`.
-        """
+        """Execute a line and return whether it fails. Consumes its output from `answers`; raises PredictionError."""
         words = re.split(rb"[ \t]+", line.rstrip(b"\n").removesuffix(b"\r").strip(b" \t"))
         if words[0] == b"" or words[0].startswith(b"#"):
             return False
@@ -138,35 +132,35 @@ class Oracle:
         """Return the sets of servers that can reach each other."""
         left, found = set(self.running), []
         while left:
-            component, border = set(), [left.pop()]
-            while border:
-                server = border.pop()
-                component.add(server)
+            partition, frontier = set(), [left.pop()]
+            while frontier:
+                server = frontier.pop()
+                partition.add(server)
                 near = {other for other in left if frozenset((server, other)) in self.links}
                 left -= near
-                border += near
-            found.append(component)
+                frontier += near
+            found.append(partition)
         return found
 
-    def held(self, component: Iterable[int], key: bytes) -> list[set[int]]:
-        return [self.stores[server].get(key, {NOTHING}) for server in component]
+    def held(self, partition: Iterable[int], key: bytes) -> list[set[int]]:
+        return [self.stores[server].get(key, {NOTHING}) for server in partition]
 
     def stabilize(self) -> None:
-        for component in self.components():
-            for key in {key for server in component for key in self.stores[server]}:
-                sets = self.held(component, key)
-                least = max(map(min, sets))
-                for server in component:
-                    self.stores[server][key] = {write for write in set().union(*sets) if write >= least}
+        for partition in self.components():
+            for key in {key for server in partition for key in self.stores[server]}:
+                sets = self.held(partition, key)
+                oldest = max(map(min, sets))
+                for server in partition:
+                    self.stores[server][key] = {write for write in set().union(*sets) if write >= oldest}
 
     def spread(self) -> None:
-        """Gossip may have brought every write to every server of a component, but need not have."""
-        for component in self.components():
-            for key in {key for server in component for key in self.stores[server]}:
-                anywhere = set().union(*self.held(component, key))
-                for server in component:
-                    least = min(self.stores[server].get(key, {NOTHING}))
-                    self.stores[server][key] = {write for write in anywhere if write >= least}
+        """Allow for gossip having replicated any write within its partition."""
+        for partition in self.components():
+            for key in {key for server in partition for key in self.stores[server]}:
+                anywhere = set().union(*self.held(partition, key))
+                for server in partition:
+                    oldest = min(self.stores[server].get(key, {NOTHING}))
+                    self.stores[server][key] = {write for write in anywhere if write >= oldest}
 
     # -- puts and answers ----------------------------------------------------------------------------------
 
@@ -225,7 +219,7 @@ class Oracle:
             following = self.answers[0] if self.answers else FENCE
             value = following.removeprefix(key + b":") if following.startswith(key + b":") else b"ERR_KEY"
             if value not in writes and NOTHING in store[key]:
-                value = b"ERR_KEY"  # the line is that of another key
+                value = b"ERR_KEY"  # the line belongs to another key
             if value not in writes:
                 raise PredictionError(f"printStore {server}: {following!r}, but {key!r} has one of {writes}")
             store[key] = {writes[value]}
@@ -235,11 +229,11 @@ class Oracle:
     def check_end(self) -> None:
         """Check that nothing else was printed. Raises PredictionError."""
         if self.answers:
-            raise PredictionError(f"no command has asked for {self.answers}")
+            raise PredictionError(f"unexpected output: {self.answers}")
 
 
 def number(word: bytes) -> int:
-    """Return the id that a word is. Raises FaultError."""
+    """Parse an id. Raises FaultError."""
     if not re.fullmatch(rb"[0-9]{1,18}", word):
         raise FaultError
     return int(word)
@@ -259,7 +253,7 @@ def check(script: list[bytes], stdout: bytes, stderr: str, status: int, gossip: 
             raise PredictionError(f"line {index}: {mismatch}") from None
     oracle.check_end()
     if rest:
-        raise PredictionError(f"the last line has no end: {rest!r}")
+        raise PredictionError(f"the last line has no newline: {rest!r}")
     errors = stderr.splitlines()
     if len(errors) != len(wrong):
         reported = {match[0] for match in (re.match(r"error: line \d+", error) for error in errors) if match}
@@ -274,8 +268,6 @@ def check(script: list[bytes], stdout: bytes, stderr: str, status: int, gossip: 
         raise PredictionError(f"exit status {status}")
     return oracle
 
-
-# -- scripts ------------------------------------------------------------------------------------------------
 
 SERVERS = (0, 1, 2, 3, 4)
 CLIENTS = (10, 11, 12, 13)
@@ -309,7 +301,7 @@ IDLE_LINES = (b"", b"   \t ", b"# a comment", b"  # joinServer 3", b"#")
 
 
 class Writer:
-    """Writes random scripts, most lines of which make sense."""
+    """Writes random scripts, mostly of valid lines."""
 
     def __init__(self, random: Random) -> None:
         self.random = random

@@ -1,4 +1,4 @@
-"""Random scripts while processes are killed and frozen; and the judge of these runs notices falsified output."""
+"""A short chaos run passes, and its checker detects falsified output."""
 
 from __future__ import annotations
 
@@ -42,33 +42,33 @@ stabilize
 """
 
 
-Played = tuple[Output, list[int], dict[int, list[bytes]]]
+Recorded = tuple[Output, list[int], dict[int, list[bytes]]]
 
 
 @pytest.fixture(scope="module")
-def played() -> Played:
-    """What a real master prints for a script, the lines with errors, and the stores afterwards."""
-    with MasterProcess("--gossip-interval", "0") as conversation:
-        output = conversation.do(SCRIPT)
+def recorded() -> Recorded:
+    """Return a real master's output, the numbers of its failed lines, and its final stores."""
+    with MasterProcess("--gossip-interval", "0") as master:
+        output = master.do(SCRIPT)
         return (
             output,
-            conversation.numbers,
-            {server: conversation.do(b"printStore %d" % server).stdout.splitlines() for server in (0, 1)},
+            master.numbers,
+            {server: master.do(b"printStore %d" % server).stdout.splitlines() for server in (0, 1)},
         )
 
 
-def judge(output: Output, numbers: list[int], stores: dict[int, list[bytes]]) -> None:
-    """Raises ViolationError."""
-    this = Round(0)
+def check(output: Output, numbers: list[int], stores: dict[int, list[bytes]]) -> None:
+    """Check the output. Raises ViolationError."""
+    current = Round(0)
     for line in SCRIPT.splitlines():
         if line.startswith(b"put"):
-            this.judge.put(*line.split()[2:])
-    this._judge(SCRIPT.splitlines(), output, numbers)
-    this.judge.stores(stores)
+            current.judge.put(*line.split()[2:])
+    current._check(SCRIPT.splitlines(), output, numbers)
+    current.judge.stores(stores)
 
 
-def test_the_judge_accepts_what_really_happened(played: Played) -> None:
-    judge(*played)
+def test_accepts_real_output(recorded: Recorded) -> None:
+    check(*recorded)
 
 
 def replaced(right: bytes, wrong: bytes) -> Callable[[bytes], bytes]:
@@ -93,10 +93,10 @@ def replaced(right: bytes, wrong: bytes) -> Callable[[bytes], bytes]:
         replaced(b"b:v5", b"b:"),
     ],
 )
-def test_the_judge_notices_a_falsified_answer(played: Played, tamper: Callable[[bytes], bytes]) -> None:
-    output, numbers, stores = played
+def test_detects_falsified_answer(recorded: Recorded, tamper: Callable[[bytes], bytes]) -> None:
+    output, numbers, stores = recorded
     with pytest.raises(ViolationError):
-        judge(output._replace(stdout=tamper(output.stdout)), numbers, stores)
+        check(output._replace(stdout=tamper(output.stdout)), numbers, stores)
 
 
 @pytest.mark.parametrize(
@@ -110,10 +110,10 @@ def test_the_judge_notices_a_falsified_answer(played: Played, tamper: Callable[[
         (99, "get: client 10 has no connection"),
     ],
 )
-def test_the_judge_notices_an_impossible_error(played: Played, number: int, error: str) -> None:
-    output, numbers, stores = played
+def test_detects_impossible_error(recorded: Recorded, number: int, error: str) -> None:
+    output, numbers, stores = recorded
     with pytest.raises(ViolationError):
-        judge(output._replace(errors=[*output.errors, error]), [*numbers, number], stores)
+        check(output._replace(errors=[*output.errors, error]), [*numbers, number], stores)
 
 
 @pytest.mark.parametrize(
@@ -121,22 +121,22 @@ def test_the_judge_notices_an_impossible_error(played: Played, number: int, erro
     [
         {0: [b"a:v4", b"b:v5"], 1: [b"a:v4", b"b:v2"]},  # they differ
         {0: [b"a:v4"], 1: [b"a:v4"]},  # an acknowledged put is gone
-        {0: [b"a:v3", b"b:v5"], 1: [b"a:v3", b"b:v5"]},  # an older one stands
+        {0: [b"a:v3", b"b:v5"], 1: [b"a:v3", b"b:v5"]},  # an older write won
         {0: [b"a:v4", b"b:v5", b"c:v1"], 1: [b"a:v4", b"b:v5", b"c:v1"]},  # out of nowhere
         {0: [b"b:v5", b"a:v4"], 1: [b"b:v5", b"a:v4"]},  # not sorted
     ],
 )
-def test_the_judge_notices_a_falsified_store(played: Played, stores: dict[int, list[bytes]]) -> None:
+def test_detects_falsified_store(recorded: Recorded, stores: dict[int, list[bytes]]) -> None:
     with pytest.raises(ViolationError):
-        judge(played[0], played[1], stores)
+        check(recorded[0], recorded[1], stores)
 
 
-def test_an_uncertain_put_may_stand_or_not(played: Played) -> None:
-    output, numbers, _ = played
-    said = "put: uncertain: the server was lost before it answered; the value may stand later"
+def test_uncertain_put_may_win_or_be_lost(recorded: Recorded) -> None:
+    output, numbers, _ = recorded
+    error = "put: uncertain: the server was lost before it answered; the value may stand later"
     unsure = output._replace(
         stdout=output.stdout.replace(b"b:v5\n", b"b:v2\n"),
-        errors=[*output.errors, said],
+        errors=[*output.errors, error],
     )
     for last in (b"b:v2", b"b:v5"):
-        judge(unsure, [*numbers, 16], {0: [b"a:v4", last], 1: [b"a:v4", last]})
+        check(unsure, [*numbers, 16], {0: [b"a:v4", last], 1: [b"a:v4", last]})
