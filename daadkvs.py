@@ -376,9 +376,14 @@ class Run:
         with open(self._recording(self._history), encoding="ascii") as file:
             return [json.loads(line) for line in file]
 
-    def report(self, path: str | os.PathLike[str]) -> None:
-        """Write an HTML report of the run so far."""
-        self._render("-o", _absolute_path(path))
+    def report(self, path: str | os.PathLike[str], title: str | None = None) -> None:
+        """Write an HTML report of the run so far, with the history checker's verdict."""
+        options = ["-o", _absolute_path(path)]
+        if title is not None:
+            options.append(f"--title={title}")
+        if self._history is not None:
+            options.append(f"--history={self._history}")
+        self._render(*options)
 
     def diagram(self) -> Diagram:
         """Return the space-time diagram of the run so far."""

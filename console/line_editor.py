@@ -1,10 +1,7 @@
-"""Typing a line at a real terminal: editing, completion, hints, and a history that lasts.
+"""The line editor of the prompt, with completion, hints and a persistent history. It wraps prompt_toolkit.
 
-May live here: everything that depends on prompt_toolkit. May not: what a line means; which words and hints are shown
-(console/help.py).
-
-prompt_toolkit runs an event loop of its own for each line. A signal that ends the run is therefore only noted while
-this loop runs. Then the line is given up, the terminal is restored, and the signal is handled.
+prompt_toolkit runs its own event loop for each line. A signal that arrives during that loop is deferred: the line is
+aborted, the terminal is restored, and only then is the signal handled.
 """
 
 from __future__ import annotations
@@ -28,7 +25,7 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.filters import completion_is_selected
 from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.history import InMemoryHistory
-from prompt_toolkit.input import create_input
+from prompt_toolkit.input.vt100 import Vt100Input
 from prompt_toolkit.key_binding import KeyBindings, KeyPressEvent
 from prompt_toolkit.key_binding.key_processor import KeyPress
 from prompt_toolkit.keys import Keys
@@ -37,108 +34,117 @@ from prompt_toolkit.output import create_output
 from prompt_toolkit.output.vt100 import Vt100_Output
 from prompt_toolkit.styles import Style
 
-from console.help import Suggestion, hint, split
+from console.completion import Suggestion, hint, split
+from console.terminal import pending_bytes
+from formats.text import read_stream
 
 HISTORY_LINES = 2000
 HISTORY_LINE_BYTES = 4096
-"""How many lines the history file keeps at least, and how long they may be. Longer lines are forgotten with the run."""
+"""The history file keeps at least `HISTORY_LINES` lines. Lines longer than this are not saved."""
 
-MOVES = ("left", "right", "up", "down", "home", "end", "c-left", "c-right", "c-home", "c-end")
-"""The keys that move the cursor. With Shift, they would select text, which the next letter would then replace."""
+MAX_HISTORY_BYTES = 64 << 20
+"""A larger history file is ignored."""
 
-SWALLOWING: list[tuple[Keys | str, ...]] = [
+CURSOR_KEYS = ("left", "right", "up", "down", "home", "end", "c-left", "c-right", "c-home", "c-end")
+"""Shift is ignored with these keys. It would select text, which the next letter would replace."""
+
+EMACS_PREFIXES: list[tuple[Keys | str, ...]] = [
     *(("escape", letter) for letter in "0123456789-aet"),
     *(("c-x", letter) for letter in "()e"),
     ("c-]", Keys.Any),
     ("escape", "c-]", Keys.Any),
 ]
-"""Keys of Emacs that swallow the next letter, although nothing on the screen shows that."""
+"""Emacs key sequences that are disabled, because they silently consume the next letter."""
 
 STYLE = Style.from_dict({"hint": "ansibrightblack", "hint.current": "ansibrightblack underline"})
 
 
 Suggest = Callable[[list[str], str], list[Suggestion]]
-"""Returns what may follow the given words, where so much of the next one has been typed."""
+"""A function from the complete words and the partial word of a line to possible completions."""
 
 
 class LineEditor:
-    """Lines typed at the terminal that is standard input, one after another."""
+    """Reads lines from the terminal on standard input."""
 
-    def __init__(self, prompt: str, terminal: int, suggest: Suggest) -> None:
-        """*terminal*: the descriptor of the terminal to write to."""
+    def __init__(self, prompt: str, terminal_fd: int, suggest: Suggest) -> None:
         colours = not os.environ.get("NO_COLOR")
-        screen = io.TextIOWrapper(io.BufferedWriter(_Screen(terminal, "wb", closefd=False)), "utf-8")
+        screen = io.TextIOWrapper(io.BufferedWriter(_Screen(terminal_fd, "wb", closefd=False)), "utf-8")
         output = create_output(screen)
         if isinstance(output, Vt100_Output):
-            output.enable_cpr = False  # asking for the position of the cursor disturbs what is being typed ahead
+            output.enable_cpr = False  # cursor position reports would mix with typeahead
         assert isinstance(sys.stdin, io.TextIOWrapper)
         sys.stdin.reconfigure(encoding="utf-8", errors="surrogateescape")
+        self._input = _Input(sys.stdin)
         self._pasted: list[str] = []
-        self._begun = ""
+        self._unfinished = ""
         self._session: PromptSession[str] = PromptSession(
             prompt,
-            history=_History(history_path()),
-            completer=_Completer(suggest),
+            history=_FileHistory(history_path()),
+            completer=_WordCompleter(suggest),
             complete_while_typing=False,
             enable_suspend=True,
             search_ignore_case=True,
-            input_processors=[_Hints(colours)],
+            input_processors=[_HintProcessor(colours)],
             key_bindings=self._bindings(),
             style=STYLE,
-            input=create_input(sys.stdin),
+            input=self._input,
             output=output,
         )
 
     def read(self) -> list[str]:
-        """The next line, or several lines if they were pasted. Bytes that are not valid UTF-8 become surrogates.
+        """Wait for a line, or several if they are pasted. Bytes that are not valid UTF-8 become surrogates.
 
-        Blocks. Raises EOFError for Ctrl-D or the end of the terminal, and KeyboardInterrupt for Ctrl-C.
+        Raises EOFError for Ctrl-D or a closed terminal, and KeyboardInterrupt for Ctrl-C.
         """
         self._pasted = []
-        begun, self._begun = self._begun, ""
-        with self._signals_noted() as noted:
+        unfinished, self._unfinished = self._unfinished, ""
+        with self._deferring_signals() as deferred:
             first = self._session.prompt(
-                default=begun, handle_sigint=False, pre_run=lambda: self._give_up() if noted else None
+                default=unfinished, handle_sigint=False, pre_run=lambda: self._abort() if deferred else None
             )
         for line in self._pasted:
             if line:
                 self._session.history.append_string(line)
-        return [*first.split("\n"), *self._pasted]  # a line end can be typed too, with Ctrl-Q
+        return [*first.split("\n"), *self._pasted]  # Ctrl-Q can insert a literal newline
 
-    def forget(self) -> None:
-        """Drop the last line of what was pasted, which had no line end and would be offered for editing next."""
-        self._begun = ""
+    def left_canonical_mode(self) -> None:
+        """Note that the input now waiting was typed in canonical mode. Call this right after the mode changes."""
+        self._input.canonical_bytes = pending_bytes()
+
+    def discard_paste(self) -> None:
+        """Discard the unterminated last line of a paste, which would otherwise be offered for editing."""
+        self._unfinished = ""
 
     @contextmanager
-    def _signals_noted(self) -> Iterator[list[int]]:
-        """Within this block, signals only give up the line. They are handled at its end. Yields the list of them.
+    def _deferring_signals(self) -> Iterator[list[int]]:
+        """Make signals abort the line, and handle them at the end of the block. Yield the list of deferred signals.
 
-        (asyncio wakes up for every signal with a handler as long as it has a handler itself, here that of SIGWINCH.)
+        asyncio wakes up for any handled signal as long as it has a handler of its own, here the one for SIGWINCH.
         """
-        noted: list[int] = []
+        deferred: list[int] = []
 
-        def note(signum: int, _: FrameType | None) -> None:
-            noted.append(signum)
+        def defer(signum: int, _: FrameType | None) -> None:
+            deferred.append(signum)
             loop = self._session.app.loop
             if loop is not None:
-                loop.call_soon_threadsafe(self._give_up)
+                loop.call_soon_threadsafe(self._abort)
 
         handlers = {signum: signal.getsignal(signum) for signum in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT)}
         for signum, handler in handlers.items():
-            if callable(handler):  # those that are ignored stay ignored
-                signal.signal(signum, note)
+            if callable(handler):  # ignored signals stay ignored
+                signal.signal(signum, defer)
         try:
-            yield noted
+            yield deferred
         finally:
             for signum, handler in handlers.items():
                 signal.signal(signum, handler)
             for signum, handler in handlers.items():
-                if signum in noted and signum != signal.SIGINT and callable(handler):
+                if signum in deferred and signum != signal.SIGINT and callable(handler):
                     handler(signum, None)
-            if noted:
+            if deferred:
                 raise KeyboardInterrupt
 
-    def _give_up(self) -> None:
+    def _abort(self) -> None:
         app = self._session.app
         if app.future is not None and not app.future.done():
             app.exit(exception=EOFError())
@@ -154,21 +160,21 @@ class LineEditor:
 
         @bindings.add("enter", filter=completion_is_selected)
         def _(event: KeyPressEvent) -> None:
-            event.current_buffer.complete_state = None  # the highlighted word is in the line already; close the menu
+            event.current_buffer.complete_state = None  # close the menu; the selected word is already in the line
 
         @bindings.add("c-@")
         def _(event: KeyPressEvent) -> None:
-            """Do nothing. Ctrl-Space would begin a selection, in which nothing can be typed."""
+            """Ignore Ctrl-Space, which would start a selection and block typing."""
 
-        for move in MOVES:
+        for move in CURSOR_KEYS:
             shifted = f"c-s-{move[2:]}" if move.startswith("c-") else f"s-{move}"
             bindings.add(shifted)(partial(_press, KeyPress(Keys(move))))
-        for keys in SWALLOWING:
+        for keys in EMACS_PREFIXES:
             bindings.add(*keys)(_press_last)
 
         @bindings.add(Keys.Vt100MouseEvent)
         def _(event: KeyPressEvent) -> None:
-            """Do nothing. A colour begins as a mouse event does, such as ESC [ 0 m, which would raise an exception."""
+            """Ignore mouse events. A pasted colour code such as ESC [ 0 m looks like one, and would raise."""
 
         @bindings.add(Keys.BracketedPaste)
         def _(event: KeyPressEvent) -> None:
@@ -177,14 +183,14 @@ class LineEditor:
         return bindings
 
     def _paste(self, buffer: Buffer, text: str) -> None:
-        """Insert what was pasted. If it has line ends, all its lines count as entered, except the last."""
+        """Insert pasted text. Each line that ends in a newline counts as entered."""
         first, *others = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
         if not others:
             buffer.insert_text(first)
             return
         before, after = buffer.document.text_before_cursor, buffer.document.text_after_cursor
         *self._pasted, last = others
-        self._begun = last + after
+        self._unfinished = last + after
         buffer.document = Document(before + first)
         buffer.validate_and_handle()
 
@@ -199,11 +205,32 @@ def _press_last(event: KeyPressEvent) -> None:
     _press(event.key_sequence[-1], event)
 
 
+class _Input(Vt100Input):
+    """Terminal input that preserves a Ctrl-D sent before the first prompt.
+
+    Until then the terminal is in canonical mode, in which Linux stores Ctrl-D as a NUL byte. Later, NUL is Ctrl-Space.
+    """
+
+    canonical_bytes = 0
+    """How many of the unread bytes arrived in canonical mode."""
+
+    def read_keys(self) -> list[KeyPress]:
+        keys = super().read_keys()
+        for index, key in enumerate(keys):
+            if self.canonical_bytes <= 0:
+                break
+            self.canonical_bytes -= len(key.data.encode("utf-8", "surrogateescape"))
+            if key.key == Keys.ControlAt:
+                keys[index] = KeyPress(Keys.ControlD, "\x04")
+        if not pending_bytes():  # `step` may have read some of them
+            self.canonical_bytes = 0
+        return keys
+
+
 class _Screen(io.FileIO):
-    """A terminal that may disappear. What is written after that is lost, and the end of its input ends the run."""
+    """Terminal output that discards writes once the terminal has disappeared."""
 
     def write(self, data: object) -> int:
-        """Write bytes; returns how many were written."""
         try:
             return super().write(data) or 0  # type: ignore[arg-type]
         except OSError:
@@ -214,43 +241,43 @@ class _Screen(io.FileIO):
 
 
 def _complete(buffer: Buffer) -> None:
-    """Complete the word at the cursor as far as it is unambiguous, or else show what fits.
+    """Complete the word at the cursor as far as it is unambiguous, and list the candidates if there are several.
 
-    This happens at once, and not in the background, so that typing ahead works.
+    This is synchronous, so that typeahead works.
     """
     if buffer.complete_state:
         buffer.complete_next()
         return
     assert buffer.completer is not None
-    found = list(buffer.completer.get_completions(buffer.document, CompleteEvent(completion_requested=True)))
-    if len(found) == 1:
-        buffer.apply_completion(found[0])
-    elif found:
-        buffer.insert_text(get_common_complete_suffix(buffer.document, found))
+    completions = list(buffer.completer.get_completions(buffer.document, CompleteEvent(completion_requested=True)))
+    if len(completions) == 1:
+        buffer.apply_completion(completions[0])
+    elif completions:
+        buffer.insert_text(get_common_complete_suffix(buffer.document, completions))
         buffer.start_completion()
 
 
-class _Completer(Completer):
-    """Completes words. Upper and lower case count as equal in the name of a command."""
+class _WordCompleter(Completer):
+    """Completes words. Command names match in any letter case."""
 
     def __init__(self, suggest: Suggest) -> None:
         self._suggest = suggest
 
     def get_completions(self, document: Document, _: CompleteEvent) -> Iterator[Completion]:
-        whole, typed = split(document.text_before_cursor)
+        words, typed = split(document.text_before_cursor)
         try:
-            suggested = self._suggest(whole, typed)
-        except Exception:  # an internal error, which need not disturb the user
+            suggested = self._suggest(words, typed)
+        except Exception:  # a bug here must not interrupt typing
             return
-        for word, note, more in suggested:
-            if word.startswith(typed) or (not whole and word.lower().startswith(typed.lower())):
-                yield Completion(word + " " * more, -len(typed), display=word, display_meta=note)
+        for word, note, has_more in suggested:
+            if word.startswith(typed) or (not words and word.lower().startswith(typed.lower())):
+                yield Completion(word + " " * has_more, -len(typed), display=word, display_meta=note)
 
 
-class _Hints(Processor):
-    """Shows in grey, after the line, the words that are still missing, or that Ctrl-R finds nothing.
+class _HintProcessor(Processor):
+    """Shows a grey hint after the line: the missing arguments, or that Ctrl-R found nothing.
 
-    Without colours, they are shown in angle brackets.
+    Without colour, hints are shown in angle brackets.
     """
 
     def __init__(self, colours: bool) -> None:
@@ -258,21 +285,21 @@ class _Hints(Processor):
 
     def apply_transformation(self, transformation_input: TransformationInput) -> Transformation:
         document = transformation_input.document
-        shown: StyleAndTextTuples = list(transformation_input.fragments)
+        fragments: StyleAndTextTuples = list(transformation_input.fragments)
         app = get_app()
         if app.layout.is_searching:
             if app.current_buffer.text.lower() not in document.text.lower():
-                shown.append(("class:hint", self._marked("  no match in history")))
+                fragments.append(("class:hint", self._bracket("  no match in history")))
         elif document.is_cursor_at_the_end and not app.is_done:
             try:
                 hints = hint(document.text)
-            except Exception:  # an internal error, which need not disturb the user
+            except Exception:  # a bug here must not interrupt typing
                 hints = []
             for text, current in hints:
-                shown.append(("class:hint.current" if current else "class:hint", self._marked(text)))
-        return Transformation(shown)
+                fragments.append(("class:hint.current" if current else "class:hint", self._bracket(text)))
+        return Transformation(fragments)
 
-    def _marked(self, text: str) -> str:
+    def _bracket(self, text: str) -> str:
         word = text.lstrip()
         return text if self._colours else f"{text[: len(text) - len(word)]}<{word}>"
 
@@ -281,15 +308,15 @@ class _Hints(Processor):
 
 
 def history_path() -> Path | None:
-    """The file that keeps the history; None if there is no folder for it."""
+    """Return the path of the history file, or None if there is no home directory."""
     state = os.environ.get("XDG_STATE_HOME", "")
     if not os.path.isabs(state):
         state = os.path.expanduser("~/.local/state")
     return Path(state, "daadkvs", "history") if os.path.isabs(state) else None
 
 
-class _History(InMemoryHistory):
-    """The lines of this run and of earlier ones, in a file that only its user can read. It never raises."""
+class _FileHistory(InMemoryHistory):
+    """The lines of this and earlier sessions, in a file that only the user can read. I/O errors are ignored."""
 
     def __init__(self, path: Path | None) -> None:
         self._path = path
@@ -300,32 +327,33 @@ class _History(InMemoryHistory):
         super().__init__(lines)
 
     def store_string(self, string: str) -> None:
-        """Keep a line for later runs."""
+        """Save a line for later sessions."""
         super().store_string(string)
         if len(string) <= HISTORY_LINE_BYTES:
             self._write([string], os.O_APPEND)
 
     def _read(self) -> list[str]:
         try:
-            # O_NONBLOCK: the name may belong to something else, such as a pipe.
+            # O_NONBLOCK: the path might be a named pipe.
             fd = os.open(self._path or "", os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-            with open(fd, encoding="utf-8", errors="surrogateescape", newline="\n") as file:
-                text = file.read() if stat.S_ISREG(os.fstat(fd).st_mode) else ""
+            with open(fd, "rb") as file:
+                data = read_stream(file, MAX_HISTORY_BYTES) if stat.S_ISREG(os.fstat(fd).st_mode) else b""
         except OSError:
             return []
-        # An editor may have added a byte order mark, or changed the line ends.
+        text = data.decode("utf-8", "surrogateescape")
+        # An editor may have added a byte-order mark or changed the line endings.
         return [line.removesuffix("\r") for line in text.removeprefix("\ufeff").split("\n")[:-1]]
 
-    def _write(self, lines: list[str], how: int) -> None:
+    def _write(self, lines: list[str], mode: int) -> None:
         data = "".join(f"{line}\n" for line in lines).encode("utf-8", "surrogateescape")
         try:
             if self._path is not None:
                 self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-                flags = os.O_WRONLY | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC | how
+                flags = os.O_WRONLY | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC | mode
                 fd = os.open(self._path, flags, 0o600)
                 try:
                     os.write(fd, data)
                 finally:
                     os.close(fd)
         except OSError:
-            pass  # a line that can't be kept is forgotten with the run
+            pass  # the history then lasts only for this session

@@ -1,223 +1,189 @@
-"""Showing a script while it runs: `--show`, and `run` and `step` at the prompt.
-
-May live here: how its lines are shown, which of them comes next, the questions that are asked, and the keys that answer
-them. May not: what a line does (master.py).
-"""
+"""Display a script while it runs: `--show`, and `run` and `step` at the prompt."""
 
 from __future__ import annotations
 
 import os
 import select
 import stat
-import termios
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from io import FileIO
 from typing import Literal, Protocol
 
+from console import terminal
 from console.status import wrapped
-from console.text_output import REMOVE
 from control.script_reader import Script, Step, script_path
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
-ENDS = (b"", b"\x04", b"\x00")
-"""What else counts as Escape: the end of the terminal, and Ctrl-D, which is a NUL if it was typed before the question.
-(A terminal that edits lines itself notes it so.)"""
+EOF_KEYS = (b"", b"\x04", b"\x00")
+"""End of file and Ctrl-D, which act like Escape. A Ctrl-D that was typed in canonical mode is read as NUL."""
 
 SEQUENCE_SECONDS = 0.05
-"""How soon the rest of a key follows that sends Escape and more, such as an arrow."""
+"""How long to wait after Escape for the rest of an escape sequence, such as an arrow key."""
 
-IN_USE = "(there are servers already, and this script starts its own)\n"
-ANEW = "Enter: begin anew first, k: keep them, Esc: don't run it "
+MAX_SHOWN_BYTES = 64 << 10
+"""Longer lines are shortened on the screen."""
 
-ASKED = "s: status, w: why, Enter runs it, Esc ends "
-LOOKS = {b"s": "status", b"w": "why"}
+SERVERS_EXIST = "(the cluster already has servers, and this script starts its own)\n"
+RESET_QUESTION = "Enter: reset first, k: keep them, Esc: cancel "
+
+STEP_QUESTION = "s: status, w: why, Enter runs it, Esc pauses "
+INSPECT_KEYS = {b"s": "status", b"w": "why"}
 
 
-def dressed_for(fd: int) -> Callable[[bytes], bytes]:
-    """A function that formats a line of a script for `--show`: a command follows `> `, other lines stay as they are.
+def line_formatter(fd: int) -> Callable[[bytes], bytes]:
+    """Return a function that formats script lines for *fd*. Commands get a `> ` prefix, and colour on a terminal."""
+    dim, bold, plain = (b"\x1b[2m", b"\x1b[1m", b"\x1b[0m") if terminal.supports_colour(fd) else (b"", b"", b"")
 
-    If the descriptor *fd* is a terminal, colours are used.
-    """
-    is_plain = not os.isatty(fd) or os.environ.get("NO_COLOR") or os.environ.get("TERM", "") in ("", "dumb", "unknown")
-    dim, bold, plain = (b"", b"", b"") if is_plain else (b"\x1b[2m", b"\x1b[1m", b"\x1b[0m")
-
-    def dressed(line: bytes) -> bytes:
+    def format_line(line: bytes) -> bytes:
         text = line.strip(b" \t")
         if text and not text.startswith(b"#"):
             return dim + b"> " + plain + bold + text + plain + b"\n"
         return dim + line + plain + b"\n" if text else b"\n"
 
-    return dressed
+    return format_line
 
 
-class Stage(Protocol):
-    """Where a script is played."""
+class PlayerConsole(Protocol):
+    """The part of the prompt that a `Player` uses."""
 
-    terminal: int
-    """The descriptor of the terminal to write to."""
-    capable: bool
-    """Whether a line of it can be removed."""
-    woken: int
-    """A descriptor that is readable after a signal."""
+    terminal_fd: int
+    supports_ansi: bool
+    wakeup_fd: int
+    """A descriptor that becomes readable when a signal arrives."""
 
     def interrupted(self) -> bool:
-        """Whether there was a Ctrl-C since the script began."""
+        """Check whether Ctrl-C was pressed since the script started."""
 
     def columns(self) -> int:
-        """How wide the terminal is."""
+        """Return the width of the terminal."""
 
     def show(self, text: str) -> None:
         """Write to the terminal."""
 
-    def carry_out(self, step: Step) -> None:
-        """Carry out one step, and show its answer or error."""
+    def run_step(self, step: Step) -> None:
+        """Run one step, and print its answer or error."""
 
-    def look(self, word: str) -> None:
-        """Show what `status` or `why` has to say."""
+    def inspect(self, name: str) -> None:
+        """Run the interactive command `status` or `why`."""
 
 
 class Player:
-    """Plays a script on a stage. It can be paused, and goes on from there."""
+    """Runs a script at the prompt, showing each line. It can be paused and resumed."""
 
-    def __init__(self, stage: Stage, name: str) -> None:
-        """Raises OSError if there is no such file."""
-        self._stage = stage
+    def __init__(self, console: PlayerConsole, name: str) -> None:
+        """Open the script. Raises OSError."""
+        self._console = console
         self.name = name
         self._file = _open(name)
-        self._dress = dressed_for(stage.terminal)
+        self._format_line = line_formatter(console.terminal_fd)
         self._script = Script(self._file.fileno(), f"{name}: line", self._show)
         self._line = b""
         self._paused: Step | None = None
 
-    def begins_with_a_server(self) -> bool:
-        """Whether the first command is joinServer, as in any script that was written for a cluster of its own."""
+    def starts_with_join(self) -> bool:
+        """Check whether the first command is joinServer, which suggests that the script expects an empty cluster."""
         first = Script(self._file.fileno(), "").next()
         self._file.seek(0)
         return first is not None and first.command is not None and first.command.name == "joinServer"
 
     def play(self, stepping: bool) -> bool:
-        """Run the script, or what is left of it; returns whether it has been paused, by Ctrl-C or Esc.
+        """Run the rest of the script. Return True if Ctrl-C or Esc paused it.
 
-        *stepping*: wait for Enter before each command.
+        If *stepping*, wait for Enter before each command.
         """
         step, self._paused = self._paused, None
         if step is not None:
             self._show(self._line)
         while step := step or self._script.next():
-            if self._stage.interrupted() or (stepping and not self._may_go_on()):
+            if self._console.interrupted() or (stepping and not self._confirm_step()):
                 self._paused = step
-                self._stage.show(f"(paused before line {self._script.number}; step or run without a FILE goes on)\n")
+                self._console.show(
+                    f"(paused before line {self._script.number}; step or run without a FILE continues)\n"
+                )
                 return True
-            self._stage.carry_out(step)
+            self._console.run_step(step)
             step = None
         return False
 
     @property
     def failure(self) -> str:
-        """Why the script can't be read to its end, if that is so."""
+        """The error that stopped reading the script, or ""."""
         return self._script.failure
 
     def _show(self, line: bytes) -> None:
-        """Show a line with its number, which `why` understands. Comments are broken between words."""
+        """Show a line with its number, which `why` accepts. Long comments are word-wrapped."""
         self._line = line
+        if len(line) > MAX_SHOWN_BYTES:
+            line = line[:MAX_SHOWN_BYTES] + f"… ({len(line)} bytes)".encode()
         text = "".join(c if c.isprintable() else " " for c in line.decode("utf-8", "replace"))
         number = f"{self._script.number:3} "
-        shown = [text]
-        if text.lstrip().startswith("#") and len(number + text) > self._stage.columns():
-            begin = " " * len(number) + "# "
-            shown = [part[len(number) :] for part in wrapped(begin, text.lstrip(" \t#"), self._stage.columns())]
-            shown[1:] = [f"# {part.strip()}" for part in shown[1:]]
-        for part in shown:
-            self._stage.show((number if text.strip() else "") + self._dress(part.encode()).decode())
+        parts = [text]
+        if text.lstrip().startswith("#") and len(number + text) > self._console.columns():
+            prefix = " " * len(number) + "# "
+            parts = [part[len(number) :] for part in wrapped(prefix, text.lstrip(" \t#"), self._console.columns())]
+            parts[1:] = [f"# {part.strip()}" for part in parts[1:]]
+        for part in parts:
+            self._console.show((number if text.strip() else "") + self._format_line(part.encode()).decode())
             number = " " * len(number)
 
-    def _may_go_on(self) -> bool:
-        """Wait for a key; returns whether it was Enter."""
-        while (key := ask(self._stage, ASKED, ENTER + b"sw")) in LOOKS:
-            self._stage.look(LOOKS[key])
+    def _confirm_step(self) -> bool:
+        """Wait for Enter (True) or Escape (False)."""
+        while (key := ask(self._console, STEP_QUESTION, ENTER + b"sw")) in INSPECT_KEYS:
+            self._console.inspect(INSPECT_KEYS[key])
         return key != ESCAPE
 
 
 # -- keys --------------------------------------------------------------------------------------------------
 
 
-def ask_about_servers(stage: Stage) -> Literal["reset", "keep", "cancel"]:
-    """Ask what is to become of the servers that are there, before a script runs that starts its own."""
-    stage.show(IN_USE)
-    key = ask(stage, ANEW, ENTER + b"k")
+def ask_about_servers(console: PlayerConsole) -> Literal["reset", "keep", "cancel"]:
+    """Ask what to do with the existing servers before running a script that starts its own."""
+    console.show(SERVERS_EXIST)
+    key = ask(console, RESET_QUESTION, ENTER + b"k")
     if key in ENTER:
         return "reset"
     return "keep" if key == b"k" else "cancel"
 
 
-def ask(stage: Stage, question: str, keys: bytes) -> bytes:
-    """Show a question until one of these keys is pressed, and return it; other keys do nothing.
+def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
+    """Show a question until Escape or one of *keys* is pressed, and return that key.
 
-    Ctrl-C, Ctrl-D and the end of the terminal count as Escape, which always is an answer.
+    Ctrl-C, Ctrl-D and end of file count as Escape.
     """
-    with single_keys():
-        stage.show(question)
-        while (key := _key(stage)) != ESCAPE and key not in keys:
+    with terminal.cbreak_mode():
+        console.show(question)
+        while (key := _read_key(console)) != ESCAPE and key not in keys:
             pass
-    stage.show(REMOVE if stage.capable else "\n")
+    console.show(terminal.ERASE_LINE if console.supports_ansi else "\n")
     return key
 
 
-def _key(stage: Stage) -> bytes:
-    """The next key that sends a single character, and not several as an arrow does."""
+def _read_key(console: PlayerConsole) -> bytes:
+    """Read the next single-byte key, skipping escape sequences."""
     while True:
-        if stage.woken in select.select([0, stage.woken], [], [])[0]:
-            if stage.interrupted():
+        if console.wakeup_fd in select.select([0, console.wakeup_fd], [], [])[0]:
+            if console.interrupted():
                 return ESCAPE
-            os.read(stage.woken, 4096)
+            os.read(console.wakeup_fd, 4096)
             continue
-        key = read_terminal(1)
+        key = terminal.read(1)
         if key != ESCAPE or not select.select([0], [], [], SEQUENCE_SECONDS)[0]:
-            return ESCAPE if key in ENDS else key
+            return ESCAPE if key in EOF_KEYS else key
         _skip_sequence()
 
 
-def read_terminal(most: int) -> bytes:
-    """At most so many bytes that have been typed; none at the end of the terminal. Blocks."""
-    try:
-        return os.read(0, most)
-    except OSError:
-        return b""  # the terminal has disappeared
-
-
 def _skip_sequence() -> None:
-    """Read what follows an Escape: a letter, or `[` or `O` and what ends with a letter or `~`."""
-    key = read_terminal(1)
+    """Read the rest of an escape sequence: one letter, or `[` or `O` and parameters up to a letter or `~`."""
+    key = terminal.read(1)
     while key in (b"[", b"O") or b" " <= key < b"@":
-        key = read_terminal(1)
+        key = terminal.read(1)
 
 
 def _open(name: str) -> FileIO:
-    """Open a file to read from. Raises OSError for anything else as well, since that might be waited for for ever."""
+    """Open a regular file. Raises OSError for anything else, because a pipe or device could block for ever."""
     fd = os.open(script_path(os.path.expanduser(name)), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     mode = os.fstat(fd).st_mode
     if not stat.S_ISREG(mode):
         os.close(fd)
-        raise OSError(0, "is a directory" if stat.S_ISDIR(mode) else "is no file")
+        raise OSError(0, "is a directory" if stat.S_ISDIR(mode) else "is not a regular file")
     return FileIO(fd)
-
-
-@contextmanager
-def single_keys() -> Iterator[None]:
-    """Within this block, keys arrive one by one, and the terminal doesn't show them; Ctrl-C stays a signal."""
-    try:
-        before = termios.tcgetattr(0)
-    except termios.error:  # the terminal has disappeared
-        yield
-        return
-    changed = [*before]
-    changed[3] &= ~(termios.ICANON | termios.ECHO | termios.IEXTEN)
-    termios.tcsetattr(0, termios.TCSADRAIN, changed)
-    try:
-        yield
-    finally:
-        try:
-            termios.tcsetattr(0, termios.TCSADRAIN, before)
-        except termios.error:
-            pass

@@ -1,9 +1,4 @@
-"""The lines on the terminal that say how far a run is, and are removed again.
-
-May live here: the progress of a long script, and whom a command of the prompt is waiting for: when these lines are
-shown, and how they are drawn. May not: counting commands (master.py); who is waited for
-(control/membership.py); what Ctrl-C does (console/prompt.py).
-"""
+"""Progress lines on the terminal: a bar for a long script, and an indicator for a slow command at the prompt."""
 
 from __future__ import annotations
 
@@ -13,127 +8,108 @@ import threading
 import time
 from collections.abc import Callable
 
-from console.text_output import REMOVE, ROOM
+from console import terminal
+from console.terminal import ERASE_LINE
+
+MARGIN = 8
+"""Columns left free for the echo of Ctrl-C. Without them the line could wrap, and would be only partly erased."""
 
 # -- a long script -----------------------------------------------------------------------------------------
 
 
-TIMEOUT_SECONDS = 1.0
-"""A script that takes less time than this shows no progress."""
+BAR_DELAY_SECONDS = 1.0
+"""How long a script runs before its progress bar appears."""
 
-DRAW_SECONDS = 0.1
-"""The shortest time between two updates."""
+BAR_REFRESH_SECONDS = 0.1
 
-USUAL_COLUMNS = 80
-"""The width that is assumed if the terminal does not report one."""
-
-FORM = "{desc} {percentage:3.0f}% |{bar}| {remaining} left"
+BAR_FORMAT = "{desc} {percentage:3.0f}% |{bar}| {remaining} left"
 
 
-def progress_of(fd: int) -> Progress | None:
-    """A progress line for the script that is read from *fd*.
-
-    None if the size of the script is not known, or stderr is no terminal on which a line can be replaced.
-    """
-    if os.environ.get("TERM", "") in ("", "dumb", "unknown") or not os.isatty(2):
+def progress_bar_for(fd: int) -> ProgressBar | None:
+    """Create a bar for the script on *fd*. Return None if its size is unknown or stderr can't display a bar."""
+    if not terminal.supports_ansi(2):
         return None
     status = os.fstat(fd)
     if not stat.S_ISREG(status.st_mode):
         return None
-    return Progress(status.st_size) if status.st_size else None
+    return ProgressBar(status.st_size) if status.st_size else None
 
 
-class Progress:
-    """The progress of a script. Its methods never raise: if it can't be drawn, the script goes on without it."""
+class ProgressBar:
+    """The progress of a script. If the bar can't be drawn, the script continues without it."""
 
     def __init__(self, size: int) -> None:
-        """*size*: the size of the script, in bytes."""
+        """Start timing a script of *size* bytes."""
         self._size = size
         self._commands = 0
         self._started = time.monotonic()
-        self._due = self._started + TIMEOUT_SECONDS
+        self._due = self._started + BAR_DELAY_SECONDS
         self._drawn = False
 
-    def done(self, commands: int, position: int) -> None:
-        """Note that this many more commands are done, and that the script has been read up to *position*, in bytes."""
+    def advance(self, commands: int, position: int) -> None:
+        """Count finished commands, and redraw if it is time to. *position* is the number of bytes read so far."""
         self._commands += commands
         now = time.monotonic()
         if now >= self._due:
-            self._due = now + DRAW_SECONDS
+            self._due = now + BAR_REFRESH_SECONDS
             try:
-                text = _line(self._commands, min(position, self._size), self._size, now - self._started)
+                text = _format_bar(self._commands, min(position, self._size), self._size, now - self._started)
             except Exception:
                 self.end()
                 return
             self._drawn = True
-            _write(REMOVE + text)
+            terminal.write(2, ERASE_LINE + text)
 
     def hide(self) -> None:
-        """Remove the line, until `done` draws it again."""
+        """Erase the bar until `advance` redraws it."""
         if self._drawn:
-            _write(REMOVE)
-            self._drawn = False  # only now, since a signal may end the run at any moment
+            terminal.write(2, ERASE_LINE)
+            self._drawn = False  # after the write, because a signal may stop the run in between
 
     def end(self) -> None:
-        """Remove the line, and never draw it again."""
+        """Erase the bar permanently."""
         self._due = float("inf")
         self.hide()
 
 
-def _write(text: str) -> None:
-    try:
-        os.write(2, text.encode())
-    except OSError:
-        pass  # the terminal has gone, and the run will end
+def _format_bar(commands: int, position: int, size: int, seconds: float) -> str:
+    from tqdm import tqdm  # slow to import, and only long scripts need it
 
-
-def _width() -> int:
-    try:
-        columns = os.get_terminal_size(2).columns  # 0 if it has not been set
-    except OSError:
-        columns = 0
-    return max(1, (columns or USUAL_COLUMNS) - ROOM)
-
-
-def _line(commands: int, position: int, size: int, seconds: float) -> str:
-    """The line for a script that has been read up to *position*, of *size* bytes, after so many seconds."""
-    from tqdm import tqdm  # not at the top: few scripts take so long
-
-    said = f"{commands:,} commands, {commands / seconds:,.0f}/s"
-    line: str = tqdm.format_meter(position, size, seconds, _width(), said, bar_format=FORM)
+    width = max(1, terminal.size(2).columns - MARGIN)
+    label = f"{commands:,} commands, {commands / seconds:,.0f}/s"
+    line: str = tqdm.format_meter(position, size, seconds, width, label, bar_format=BAR_FORMAT)
     return line
 
 
-# -- a command of the prompt -------------------------------------------------------------------------------
+# -- a slow command at the prompt---------------------------------------------------------------------------
 
 
-WAITING_TIMEOUT_SECONDS = 0.5
-"""A command that takes less time than this shows no line."""
+WAIT_DELAY_SECONDS = 0.5
+"""How long a command runs before the indicator appears."""
 
-AGAIN_SECONDS = 0.5
-"""After how long it is looked again who is waited for."""
+WAIT_REFRESH_SECONDS = 0.5
 
 
-class Waiting:
-    """The line that says whom a command is waiting for. Its methods block only while they write to the terminal.
+class WaitIndicator:
+    """A line that names the process that a command is waiting for.
 
-    It is drawn by a thread, since the one that carries out the command is waiting then. That thread sleeps until a
-    command begins; commands that are done within `WAITING_TIMEOUT_SECONDS` don't wake it again.
+    A background thread draws it, because the main thread is blocked in the command. The thread sleeps until a command
+    begins, and further commands within `WAIT_DELAY_SECONDS` don't wake it.
     """
 
     def __init__(
-        self, capable: bool, write: Callable[[str], None], columns: Callable[[], int], whom: Callable[[], str]
+        self, supports_ansi: bool, write: Callable[[str], None], columns: Callable[[], int], awaited: Callable[[], str]
     ) -> None:
-        """*write* writes to the terminal, which has this many *columns*; *whom* says who is waited for, or "".
+        """Draw with *write*, within the width that *columns* returns. *awaited* names the process, or returns "".
 
-        *capable*: whether a line of this terminal can be removed. Otherwise none is drawn.
+        Without *supports_ansi* a line can't be erased, so nothing is drawn.
         """
         self.echoed = False
-        """Whether the terminal has echoed a ^C, which is removed like the line."""
-        self._capable = capable
+        """Whether the terminal has echoed a ^C, which must be erased too."""
+        self._supports_ansi = supports_ansi
         self._write = write
         self._columns = columns
-        self._whom = whom
+        self._awaited = awaited
         self._condition = threading.Condition()
         self._since: float | None = None
         self._shown = ""
@@ -141,14 +117,14 @@ class Waiting:
         self._thread: threading.Thread | None = None
 
     def begin(self) -> None:
-        """A command begins."""
-        if not self._capable:
+        """Start timing a command."""
+        if not self._supports_ansi:
             return
         if self._thread is None:
             self._thread = threading.Thread(target=self._watch, daemon=True)
             try:
                 self._thread.start()
-            except Exception:  # no thread is to be had: then nothing is said
+            except Exception:  # without a thread, the command runs without an indicator
                 self._thread = None
                 return
         with self._condition:
@@ -157,7 +133,7 @@ class Waiting:
                 self._condition.notify()
 
     def stop(self) -> None:
-        """End the thread, so that a process can be forked; `begin` starts another."""
+        """Stop the thread, so that it is safe to fork. `begin` starts a new one."""
         thread, self._thread = self._thread, None
         if thread is not None:
             with self._condition:
@@ -165,14 +141,14 @@ class Waiting:
             thread.join()
 
     def hide(self) -> None:
-        """Something is to be written: remove the line. It is drawn again if waiting goes on."""
+        """Erase the line. It is redrawn if the command keeps waiting."""
         with self._condition:
             if self._shown or self.echoed:
                 self._shown, self.echoed = "", False
-                self._write(REMOVE if self._capable else "\n")
+                self._write(ERASE_LINE if self._supports_ansi else "\n")
 
     def end(self) -> None:
-        """The command is done: remove the line."""
+        """Stop timing the command and erase the line."""
         with self._condition:
             self._since = None
             self.hide()
@@ -184,17 +160,18 @@ class Waiting:
                 if self._since is None:
                     self._condition.wait()
                     continue
-                left = self._since + WAITING_TIMEOUT_SECONDS - time.monotonic()
-                if left <= 0:
+                remaining = self._since + WAIT_DELAY_SECONDS - time.monotonic()
+                if remaining <= 0:
                     self._draw()
-                self._condition.wait(left if left > 0 else AGAIN_SECONDS)
+                self._condition.wait(remaining if remaining > 0 else WAIT_REFRESH_SECONDS)
 
     def _draw(self) -> None:
         try:
-            whom = self._whom()
-        except Exception:  # a mistake of ours, or the cluster has just changed: the line is not worth an error
-            whom = ""
-        text = f"waiting{' for ' * bool(whom)}{whom} … Ctrl-C gives up"[: max(1, self._columns() - ROOM)]
+            awaited = self._awaited()
+        except Exception:  # the main thread may be changing the cluster; the indicator is not worth an error
+            awaited = ""
+        text = f"waiting for {awaited}" if awaited else "waiting"
+        text = f"{text} … Ctrl-C gives up"[: max(1, self._columns() - MARGIN)]
         if text != self._shown:
-            self._write((REMOVE if self._shown else "") + text)
+            self._write((ERASE_LINE if self._shown else "") + text)
             self._shown = text

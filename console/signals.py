@@ -1,8 +1,4 @@
-"""The signals that end a run.
-
-May live here: how they are caught and held off. May not: what is to be cleaned up then (master.py); the prompt's Ctrl-C
-(console/prompt.py).
-"""
+"""Handle the signals that stop a run."""
 
 from __future__ import annotations
 
@@ -13,49 +9,60 @@ from types import FrameType
 from typing import NoReturn
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-"""Those that end a run; at the prompt, SIGINT does not."""
+"""The signals that stop a run. At the prompt, SIGINT only interrupts the current line or command."""
 
 
 class Stop(BaseException):
-    """A signal that ends the run."""
+    """A request to stop the run. Like KeyboardInterrupt, it is not an error and passes through `except Exception`."""
 
     def __init__(self, signum: int) -> None:
         self.signum = signum
 
 
-def restore_signals() -> None:
-    """Undo what whoever started this program has ignored: a Ctrl-C ends it, and it can wait for its processes."""
+def reset() -> None:
+    """Prepare signal handling. The parent may have left SIGINT or SIGCHLD ignored, which breaks Ctrl-C or waitpid."""
     for signum in (signal.SIGINT, signal.SIGCHLD):
         signal.signal(signum, signal.SIG_DFL)
+    sys.unraisablehook = unraisable
 
 
 def stop(signum: int, _: FrameType | None) -> NoReturn:
-    """The handler of a signal that ends the run: raises Stop, once."""
-    ignore_signals()
+    """Handle a signal by raising Stop. Further signals are ignored."""
+    ignore()
     raise Stop(signum)
 
 
-def unraisable(found: sys.UnraisableHookArgs) -> None:
-    """What is raised where nobody can catch it, in a finalizer for example: no traceback, and a Stop isn't lost."""
-    if isinstance(found.exc_value, Stop):
-        signum = found.exc_value.signum
+def unraisable(details: sys.UnraisableHookArgs) -> None:
+    """Handle an exception that can't propagate, as in a finalizer: print no traceback, and raise a Stop again later."""
+    if isinstance(details.exc_value, Stop):
+        signum = details.exc_value.signum
         signal.signal(signal.SIGALRM, lambda *_: stop(signum, None))
-        # More than once: a signal that comes right before a system call does not end the call.
+        # The timer repeats, because a signal that arrives just before a system call does not interrupt it.
         signal.setitimer(signal.ITIMER_REAL, 0.001, 0.05)
     elif "DAADKVS_DEBUG" in os.environ:
-        sys.__unraisablehook__(found)
+        sys.__unraisablehook__(details)
 
 
-def ignore_signals() -> None:
-    """From now on nothing but SIGKILL ends this process."""
+def ignore() -> None:
+    """Ignore all of `SIGNALS` from now on."""
     signal.setitimer(signal.ITIMER_REAL, 0)
     for signum in SIGNALS:
         signal.signal(signum, signal.SIG_IGN)
 
 
-def install_signals(interrupt: signal._HANDLER) -> None:
-    """Have signals end the run, but for SIGINT, which is *interrupt*'s."""
+def install(interrupt: signal._HANDLER) -> None:
+    """Make SIGTERM and SIGHUP stop the run, and install *interrupt* as the handler for SIGINT."""
     signal.signal(signal.SIGINT, interrupt)
     for signum in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(signum) != signal.SIG_IGN:  # nohup stays in force
             signal.signal(signum, stop)
+
+
+def block() -> None:
+    """Defer `SIGNALS` until `unblock` is called."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+
+
+def unblock() -> None:
+    """Deliver `SIGNALS` again, including those that were deferred."""
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)

@@ -1,90 +1,173 @@
-"""Track what has changed in the cluster since the last `snapshot` command."""
+"""The `snapshot` command: what has changed in the cluster since the previous snapshot (docs/json.md).
+
+The cost of a snapshot follows the changes, not the size of the stores. Each server is sent the context that it reported
+last time, and answers with the writes that this context does not cover. Without gossip only commands change a store, so
+after puts only the servers that accepted them are asked. Likewise, a client is asked only about the keys it has used.
+Exchanges and lost messages are read from the trace files.
+"""
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
-from typing import Any, NamedTuple
+import codecs
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
 
 import msgpack
 
 from control.cluster import Cluster
+from control.membership import Overview
+from formats.messages import Command, Outcome, Stored, Value
 from model import unpack_delta
 from rpc import tracing
-from vector_clock import Context
+from vector_clock import Context, Version, clock_of
 
-BRIEF_VALUE = 100
-"""How many bytes of a value a snapshot has at most."""
+MAX_VALUE_BYTES = 100
+"""Longer values are truncated."""
 
-MOVING = ("stabilize", "joinServer")
-"""The commands that may change any store."""
+REPLICATING_COMMANDS = ("stabilize", "joinServer")
+"""The commands after which any store may have changed."""
 
-NOTHING: bytes = msgpack.packb(Context().to_wire())
-"""The context of who knows nothing."""
+EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
 
-
-class Told(NamedTuple):
-    """A server has told another something."""
-
-    time: int
-    """When it had arrived, in nanoseconds of the machine's monotonic clock."""
-    source: int
-    target: int
-    keys: list[bytes]
+Json = dict[str, Any]
 
 
-class Change(NamedTuple):
-    """What has changed since the last snapshot."""
+@dataclass
+class _Baseline:
+    """What earlier snapshots have reported, and where it may be out of date."""
 
-    stores: dict[int, tuple[bool, list[Any]]]
-    """By server: whether that is the whole store, and its entries (`messages.brief_chunks`)."""
-    told: list[Told]
+    status: Json | None = None
+    pids: dict[int, int] = field(default_factory=dict)
+    """The process of each server and client. A new process is reported in full."""
+    contexts: dict[int, bytes] = field(default_factory=dict)
+    trace_offsets: dict[str, int] = field(default_factory=dict)
+    dirty_servers: set[int] = field(default_factory=set)
+    dirty_keys: dict[int, set[bytes]] = field(default_factory=lambda: defaultdict(set))
+    """The keys that each client has written or read."""
+    may_have_replicated: bool = True
 
 
-class Snapshots:
-    """Those that one program takes. The first one has everything."""
+class SnapshotTracker:
+    """Takes the snapshots of one run."""
 
-    def __init__(self) -> None:
-        self._known: dict[int, tuple[int, bytes]] = {}
-        """By server: its process, and its context."""
-        self._read: dict[int, int] = {}
-        """How far the trace of a server has been read."""
+    def __init__(self, start: int, describe: Callable[[Overview], Json]) -> None:
+        """*start* is when the run began, in monotonic nanoseconds. *describe* returns the `status` field."""
+        self.number = 0
+        """The number of the latest snapshot."""
+        self._start = start
+        self._describe = describe
+        self._baseline: _Baseline | None = None
 
-    def take(self, cluster: Cluster, writers: set[int] | None) -> Change:
-        """Look at the cluster, also for deaths.
+    def note(self, command: Command, outcome: Outcome) -> None:
+        """Record what a successful command may have changed."""
+        if self._baseline is None:
+            return
+        if command.name in REPLICATING_COMMANDS:
+            self._baseline.may_have_replicated = True
+        if isinstance(outcome, Stored):
+            self._baseline.dirty_servers.add(outcome.server)
+        if isinstance(outcome, Stored | Value):
+            self._baseline.dirty_keys[command.ids[0]].add(command.key)
 
-        *writers*: the servers that have taken puts meanwhile; None if there was a command of `MOVING`.
-        """
+    def note_failure(self) -> None:
+        """Record a failed command. An uncertain put or an interrupted stabilize may have changed any store."""
+        if self._baseline is not None:
+            self._baseline.may_have_replicated = True
+
+    def take(self, cluster: Cluster, since: int) -> Json:
+        """Return the changes since snapshot *since* if that is the latest one, and otherwise the whole state."""
+        baseline = self._baseline if self._baseline and since == self.number else _Baseline()
+        self.number += 1
+        self._baseline = None  # if this snapshot fails, the next one is complete
         cluster.notice_deaths()
-        is_spread = writers is None or cluster.gossips
-        running = {
-            ident: pid
-            for ident, pid in cluster.overview().servers.items()
-            if pid is not None and (is_spread or ident in (writers or ()))
-        }
-        known = {ident: flat for ident, (pid, flat) in self._known.items() if running.get(ident) == pid}
-        news = cluster.news({ident: known.get(ident, NOTHING) for ident in running}, BRIEF_VALUE)
-        stores: dict[int, tuple[bool, list[Any]]] = {}
-        for ident, (context, entries) in sorted(news.items()):
-            if entries or ident not in known:
-                stores[ident] = ident not in known, entries
-            self._known[ident] = running[ident], context
-        return Change(stores, self._told(cluster) if is_spread else [])
+        overview = cluster.overview()
+        may_have_replicated = baseline.may_have_replicated or cluster.gossips
+        if may_have_replicated:
+            baseline.dirty_servers.update(overview.servers)
+        fields = {**_stores(cluster, overview, baseline), "sessions": _sessions(cluster, overview, baseline)}
+        if may_have_replicated or overview.shapes:
+            fields |= self._messages(overview, baseline)
+        status = self._describe(cluster.overview())
+        if status != baseline.status:
+            fields = {"status": status, **fields}
+        baseline.status, baseline.may_have_replicated = status, False
+        self._baseline = baseline
+        return {name: value for name, value in fields.items() if value}
 
-    def _told(self, cluster: Cluster) -> list[Told]:
-        """Who has told whom since the last time, in order; nothing where the run isn't traced on this machine."""
-        folder = tracing.folder()
-        if folder is None:
-            return []
-        return sorted(told for ident in cluster.overview().servers for told in self._heard(folder, ident))
+    def _messages(self, overview: Overview, baseline: _Baseline) -> Json:
+        """Return the fields `told`, `exchanges` and `lost`."""
+        told, exchanges, lost = [], [], []
+        for node_id, event in sorted(_new_events(overview, baseline), key=lambda pair: pair[1].time):
+            time, details = max(0, event.time - self._start), event.details
+            if event.name == "learnt":
+                writes, _ = unpack_delta(details["delta"], from_disk=True)
+                vector, _ = details["context"]
+                hop = {"time": time, "from": details["neighbour"], "to": node_id}
+                told.append({**hop, "keys": [_decode(write.key) for write in writes]})
+                versions = [_version(write.key, write.version) for write in writes]
+                exchanges.append({**hop, "vector": vector, "versions": versions})
+            else:
+                peer_id = int(details["peer"].removeprefix("server "))
+                sender, receiver = (node_id, peer_id) if details["way"] == "call" else (peer_id, node_id)
+                lost.append({"time": time, "from": sender, "to": receiver})
+        return {"told": told, "exchanges": exchanges, "lost": lost}
 
-    def _heard(self, folder: Path, server: int) -> list[Told]:
-        path = folder / tracing.file_of(f"server {server}")
-        found = []
-        if os.path.exists(path):
-            for event, end in tracing.read_on(path, self._read.get(server, 0)):
-                self._read[server] = end
-                if event.name == "learnt":
-                    writes, _ = unpack_delta(event.details["delta"], from_disk=True)
-                    found.append(Told(event.time, event.details["neighbour"], server, [write.key for write in writes]))
-        return found
+
+def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
+    """Return the fields `stores` and `clocks`. A server that does not answer stays dirty."""
+    pids = {server_id: pid for server_id in baseline.dirty_servers if (pid := overview.servers[server_id])}
+    new = {server_id for server_id, pid in pids.items() if baseline.pids.get(server_id) != pid}
+    known = {server_id: EMPTY_CONTEXT if server_id in new else baseline.contexts[server_id] for server_id in pids}
+    stores, clocks = [], []
+    for server_id, (context, rows) in sorted(cluster.news(known, MAX_VALUE_BYTES).items()):
+        baseline.pids[server_id], baseline.contexts[server_id] = pids[server_id], context
+        baseline.dirty_servers.remove(server_id)
+        if rows or server_id in new:
+            entries = [
+                [_decode(key), _decode(value, is_truncated=len(value) < size), timestamp, size]
+                for key, value, timestamp, size, _ in rows
+            ]
+            stores.append({"id": server_id, **({"whole": True} if server_id in new else {}), "entries": entries})
+            clocks.append({"id": server_id, "versions": [_version(key, version) for key, *_, version in rows]})
+    return {"stores": stores, "clocks": clocks}
+
+
+def _sessions(cluster: Cluster, overview: Overview, baseline: _Baseline) -> list[Json]:
+    """Return the field `sessions`. A client that does not answer stays dirty."""
+    pids = {client_id: client.pid for client_id, client in overview.clients.items() if client.pid}
+    new = {client_id for client_id, pid in pids.items() if baseline.pids.get(client_id) != pid}
+    used = {client_id: tuple(sorted(keys)) for client_id, keys in baseline.dirty_keys.items()}
+    sessions = []
+    for client_id, seen in sorted(cluster.sessions({**used, **dict.fromkeys(new)}).items()):
+        baseline.pids[client_id] = pids[client_id]
+        baseline.dirty_keys.pop(client_id, None)
+        versions = [_version(key, version) for key, version in seen]
+        sessions.append({"id": client_id, **({"whole": True} if client_id in new else {}), "versions": versions})
+    return sessions
+
+
+def _new_events(overview: Overview, baseline: _Baseline) -> Iterator[tuple[int, tracing.TraceEvent]]:
+    """Yield the unread `learnt` and `lost` events with the id of their process, if the traces are on this machine."""
+    folder = tracing.folder()
+    if folder is None:
+        return
+    for node_id in (*overview.servers, *overview.clients):
+        name = tracing.file_of(f"{'server' if node_id in overview.servers else 'client'} {node_id}")
+        if (folder / name).exists():
+            for event, end in tracing.read_on(folder / name, baseline.trace_offsets.get(name, 0)):
+                baseline.trace_offsets[name] = end
+                if event.name in ("learnt", "lost"):
+                    yield node_id, event
+
+
+def _version(key: bytes, version: Version) -> Json:
+    timestamp, *_ = version
+    clock = [[*replica, counter] for replica, counter in clock_of(version).entries]
+    return {"key": _decode(key), "timestamp": timestamp, "clock": clock}
+
+
+def _decode(data: bytes, is_truncated: bool = False) -> str:
+    """Decode UTF-8, with a lone surrogate for each invalid byte. Drop a character that truncation has split."""
+    return codecs.getincrementaldecoder("utf-8")("surrogateescape").decode(data, final=not is_truncated)

@@ -1,13 +1,12 @@
-"""The command language: what a line of a script means.
+"""The command language: parse a script line or a JSON object into a `Command`.
 
-May live here: the grammar, and what is said of mistakes. May not: anything that carries out a command; the texts of
-help (console/help.py).
-
-A line consists of bytes, and so do keys and values. Only the names of commands and the ids are read as text.
+Lines, keys and values are bytes. Only command names and ids are interpreted as text.
 """
 
 from __future__ import annotations
 
+import difflib
+import json
 import re
 from collections.abc import Iterable
 from functools import lru_cache
@@ -17,241 +16,268 @@ from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
 from formats.messages import Command as Command
-from formats.text import BLANK, may_hide, unseen
+from formats.text import BLANK, may_hide, printable
 from protocol.shaping import Shape
 
+MAX_JSON_LINE = 6 * MAX_LINE
+"""The longest command in JSON form. An escaped byte takes up to six characters."""
+
 BLANKS = b" \t"
-_WORD_END = re.compile(rb"[ \t]+")
-_ANY_BLANKS = re.compile(BLANK + rb"+")
-_FIRST_WORD = re.compile(BLANK + rb"*([A-Za-z]+)(?=" + BLANK + rb"|$)")
+_SEPARATOR = re.compile(rb"[ \t]+")
+_ONE_WHITESPACE = re.compile(BLANK)
+_WHITESPACE = re.compile(BLANK + rb"{1,1000}")  # bounded, because `re` needs memory for each repetition of a group
+_LINE_KEY = re.compile(rb"(?!" + BLANK + rb")[^ \t\n]+")
 _ID_DIGITS = 18
 
-
-OPERATION = re.compile(rb"put[ \t]+0*([0-9]{1,18})[ \t]+([^ \t]+)[ \t]+(.+)|get[ \t]+0*([0-9]{1,18})[ \t]+([^ \t]+)")
-"""A valid put (client, key and value) or get (client and key), without the blanks around it. `parse` explains what is
-wrong with others, and knows the limits of keys and values."""
+OPERATION = re.compile(
+    rb"put[ \t]+0*([0-9]{1,18})[ \t]+([^ \t\v\f]+)[ \t]+(.+)"  # client, key, value
+    rb"|get[ \t]+0*([0-9]{1,18})[ \t]+([^ \t\v\f]+)"  # client, key
+)
+"""An ordinary put or get on a stripped line, for batching. It checks neither size limits nor Unicode whitespace."""
 
 
 class CommandError(Exception):
-    """A command can't be carried out. The text says why, and the state is the same as before."""
+    """A command failed and left the state unchanged."""
 
 
 class UncertainPutError(CommandError):
-    """A put may have been carried out, and its value, which has this *timestamp*, may appear later."""
+    """A put may or may not have been executed. Its value may still appear, with this *timestamp*."""
 
     def __init__(self, text: str, timestamp: int) -> None:
         super().__init__(text)
         self.timestamp = timestamp
 
 
-class Form(NamedTuple):
-    """The form of a command: the names of its *words*, of which the first *ids* are ids."""
+class Syntax(NamedTuple):
+    """The arguments of a command. *words* are their names, and the first *ids* of them are ids."""
 
     ids: int
     words: tuple[str, ...]
     optional: int = 0
-    """How many of the words, the last ones, may be missing."""
+    """How many trailing arguments may be omitted."""
 
 
-COMMANDS: dict[str, Form] = {
-    "joinServer": Form(1, ("id",)),
-    "killServer": Form(1, ("id",)),
-    "joinClient": Form(2, ("clientId", "serverId")),
-    "breakConnection": Form(2, ("id1", "id2")),
-    "createConnection": Form(2, ("id1", "id2")),
-    "stabilize": Form(0, ()),
-    "printStore": Form(1, ("id",)),
-    "put": Form(1, ("clientId", "key", "value")),
-    "get": Form(1, ("clientId", "key")),
-    "shapeConnection": Form(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
+COMMANDS: dict[str, Syntax] = {
+    "joinServer": Syntax(1, ("id",)),
+    "killServer": Syntax(1, ("id",)),
+    "joinClient": Syntax(2, ("clientId", "serverId")),
+    "breakConnection": Syntax(2, ("id1", "id2")),
+    "createConnection": Syntax(2, ("id1", "id2")),
+    "stabilize": Syntax(0, ()),
+    "printStore": Syntax(1, ("id",)),
+    "put": Syntax(1, ("clientId", "key", "value")),
+    "get": Syntax(1, ("clientId", "key")),
+    "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
 
 STATUS, SNAPSHOT = "status", "snapshot"
 
 PROMPT_WORDS = ("help", STATUS, "why", "run", "step", "report", "reset", "exit", "quit")
-"""Further commands of the prompt. In a script they are unknown."""
+"""The interactive commands. They are unknown in a script."""
 
-_PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
+PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
 
-_FOR_PROGRAMS = {
+_PROGRAM_COMMANDS = {
     **COMMANDS,
-    STATUS: Form(0, ()),
-    SNAPSHOT: Form(1, ("number",)),
+    STATUS: Syntax(0, ()),
+    SNAPSHOT: Syntax(1, ("number",)),
 }
-"""The commands of a script whose answers are read by a program: two more have an answer there."""
+"""The commands that `--json` accepts."""
 
 ALL_WORDS = (*COMMANDS, *PROMPT_WORDS)
 
-LONGEST_MISTAKE = 24
-"""The longest unknown word that is compared with the names of commands, in bytes."""
+_MAX_TYPO_BYTES = 24
+"""The longest unknown word for which similar commands are suggested."""
 
-_NAMES = {name.lower().encode(): name for name in _FOR_PROGRAMS}
+_NAMES = {name.lower().encode(): name for name in _PROGRAM_COMMANDS}
 
 
 def usage(name: str) -> str:
-    """The usage of the command *name*, for example `put clientId key value`."""
-    return " ".join((name, *_FOR_PROGRAMS[name].words))
+    """Return the usage of a command, for example `put clientId key value`."""
+    return " ".join((name, *_PROGRAM_COMMANDS[name].words))
 
 
 def prompt_usage(name: str) -> str:
-    """The usage of a word of the prompt, for example `why [LINE]`."""
-    return f"{name} {_PROMPT_ARGUMENTS.get(name, '')}".rstrip()
+    """Return the usage of an interactive command, for example `why [LINE]`."""
+    return f"{name} {PROMPT_ARGUMENTS.get(name, '')}".rstrip()
 
 
-def is_idle(line: bytes) -> bool:
-    """Whether a line is empty, or a comment."""
-    line = line.strip(BLANKS)
-    return not line or line.startswith(b"#")
+# -- script lines ------------------------------------------------------------------------------------------
 
 
-def name_in(line: bytes) -> str | None:
-    """The name of the command that a line begins with, in whatever letter case; None if it begins with none."""
-    match = _FIRST_WORD.match(line)
-    name = _NAMES.get(match[1].lower()) if match else None
+def is_blank_or_comment(line: bytes) -> bool:
+    """Check whether a line contains nothing to execute."""
+    start = _skip_whitespace(line, 0)
+    return line[start : start + 1] in (b"", b"#")
+
+
+def leading_command(line: bytes) -> str | None:
+    """Return the name of the command that a line starts with, in any letter case, or None."""
+    word, _ = _read_word(line, _skip_whitespace(line, 0))
+    name = _NAMES.get(word.lower())
     return name if name in COMMANDS else None
 
 
 def parse(line: bytes, for_programs: bool = False) -> Command | None:
-    """The command in a line (without its line end); None for an empty line or a comment.
+    """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError.
 
-    *for_programs*: `status` is a command as well. Raises CommandError if the line is not a valid command.
+    *for_programs* also allows the extras of `--json`: `status`, `snapshot` and commands as JSON objects.
     """
     line = line.strip(BLANKS)
+    if for_programs and is_json(line):
+        return _parse_json(line)
     size = len(line)
     if may_hide(line):
-        line = _with_plain_blanks(line)
+        line = _normalize_whitespace(line)
     if not line or line.startswith(b"#"):
         return None
     if size > MAX_LINE:
         raise CommandError(f"the line is longer than {MAX_LINE} bytes")
-    # At most three words follow a name. A third word is the rest of the line, including its blanks.
-    word, *words = _WORD_END.split(line, maxsplit=3)
-    name, known = _NAMES.get(word.lower()), _FOR_PROGRAMS if for_programs else COMMANDS
-    if name not in known:
-        raise CommandError(unknown(word, known))
-    form = known[name]
-    if len(words) != len(form.words) - form.optional:
+    word, *arguments = _SEPARATOR.split(line, maxsplit=3)  # a third argument is the rest of the line
+    name = _command_name(word, _PROGRAM_COMMANDS if for_programs else COMMANDS)
+    syntax = _PROGRAM_COMMANDS[name]
+    if len(arguments) != len(syntax.words) - syntax.optional:
         raise CommandError(f"{name}: wrong number of words; usage: {usage(name)}")
-    ids = tuple([_id(name, word) for word in words[: form.ids]])
-    key, value = (*words[form.ids :], b"", b"")[:2]
+    return _build(name, arguments[: syntax.ids], *arguments[syntax.ids :])
+
+
+def _normalize_whitespace(line: bytes) -> bytes:
+    """Replace Unicode whitespace around the command name and its ids with spaces. Leave key and value unchanged."""
+    word, position = _read_word(line, _skip_whitespace(line, 0))
+    words = [word]
+    name = _NAMES.get(word.lower())
+    for _ in range(_PROGRAM_COMMANDS[name].ids if name else 0):
+        word, position = _read_word(line, position)
+        words.append(word)
+    return b" ".join([*words, memoryview(line)[position:]]).strip(BLANKS)
+
+
+def _read_word(line: bytes, start: int) -> tuple[bytes, int]:
+    """Return the word at *start*, and the position of the next word."""
+    match = _ONE_WHITESPACE.search(line, start)
+    end = match.start() if match else len(line)
+    return line[start:end], _skip_whitespace(line, end)
+
+
+def _skip_whitespace(line: bytes, position: int) -> int:
+    while match := _WHITESPACE.match(line, position):
+        position = match.end()
+    return position
+
+
+# -- validation --------------------------------------------------------------------------------------------
+
+
+def _command_name(word: bytes, commands: dict[str, Syntax]) -> str:
+    name = _NAMES.get(word.lower())
+    if name not in commands:
+        raise CommandError(unknown(word, commands))
+    return name
+
+
+def _build(name: str, id_words: list[bytes], key: bytes = b"", value: bytes = b"") -> Command:
+    """Validate the arguments of a command. For shapeConnection, *key* holds the shape."""
+    ids = tuple([_parse_id(name, word) for word in id_words])
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
     if len(value) > MAX_VALUE:
         raise CommandError(f"{name}: the value has {len(value)} bytes; at most {MAX_VALUE} are allowed")
     if name == "shapeConnection":
-        key = _shape(name, key)
+        key = _normalize_shape(name, key)
     return Command(name, ids, key, value)
 
 
-def _with_plain_blanks(line: bytes) -> bytes:
-    """The line with spaces for whatever looks like one, in front of the command, behind it, and behind ids.
-
-    In a key and in a value, such characters stay.
-    """
-    word, *rest = _ANY_BLANKS.split(_ANY_BLANKS.sub(b"", line, 1) if _ANY_BLANKS.match(line) else line, 1)
-    name = _NAMES.get(word.lower())
-    if name is not None and rest:
-        form = _FOR_PROGRAMS[name]
-        rest = _ANY_BLANKS.split(rest[0], form.ids if form.ids < len(form.words) else 0)
-    return b" ".join([word, *rest]).strip(BLANKS)
+def _parse_id(name: str, word: bytes) -> int:
+    digits = word.lstrip(b"0") or b"0"
+    if not word.isdigit() or len(digits) > _ID_DIGITS:
+        raise CommandError(f"{name}: not an id: {printable(word)} (an id is a number of 1 to {_ID_DIGITS} digits)")
+    return int(digits)
 
 
-def _shape(name: str, text: bytes) -> bytes:
-    """A shape as it is usually written (`Shape.parse`)."""
+def _normalize_shape(name: str, text: bytes) -> bytes:
     try:
-        return str(Shape.parse(_shown(_WORD_END.sub(b" ", text)))).encode()
+        return str(Shape.parse(printable(_SEPARATOR.sub(b" ", text)))).encode()
     except ValueError as error:
         raise CommandError(f"{name}: {error}") from error
 
 
 def unknown(word: bytes, names: Iterable[str]) -> str:
-    """An error text about a *word* that is none of these names, which suggests the names that may have been meant."""
-    text = f"unknown command: {_shown(word)}"
-    meant = _similar(word.decode("ascii", "replace"), tuple(names)) if len(word) <= LONGEST_MISTAKE else ()
-    return f"{text}; did you mean {' or '.join(meant)}?" if meant else text
+    """Build the error message for an unknown command, with suggestions from *names*."""
+    text = f"unknown command: {printable(word)}"
+    similar = _similar(word.decode("ascii", "replace"), tuple(names)) if len(word) <= _MAX_TYPO_BYTES else ()
+    return f"{text}; did you mean {' or '.join(similar)}?" if similar else text
 
 
 @lru_cache
 def _similar(word: str, names: tuple[str, ...]) -> tuple[str, ...]:
-    """The names that may have been meant by *word*, three at most: it is a part of them, or nearly all of one."""
-    by_letters = {name.lower(): name for name in names}
+    """Return the names that contain *word* (unless there are more than three), or else the closest match."""
+    by_lowercase = {name.lower(): name for name in names}
     word = word.lower()
-    if word in by_letters:
-        return (by_letters[word],)
-    import difflib  # not at the top: few lines are mistaken
-
-    containing = [name for letters, name in by_letters.items() if word in letters] if len(word) > 2 else []
+    if word in by_lowercase:
+        return (by_lowercase[word],)
+    containing = [name for lowercase, name in by_lowercase.items() if word in lowercase] if len(word) > 2 else []
     if containing:
         return tuple(containing) if len(containing) <= 3 else ()
-    return tuple(by_letters[letters] for letters in difflib.get_close_matches(word, by_letters, n=1, cutoff=0.7))
+    return tuple(
+        by_lowercase[lowercase] for lowercase in difflib.get_close_matches(word, by_lowercase, n=1, cutoff=0.7)
+    )
 
 
-@lru_cache  # a script has few ids, each many times
-def _id(name: str, word: bytes) -> int:
-    digits = word.lstrip(b"0") or b"0"
-    if not word.isdigit() or len(digits) > _ID_DIGITS:
-        raise CommandError(f"{name}: not an id: {_shown(word)} (an id is a number of 1 to {_ID_DIGITS} digits)")
-    return int(digits)
+# -- commands as JSON objects ------------------------------------------------------------------------------
+
+_JSON_START = re.compile(rb"(?:\xef\xbb\xbf)?[ \t]*\{")
+
+_JSON_FIELDS = {"put": ("key", "value"), "get": ("key",), "shapeConnection": ("shape",)}
+"""The fields that a command needs besides "f" and "ids". They have the same names in the output."""
 
 
-def _shown(word: bytes) -> str:
-    """A word as an error text shows it: short, and on one line whatever it contains."""
-    text = word[:300].decode("utf-8", "backslashreplace")
-    text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
-    return text if len(text) <= 60 else text[:57] + "..."
+def is_json(line: bytes | bytearray) -> bool:
+    """Check whether a line starts like a JSON object."""
+    return _JSON_START.match(line) is not None
 
 
-# -- lines that were copied from somewhere --------------------------------------------------------------------
-
-_COMMAND = rb"(?i:" + b"|".join(name.encode() for name in COMMANDS) + rb")\b"
-
-_CAUSES = (
-    (rb"(```|~~~)", "leave out the marks around code"),
-    (rb"\x1b\[", "leave out the colours, which a terminal has been told by such characters"),
-    (rb"daadkvs> ?", "leave out the prompt in front of the command"),
-    (rb"([>$%]|>>>)[ \t]*" + _COMMAND, "leave out the signs in front of the lines"),
-    (rb"([>$%]|>>>)[ \t]*#", "leave out the signs in front of the lines"),
-    (rb"[0-9]+[.:)]?[ \t]*(" + _COMMAND + rb"|#)", "leave out the line numbers"),
-    (rb"([-*+]|\xe2\x80\xa2|\xe2\x80\x93|\xc2\xb7)[ \t]*" + _COMMAND, "leave out the bullet in front of the command"),
-    (_COMMAND + rb"[ \t]*[(,;]", "put blanks between the words, without brackets and commas"),
-    (_COMMAND + rb".*[;&][ \t]*" + _COMMAND, "each command needs a line of its own"),
-    (rb"(?i:" + "|".join(PROMPT_WORDS).encode() + rb")$", "it is a word of the prompt, not of scripts"),
-    (_COMMAND + BLANK + rb"*[0-9]+" + BLANK + rb"*,", "put blanks between the words, without commas"),
-    (_COMMAND + rb".*[ \t]#", "a comment needs a line of its own"),
-)
-"""How a line may begin, without the blanks around it, and what mends it. The first that fits counts."""
-
-
-def mend(line: bytes) -> str:
-    """What would mend a line that is no valid command, if that can be said; or an empty text."""
-    for pattern, mending in _CAUSES:
-        if re.match(pattern, line):
-            return mending
-    words = line.decode("utf-8", "replace").split()
-    if any(word.isdigit() and not word.isascii() for word in words[1:3]):
-        return "write ids in the digits 0 to 9"
-    hidden = unseen(b" ".join(line.split()[:3]))
-    return f"it contains the character {hidden}, which nobody sees" if hidden else ""
+def _parse_json(line: bytes) -> Command:
+    try:
+        fields = json.loads(line.decode("utf-8", "surrogateescape"))
+    except json.JSONDecodeError as error:
+        raise CommandError(f"invalid JSON: {error.msg}: column {error.colno}") from None
+    except (ValueError, RecursionError, MemoryError):
+        raise CommandError("invalid JSON: too large or too deeply nested") from None
+    if not isinstance(fields.get("f"), str):
+        raise CommandError('a JSON command needs the name of the command in "f"')
+    name = _command_name(fields["f"].encode("utf-8", "replace"), _PROGRAM_COMMANDS)
+    required = _JSON_FIELDS.get(name, ())
+    for field in fields:
+        if field not in ("f", "ids", *required):
+            raise CommandError(f'{name}: unknown field "{printable(field)}"')
+    ids, count = fields.get("ids", []), _PROGRAM_COMMANDS[name].ids
+    if not isinstance(ids, list) or len(ids) != count or any(type(node_id) is not int for node_id in ids):
+        raise CommandError(f'{name}: "ids" must be a list of {count} integer{"" if count == 1 else "s"}')
+    words = [b"%d" % node_id for node_id in ids]
+    return _build(name, words, *(_json_bytes(name, field, fields.get(field)) for field in required))
 
 
-class Advice:
-    """What a run says about likely mistakes in lines: once for each kind of mistake."""
+def _json_bytes(name: str, field: str, text: object) -> bytes:
+    if not isinstance(text, str):
+        raise CommandError(f'{name}: "{field}" must be a string')
+    try:
+        return text.encode("utf-8", "surrogateescape")
+    except UnicodeEncodeError:
+        raise CommandError(f'{name}: "{field}" has a lone surrogate outside \\udc80 to \\udcff') from None
 
-    def __init__(self) -> None:
-        self._given: set[str] = set()
-        self._has_warned = False
 
-    def added_to(self, error: str, line: bytes) -> str:
-        """The error of a line, followed by what mends it."""
-        advice = mend(line)
-        if not advice or advice in self._given:
-            return error
-        self._given.add(advice)
-        return f"{error}{'' if error.endswith('?') else ';'} {advice}"
+def format_command(command: Command) -> bytes:
+    """Return a line that parses to exactly this command: a script line if possible, and a JSON object otherwise."""
+    if command.name not in ("put", "get") or _fits_on_line(command):
+        return command.line
+    fields: dict[str, object] = {"f": command.name, "ids": command.ids}
+    for field in _JSON_FIELDS[command.name]:
+        fields[field] = getattr(command, field).decode("utf-8", "surrogateescape")
+    return json.dumps(fields, ensure_ascii=False).encode("utf-8", "surrogateescape")
 
-    def about_key(self, key: bytes) -> str:
-        """A warning if a key has an invisible character; empty otherwise."""
-        if self._has_warned or not (hidden := unseen(key)):
-            return ""
-        self._has_warned = True
-        return f"the key contains {hidden}, which nobody sees; it belongs to the key"
+
+def _fits_on_line(command: Command) -> bool:
+    last = command.value if command.name == "put" else command.key
+    if not last or not _LINE_KEY.fullmatch(command.key):
+        return False
+    return b"\n" not in last and last[0] not in BLANKS and last[-1] not in b" \t\r"

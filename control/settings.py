@@ -1,9 +1,4 @@
-"""The options of a run: their defaults, and what follows from them before the run begins.
-
-May live here: the options, as typed values; the settings and the trace that they ask for; why a run can't begin with
-them. May not: parsing a command line (console/command_line.py); writing a trace (rpc/tracing.py); the history
-(control/history.py); the list of `--hosts` (control/remote/ssh_hosts.py).
-"""
+"""The options of a run, their defaults, and the settings derived from them."""
 
 from __future__ import annotations
 
@@ -12,21 +7,22 @@ import stat
 from pathlib import Path
 from typing import NamedTuple
 
+from control.remote.host_list import read_hosts
 from formats.limits import HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
 from protocol.batch import ANSWER_BYTES
 from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc import tracing
 
 ENGINE = "dask:"
-"""How an --engine begins."""
+"""The prefix of an --engine address."""
 
 
 class StartupError(Exception):
-    """The run can't begin. The text says why."""
+    """The run can't start."""
 
 
 class Arguments:
-    """A parsed command line. The values here are those of an empty one. Times are in seconds."""
+    """The parsed command line. The class attributes are the defaults. Times are in seconds."""
 
     data_dir: Path | None = None
     gossip_interval = INTERVAL_SECONDS
@@ -46,6 +42,7 @@ class Arguments:
     batch_limit = ANSWER_BYTES
     engine: str | None = None
     hosts: str | None = None
+    host_python: str | None = None
     tls_ca: Path | None = None
     tls_cert: Path | None = None
     tls_key: Path | None = None
@@ -56,70 +53,78 @@ class Arguments:
     def __init__(self) -> None:
         self.scripts: list[str] = []
 
+    @property
+    def batching(self) -> bool:
+        """Whether puts and gets may run in batches."""
+        return not (self.no_pipeline or self.show)
+
 
 class Engine(NamedTuple):
-    """The machines on which a run takes place (`--engine`, `--hosts`)."""
+    """The settings of a run on several machines (`--engine` or `--hosts`)."""
 
     hosts: tuple[str, ...]
-    """What ssh calls them; empty if they are those of a Dask cluster."""
+    """The ssh destinations. Empty with Dask."""
     scheduler: str
-    """The address of the Dask scheduler, as Dask takes it; empty if the hosts are reached by ssh."""
+    """The address of the Dask scheduler. Empty with ssh."""
     authority: Path | None
-    """Certificates for the scheduler in PEM, and the key; None where it is reached without TLS (--insecure-engine)."""
+    """The scheduler's CA certificate. This and the next two are PEM files, or None with --insecure-engine."""
     certificate: Path | None
     key: Path | None
     places: Path | None
-    """The file that says which process is on which host; None where they take turns."""
+    """The placement file, or None for round-robin placement."""
     host_timeout: float
-    """After how many seconds without a sign of it a host counts as lost."""
+    """How many seconds a host may be unreachable before it is considered lost."""
+    python: str | None
+    """The interpreter to run on ssh hosts, or None to search for one."""
 
 
 class Settings(NamedTuple):
-    """What the rooms of control/ need to know of the options. Times are in seconds."""
+    """The options that the cluster needs. Times are in seconds."""
 
     data_directory: Path | None
-    """None for stores that are removed at the end of the run."""
+    """None if the stores are temporary."""
     gossip_interval: float
     fsync: str
     timeout: float
     history: bool
-    """Whether the run records a history. Then printStore must fetch the versions, and not only the values."""
+    """Whether printStore must fetch timestamps as well as values, for a history or for JSON output."""
     record: bool
-    """Whether history and trace are kept in the run's own directory, as long as it lasts."""
+    """Whether the run is recorded in its temporary directory."""
     shape: tuple[float, float, float]
-    """The delay, jitter and loss of links between servers (`delay_and_loss.Shape`)."""
+    """The default delay, jitter and loss of links between servers (`protocol.shaping.Shape`)."""
     seed: int
-    """What delays and losses are drawn from."""
+    """The random seed for delays and losses."""
     batch_limit: int
-    """See `rpc.spawner.Options`."""
+    """A server aborts a batch whose answers exceed this many bytes."""
     engine: Engine | None
-    """None for a run on this machine alone."""
+    """None for a run on one machine."""
 
 
-def _engine_of(arguments: Arguments) -> Engine | None:
-    """Raises StartupError if a file can't be read."""
+def _make_engine(arguments: Arguments) -> Engine | None:
+    """Build the engine settings, or return None for a local run. Raises StartupError if a file can't be read."""
     if arguments.engine is None and arguments.hosts is None:
         return None
-    files = [path and absolute(path) for path in (arguments.tls_ca, arguments.tls_cert, arguments.tls_key)]
-    check_files([str(path) for path in files if path])
-    places = arguments.place and absolute(arguments.place)
-    hosts = () if arguments.hosts is None else _hosts_of(arguments.hosts)
-    scheduler = (arguments.engine or "").removeprefix(ENGINE)
-    return Engine(hosts, scheduler, files[0], files[1], files[2], places, arguments.host_timeout)
-
-
-def _hosts_of(text: str) -> tuple[str, ...]:
-    """The hosts that are listed here, or in the file with this name. Raises StartupError."""
-    from control.remote.ssh_hosts import listed_hosts  # not at the top: few runs have hosts
-
+    tls_files = [path and absolute(path) for path in (arguments.tls_ca, arguments.tls_cert, arguments.tls_key)]
+    check_files([str(path) for path in tls_files if path])
+    authority, certificate, key = tls_files
     try:
-        return tuple(listed_hosts(text))
+        hosts = () if arguments.hosts is None else tuple(read_hosts(arguments.hosts))
     except ValueError as error:
         raise StartupError(str(error)) from error
+    return Engine(
+        hosts=hosts,
+        scheduler=(arguments.engine or "").removeprefix(ENGINE),
+        authority=authority,
+        certificate=certificate,
+        key=key,
+        places=arguments.place and absolute(arguments.place),
+        host_timeout=arguments.host_timeout,
+        python=arguments.host_python,
+    )
 
 
-def settings_of(arguments: Arguments) -> Settings:
-    """The settings that follow from the options. If no seed is given, one is chosen. Raises StartupError."""
+def make_settings(arguments: Arguments, interactive: bool) -> Settings:
+    """Derive the settings from the options, choosing a seed if none was given. Raises StartupError."""
     if arguments.seed is None:
         arguments.seed = int.from_bytes(os.urandom(4))
     return Settings(
@@ -128,16 +133,16 @@ def settings_of(arguments: Arguments) -> Settings:
         fsync=arguments.fsync,
         timeout=arguments.timeout,
         history=arguments.history is not None or arguments.json,
-        record=arguments.record,
+        record=arguments.record or interactive,  # the prompt's `report` needs a trace
         shape=(arguments.delay, arguments.jitter, arguments.loss),
         seed=arguments.seed,
         batch_limit=arguments.batch_limit,
-        engine=_engine_of(arguments),
+        engine=_make_engine(arguments),
     )
 
 
 def check_files(names: list[str]) -> None:
-    """Raise CannotBegin if one of these files can't be read; - is standard input."""
+    """Raise StartupError if one of the files can't be read. Standard input ("-") and pipes are not checked."""
     for name in names:
         try:
             if name == "-" or stat.S_ISFIFO(os.stat(name).st_mode):
@@ -152,7 +157,7 @@ def check_files(names: list[str]) -> None:
 
 
 def absolute(path: Path) -> Path:
-    """The absolute path. Raises StartupError if the current folder does not exist any more."""
+    """Make a path absolute. Raises StartupError if the current directory no longer exists."""
     try:
         return path.absolute()
     except OSError as error:
@@ -163,7 +168,7 @@ def absolute(path: Path) -> Path:
 
 
 def enable_trace(folder: Path) -> None:
-    """Have all processes of the run traced. Raises StartupError."""
+    """Enable tracing for all processes of the run. Raises StartupError."""
     try:
         tracing.enable(absolute(folder))
     except OSError as error:
@@ -171,7 +176,7 @@ def enable_trace(folder: Path) -> None:
 
 
 def begin_trace() -> None:
-    """Begin the trace of this process, if the run is traced. Raises StartupError where the file can't be written."""
+    """Remove any old trace and open the master's trace file. Raises StartupError."""
     try:
         tracing.clear()
         tracing.begin("master")

@@ -170,8 +170,10 @@ def _drain(buffer: bytearray) -> bytes:
 BLANK = rb"(?:[ \t\v\f]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)"
 """A pattern for one Unicode whitespace character in UTF-8, other than CR and LF."""
 
-_INVISIBLE = re.compile(BLANK + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf")
-"""Whitespace and zero-width characters. Joiners are left out, because some languages and emoji need them."""
+_INVISIBLE = re.compile(
+    BLANK.replace(rb" \t", b"") + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf"
+)
+"""Whitespace other than space and tab, and zero-width characters other than joiners, which words and emoji need."""
 
 
 def may_hide(data: bytes) -> bool:
@@ -181,13 +183,11 @@ def may_hide(data: bytes) -> bool:
 
 def unseen(data: bytes) -> str:
     """Name the first invisible character other than space and tab, or return "" if there is none."""
-    if not may_hide(data):
+    match = _INVISIBLE.search(data) if may_hide(data) else None
+    if match is None:
         return ""
-    for match in _INVISIBLE.finditer(data):
-        if match[0] not in b" \t":
-            character = match[0].decode()
-            return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
-    return ""
+    character = match[0].decode()
+    return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
 
 
 # -- display -----------------------------------------------------------------------------------------------

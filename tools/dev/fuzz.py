@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from control import grammar, script_reader
+from control import grammar, line_reader, script_reader
 from protocol.shaping import Shape
 
 STREAM_LINES = 2000
@@ -24,7 +24,7 @@ STREAM_LINES = 2000
 SMALL_LIMITS = (12, 20, 60)
 """The key, value and line limits for half of the streams: low enough for random input to exceed them."""
 
-READ_BYTES = (100, 4096, script_reader.READ_BYTES)
+READ_BYTES = (100, 4096, line_reader.READ_BYTES)
 SMALL_READ_BYTES = (1, 7, 29, 60, 60)
 """Read sizes. As in the master, they never exceed the line limit."""
 
@@ -116,7 +116,7 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
         return [(line, line.removesuffix(b"\r")) for line in whole] + [(end, end)]
     last = last.removesuffix(b"\x1a").removesuffix(b"\r")
     parts = last.split(b"\r")
-    texts = [part.decode("utf-8", "surrogateescape") for part in parts]
+    texts = [part.removeprefix(_MARK).decode("utf-8", "surrogateescape") for part in parts]
     if not any(map(_BEGINNING.match, texts[1:])):
         return [(last, last)]
     are_all = all(_BEGINNING.match(text) or _NOTHING.fullmatch(text) for text in texts)
@@ -126,9 +126,9 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
 # -- what the master makes of it ----------------------------------------------------------------------------
 
 
-def understood(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> list[tuple[int, grammar.Command | str]]:
+def understood(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> list[tuple[int, grammar.Command | str]]:
     """Parse a stream with the master's reader, into the same form as `meanings`."""
-    script_reader.READ_BYTES = read_bytes
+    line_reader.READ_BYTES = read_bytes
     with tempfile.TemporaryFile() as file:
         file.write(stream)
         file.seek(0)
@@ -142,9 +142,9 @@ def understood(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> lis
         return found
 
 
-def disagreement(stream: bytes, read_bytes: int = script_reader.READ_BYTES) -> str:
+def disagreement(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> str:
     """Describe the first difference between the two parsers, or return an empty string."""
-    if _OTHER_FILES.match(stream):
+    if _OTHER_FILES.match(stream.lstrip(_MARK)):
         return ""
     try:
         got = understood(stream, read_bytes)
@@ -242,7 +242,7 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
     *progress* is called after each stream.
     """
     limits = grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE
-    read_bytes = script_reader.READ_BYTES
+    read_bytes = line_reader.READ_BYTES
     rng = random.Random(seed)
     deadline = time.monotonic() + seconds
     done = 0
@@ -259,7 +259,7 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
             progress(f"{done:,} lines")
     finally:
         set_limits(*limits)
-        script_reader.READ_BYTES = read_bytes
+        line_reader.READ_BYTES = read_bytes
     return done
 
 

@@ -1,0 +1,196 @@
+"""Execute single commands, and route their results and errors to the output, the history and the trace."""
+
+from __future__ import annotations
+
+import os
+import sys
+import traceback
+
+from console.json_output import JsonOutput
+from console.text_output import TextOutput
+from control import grammar
+from control.advice import Advice
+from control.cluster import Cluster
+from control.explain import SessionTracker
+from control.history import History, begin_history
+from control.script_reader import Step, parse_step
+from control.settings import Arguments, begin_trace
+from formats.messages import Command, Outcome
+from rpc import tracing, transport
+
+
+class CommandRunner:
+    """Runs commands on the cluster, for scripts and for the prompt."""
+
+    def __init__(self, arguments: Arguments) -> None:
+        self._arguments = arguments
+        self.cluster: Cluster
+        """Set by the master once the cluster has started, and again after each `reset`."""
+        self.output = TextOutput()
+        self.history: History | None = None
+        self.advice = Advice()
+        self.failed = False
+        """Whether any error has been reported."""
+        self._location = ""  # the prefix of error messages, such as "line 12: "
+        self._command_name = ""
+
+    def begin_run(self, version: str, interactive: bool) -> None:
+        """Open the output, the trace and the history, and write their headers. Raises StartupError.
+
+        Call this after the cluster has started, so that its processes don't inherit the files, and so that a failed
+        start leaves an existing history untouched.
+        """
+        arguments = self._arguments
+        if arguments.json:
+            self.output = JsonOutput(SessionTracker(lambda: self.cluster))
+        header = {"version": version}
+        if (trace_folder := tracing.folder()) is not None:
+            begin_trace()
+            header["trace"] = os.path.abspath(trace_folder)
+        if arguments.history or arguments.record:
+            path = arguments.history or self.cluster.record / "history"
+            fields = {"version": version, "pipeline": arguments.batching}
+            self.history = begin_history(path, arguments, fields, self.recording_failed)
+            header["history"] = os.path.abspath(path)
+        scripts = ["standard input" if name == "-" else name for name in arguments.scripts or ["-"]]
+        tracing.event("run", version=version, options=sys.argv[1:], scripts=["the prompt"] if interactive else scripts)
+        self.output.begin_run(header)
+        for text in self.cluster.found:
+            self.warning(text)
+
+    # -- commands ------------------------------------------------------------------------------------------
+
+    def run_line(self, line: bytes, where: str) -> bool:
+        """Run a line that was typed at the prompt. Return True if it caused no error."""
+        failed_before, self.failed = self.failed, False
+        self.run_step(parse_step(line, where), interactive=True)
+        succeeded = not self.failed
+        self.failed = failed_before or not succeeded
+        return succeeded
+
+    def run_step(self, step: Step, timestamp: int | None = None, interactive: bool = False) -> None:
+        """Run one line, and print its answer or error.
+
+        *timestamp* is given when a command of an aborted batch is retried. *interactive* errors have no line number.
+        """
+        self.begin_step(step, is_retry=timestamp is not None, interactive=interactive)
+        if step.error:
+            self.error(self.advice.annotate(step.error, step.text))
+        elif step.command is None:
+            self.output.skip(step)
+        elif step.command.name in (grammar.STATUS, grammar.SNAPSHOT):
+            self._inspect(step, step.command)
+        else:
+            self._execute(step, step.command, timestamp)
+        self.flush()
+
+    def begin_step(self, step: Step, is_retry: bool = False, interactive: bool = False) -> None:
+        """Attribute subsequent errors to this step."""
+        self._location = "" if interactive else f"{step.where}: "
+        self._command_name = step.command.name if step.command else ""
+        self.output.begin_step(step, is_retry)
+
+    def attribute_errors_to(self, command_name: str) -> None:
+        """Attribute subsequent errors to an interactive command, or to no command if the name is empty."""
+        self._location, self._command_name = "", command_name
+
+    def _execute(self, step: Step, command: Command, timestamp: int | None) -> None:
+        if warning := self.advice.key_warning(command.key):
+            self.warning(warning)
+        if tracing.on:
+            tracing.event("command", where=step.where, text=grammar.format_command(command))
+        if self.history is not None and not self.history.under_way:  # otherwise its batch has recorded it
+            self.history.invoke([command])
+        try:
+            outcome = self.cluster.execute(command, timestamp)
+        except Exception as error:
+            self._command_failed(command, error)
+        else:
+            self.complete(step, command, outcome)
+
+    def _inspect(self, step: Step, command: Command) -> None:
+        try:
+            if command.name == grammar.STATUS:
+                self.output.status(step, self.cluster.status())
+            else:
+                self.attribute_errors_to("")  # a snapshot is not a line of the script
+                self.output.snapshot(self.cluster, *command.ids)
+        except Exception as error:
+            self.internal_error(command.name, error)
+
+    def complete(self, step: Step, command: Command, outcome: Outcome) -> None:
+        """Record a successful command. Its answer is printed by the next `flush`."""
+        if self.history is not None:
+            self.history.complete(command, outcome)
+        self.output.answer(step, command, outcome)
+
+    def flush(self) -> None:
+        """Print the pending answers. The history is written first, so that it covers everything that was printed."""
+        if self.history is not None:
+            self.history.flush()
+        self.output.flush()
+
+    # -- errors and warnings -------------------------------------------------------------------------------
+
+    def error(self, text: str) -> None:
+        """Report an error at the current line, if there is one."""
+        self._fail(text, f"{self._location}{text}")
+
+    def internal_error(self, name: str, error: Exception) -> None:
+        """Report a bug in the command or component *name*. The run continues."""
+        self.error(f"{name}: {describe_internal_error(error)}")
+
+    def process_died(self, node_id: int, text: str) -> None:
+        """Report the death of a server or client, as an error of the command that noticed it."""
+        if self.history is not None:
+            self.history.notice("died", [node_id], text)
+        self.failed = True
+        message = self._with_context(text)
+        tracing.event("error", text=message)
+        self.output.died(node_id, text, message)
+
+    def warning(self, text: str) -> None:
+        """Report a warning about the current command, if there is one."""
+        if self.history is not None:
+            self.history.notice("warning", [], text)
+        message = self._with_context(text)
+        tracing.event("warning", text=message)
+        self.output.warn(text, message)
+
+    def recording_failed(self, text: str) -> None:
+        """Warn that the history or the trace can't be written, without trying to record the warning."""
+        self.output.warn(text, text)
+
+    def _command_failed(self, command: Command, error: Exception) -> None:
+        uncertain: Exception | None = error
+        if isinstance(error, grammar.UncertainPutError):
+            text = str(error)
+        elif isinstance(error, grammar.CommandError):
+            text, uncertain = str(error), None
+        elif isinstance(error, transport.CallInterruptedError):
+            transport.interrupt_taken()
+            is_read_only = command.name in ("get", "printStore")
+            text = "gave up waiting" if is_read_only else "gave up waiting; it may still be carried out"
+        else:
+            text = describe_internal_error(error)
+        if self.history is not None:
+            self.history.fail(command, text, uncertain)
+        self._fail(text, self._with_context(text), uncertain)
+
+    def _fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
+        self.failed = True
+        tracing.event("error", text=message)
+        self.output.fail(text, message, uncertain)
+
+    def _with_context(self, text: str) -> str:
+        return f"{self._location}{self._command_name}: {text}" if self._command_name else text
+
+
+def describe_internal_error(error: Exception) -> str:
+    """Describe an unexpected exception in one line. If DAADKVS_DEBUG is set, also print its traceback."""
+    if "DAADKVS_DEBUG" in os.environ:
+        traceback.print_exception(error)
+    if isinstance(error, MemoryError):
+        return "no memory is left"
+    first_line = str(error).strip().partition("\n")[0]
+    return f"internal error: {type(error).__name__}: {first_line}"

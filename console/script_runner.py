@@ -1,0 +1,150 @@
+"""Run a script, batching the puts and gets that are already waiting in its input.
+
+Collecting a batch never waits for input, so a harness that writes one line and waits for the answer gets it. The next
+batch is collected while the cluster executes the current one. protocol/batch.py explains why batches don't change the
+output.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import NamedTuple
+
+from console.command_runner import CommandRunner
+from console.player import line_formatter
+from console.progress import ProgressBar, progress_bar_for
+from console.streams import hidden_when_writing, write_all
+from control import grammar
+from control.script_reader import RawLines, Script
+from control.settings import Arguments
+from formats.text import unseen
+from protocol.batch import BATCH_BYTES, BATCH_STEPS, Batch, Undone
+from rpc import tracing
+
+MAX_BATCHED_LINE = grammar.MAX_KEY
+"""Longer lines run alone. Shorter ones can't exceed the limit for a key or a value."""
+
+
+class PendingBatch(NamedTuple):
+    """A batch that has not started yet, and the lines that it came from."""
+
+    batch: Batch
+    source: RawLines
+
+
+class ScriptRunner:
+    """Feeds the lines of a script to a `CommandRunner`, or to the cluster in batches."""
+
+    def __init__(self, runner: CommandRunner, arguments: Arguments) -> None:
+        self._runner = runner
+        self._arguments = arguments
+        self._format_line = line_formatter(1)
+
+    def run(self, name: str) -> None:
+        """Run the script in a file, or on standard input if *name* is "-"."""
+        runner, arguments = self._runner, self._arguments
+        file = None if name == "-" else name
+        try:
+            fd = 0 if file is None else os.open(file, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError as error:  # it was still readable at start-up
+            runner.error(f"{name}: {error.strerror}")
+            return
+        script = Script(fd, f"{file}: line" if file else "line", self._echo if arguments.show else None, arguments.json)
+        runner.output.begin_file(file)
+        progress = None if arguments.quiet or arguments.show else progress_bar_for(fd)
+        with hidden_when_writing(progress):
+            self._run_to_end(script, progress)
+        if file is not None:
+            os.close(fd)
+        runner.attribute_errors_to("")
+        runner.output.end_file()
+        if script.failure:
+            runner.error(f"{file or 'standard input'}: {script.failure}")
+            runner.flush()
+
+    def _echo(self, line: bytes) -> None:
+        write_all(1, self._format_line(line))
+
+    def _run_to_end(self, script: Script, progress: ProgressBar | None) -> None:
+        pending: PendingBatch | None = None
+        while True:
+            if pending is None:
+                script.wait()
+                if self._arguments.batching and script.has_backlog():
+                    pending = self._collect(script)
+            commands = 1 if pending is None else pending.batch.size
+            if pending is None:
+                if (step := script.next()) is None:
+                    return
+                self._runner.run_step(step)
+            elif commands > 1:
+                pending = self._run_batch(script, pending)
+            else:
+                self._run_one_by_one(script, pending.source)
+                pending = None
+            if progress is not None:
+                progress.advance(commands, script.position)
+
+    def _run_one_by_one(self, script: Script, source: RawLines) -> None:
+        for step in script.steps(source):
+            self._runner.run_step(step)
+
+    def _collect(self, script: Script) -> PendingBatch | None:
+        """Take the waiting lines that can form a batch, or return None if there are none. Never blocks."""
+        batch = self._runner.cluster.new_batch()
+        output, is_json = self._runner.output, self._arguments.json
+
+        def accept(line: bytes) -> bool:
+            if batch.size >= BATCH_STEPS or batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
+                return False
+            match = grammar.OPERATION.fullmatch(line.strip(grammar.BLANKS))
+            if match is None:
+                return not is_json and grammar.is_blank_or_comment(line)
+            put_client, put_key, value, get_client, get_key = match.groups()
+            client_id, key = int(put_client or get_client), put_key or get_key
+            if not key.isascii() and unseen(key):  # needs the full parser, and may cause a warning
+                return False
+            if is_json and not output.may_batch(client_id, key, value):
+                return False
+            if not batch.accepts(client_id, value is None):
+                return False
+            batch.add(client_id, key, value)
+            return True
+
+        source = script.take(accept)
+        return PendingBatch(batch, source) if source.lines else None
+
+    def _run_batch(self, script: Script, pending: PendingBatch) -> PendingBatch | None:
+        """Execute a batch. Return the next one, which is collected in the meantime."""
+        runner, cluster = self._runner, self._runner.cluster
+        batch, source = pending
+        runner.begin_step(next(script.steps(source)))
+        cluster.notice_deaths()
+        # Plain output can be built from the batch alone, so the lines are parsed only if something records them.
+        is_recorded = runner.output.needs_every_command or runner.history is not None or tracing.on
+        steps = list(script.steps(source)) if is_recorded else []
+        if runner.history is not None:
+            runner.history.invoke([step.command for step in steps if step.command])
+        if tracing.on:
+            commands = [[step.where, grammar.format_command(step.command)] for step in steps if step.command]
+            tracing.event("group", commands=commands)
+        if not cluster.start_batch(batch):
+            self._run_one_by_one(script, source)
+            return None
+        next_batch = self._collect(script)
+        try:
+            answers = cluster.finish_batch(batch)
+            if not is_recorded and len(answers) == len(batch.parts):
+                runner.output.append(batch.printed(answers))
+            else:
+                for step, outcome in zip(steps or script.steps(source), batch.outcomes(answers), strict=True):
+                    if isinstance(outcome, Undone):
+                        runner.flush()
+                        runner.run_step(step, outcome.timestamp)
+                    else:
+                        assert step.command is not None
+                        runner.complete(step, step.command, outcome)
+        finally:
+            cluster.release_batch(batch)
+        runner.flush()
+        return next_batch

@@ -1,0 +1,88 @@
+"""Low-level access to the user's terminal.
+
+A terminal can disappear at any time. Writes are then discarded, and reads return end of file, which ends the run.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import struct
+import termios
+import tty
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+ERASE_LINE = "\r\x1b[K"
+
+DEFAULT_COLUMNS = 80
+DEFAULT_ROWS = 24
+
+
+def open_for_writing() -> int:
+    """Return a descriptor for the terminal: stderr, or the controlling terminal if stderr is redirected."""
+    if not os.isatty(2):
+        with suppress(OSError):
+            return os.open("/dev/tty", os.O_WRONLY | os.O_CLOEXEC)
+    return 2
+
+
+def supports_ansi(fd: int) -> bool:
+    """Check whether a descriptor is a terminal that understands escape sequences."""
+    return os.isatty(fd) and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
+
+
+def supports_colour(fd: int) -> bool:
+    """Check whether output to a descriptor should be coloured."""
+    return supports_ansi(fd) and not os.environ.get("NO_COLOR")
+
+
+def size(fd: int) -> os.terminal_size:
+    """Return the size of a terminal, or the default size if it reports none."""
+    try:
+        columns, rows = os.get_terminal_size(fd)
+    except OSError:
+        columns = rows = 0
+    return os.terminal_size((columns or DEFAULT_COLUMNS, rows or DEFAULT_ROWS))
+
+
+def write(fd: int, text: str) -> None:
+    """Write text to a terminal."""
+    data = text.encode("utf-8", "surrogateescape")
+    with suppress(OSError):
+        while data:
+            data = data[os.write(fd, data) :]
+
+
+def read(limit: int) -> bytes:
+    """Wait for input on stdin and return up to *limit* bytes, or b"" at end of file."""
+    try:
+        return os.read(0, limit)
+    except OSError:
+        return b""
+
+
+def pending_bytes() -> int:
+    """Count the bytes that are waiting on stdin."""
+    try:
+        return int(struct.unpack("i", fcntl.ioctl(0, termios.FIONREAD, struct.pack("i", 0)))[0])
+    except OSError:
+        return 0
+
+
+@contextmanager
+def cbreak_mode() -> Iterator[None]:
+    """Deliver keys one by one and without echo in this block. Ctrl-C still sends SIGINT."""
+    try:
+        saved = termios.tcgetattr(0)
+    except termios.error:
+        yield
+        return
+    changed = [*saved]
+    changed[tty.LFLAG] &= ~(termios.ICANON | termios.ECHO | termios.IEXTEN)
+    termios.tcsetattr(0, termios.TCSADRAIN, changed)
+    try:
+        yield
+    finally:
+        with suppress(termios.error):
+            termios.tcsetattr(0, termios.TCSADRAIN, saved)
