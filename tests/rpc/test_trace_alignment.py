@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pathlib import Path
+from random import Random
 
 import pytest
-from rng import Random
 
 from rpc import tracing
 from rpc.tracing import TraceEvent

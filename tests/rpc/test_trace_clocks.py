@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pathlib import Path
+from random import Random
 
 import msgpack
 import pytest
-from rng import Random
 
 from rpc.tracing import TraceError, TraceEvent, read_run, with_vector_clocks
 
