@@ -1,4 +1,4 @@
-// The search of the book runs in a worker, and browsers start none from the file system. There, a frame does its work.
+// Search runs in a web worker, which browsers refuse to start from a local file. Emulate the worker with an iframe.
 // scripts/book.py puts this into each page in front of Material's own script.
 if (location.protocol === "file:") {
   window.Worker = class extends EventTarget {
