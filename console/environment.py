@@ -18,6 +18,7 @@ import sys
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from types import TracebackType
     from typing import NoReturn
 
 OLDEST = (3, 11)
@@ -54,6 +55,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         del os.environ[variable]
+    sys.excepthook = _report_startup_error
     import signal
 
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
@@ -69,6 +71,15 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
     _restart_in_venv()
     if missing:
         _fail(f"required packages are missing; {advice(missing)}")
+
+
+def _report_startup_error(kind: "type[BaseException]", error: BaseException, traceback: "TracebackType | None") -> None:
+    """Report a failed import, or too little memory, in one line instead of a traceback."""
+    if isinstance(error, ImportError):
+        _fail(culprit(error))
+    if isinstance(error, MemoryError):
+        _fail("could not be started: no memory is left")
+    sys.__excepthook__(kind, error, traceback)
 
 
 def _leave_old_python() -> "NoReturn":

@@ -44,7 +44,7 @@ def main() -> int:
     if first in ("-h", "--help"):
         _help()
     if first.isalpha() and first not in PROGRAMS and not _script_exists(first):
-        from console.text_output import say
+        from console.streams import say
 
         say(f"error: {_unknown_command(first)}")
         return 2

@@ -114,7 +114,7 @@ NEEDS = "error: Daadkvs needs Python 3.11 or later, with its modules venv, ensur
 
 
 @pytest.mark.parametrize(
-    ("pretence", "told"),
+    ("pretence", "message"),
     [(TOO_OLD, "it is 3.10"), (NO_PIP, "it has no module ensurepip"), ("sys.exit(1)", "it cannot be run")],
 )
 def test_unsuitable_python_is_reported(machine: Machine, pretence: str, message: str) -> None:

@@ -422,7 +422,9 @@ def _rows() -> Iterator[Row]:
         run_script(script, "--trace", str(trace))
         command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(trace), "-o", str(page)]
         start = time.perf_counter()
-        measured = subprocess.run([sys.executable, "-c", PEAK, *command], stdout=subprocess.PIPE, check=True).stdout
+        measured = subprocess.run(
+            [sys.executable, "-I", "-c", PEAK, *command], stdout=subprocess.PIPE, check=True
+        ).stdout
         seconds = time.perf_counter() - start
         size, peak = page.stat().st_size / 1e6, int(measured.split()[-1]) / 1024
         yield Row(f"{what}: written", f"{seconds:.1f} s", "", seconds, "s")
