@@ -1,19 +1,18 @@
-"""The data directory: the folder that --data-dir names, with the master's clock and the folders of all servers.
+"""The directory given by --data-dir: the master's clock and the folders of all servers.
 
-May live here: the files of DIR itself, and the search for a bound of the clock in all stores. May not: how a server's
-files are written and recovered (storage.py), the rules of the clock (vector_clock.py), threads.
-
-    DIR/lock             locked for as long as a master uses the directory
-    DIR/clock            a decimal number: all timestamps so far are below it (see vector_clock.py)
-    DIR/clock.part       the first such number, while it is being written
-    DIR/clock.damaged-S  a file that held no such number, set aside at the time S
-    DIR/hosts            lines `ID HOST`: on which host the store of a server is, if it is on another machine; HOST is
-                         as in a URL, %20 for a blank. DIR/hosts.part: the next such file, while it is written
-    DIR/lock-HOST        on another machine: locked for as long as the agent of HOST uses DIR there
+    DIR/lock             locked while a master uses the directory
+    DIR/clock            a decimal upper bound on all timestamps issued so far (see vector_clock.py)
+    DIR/clock.part       the first bound, while it is being written
+    DIR/clock.damaged-T  a corrupt clock file, set aside at time T
+    DIR/hosts            a line `ID HOST` for each store on another machine; HOST is URL-encoded
+    DIR/hosts.part       the next version of that file, while it is being written
+    DIR/fingerprint-ID   identifies a remote store on a shared disk (control/remote/fingerprint.py)
+    DIR/token-ID         its counterpart on the remote host
+    DIR/lock-HOST        on a remote host: locked while the agent of HOST uses DIR
     DIR/server-ID/       the files of one server, described in storage.py
 
-If the number can't be read, or is missing although there are stores, all records of all stores are read once to find a
-bound. The owner of DIR is trusted with what is in it. Other users aren't, even if they can make files in it.
+If the clock is corrupt, or missing although there are stores, a new bound is found by reading every record of every
+store. The owner of DIR is trusted with its content. Other users aren't, even if they can create files in it.
 """
 
 from __future__ import annotations
@@ -25,12 +24,12 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from formats.wal import Scan, StorageError, open_file, printable, remove, sync, sync_folder, write_all
+from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
+from formats.wal import Scan, StorageError, printable
 from model import largest_number_in
-from storage import Lock, make_folder
 
 LARGEST_CLOCK = 1 << 60
-"""A larger bound is not valid: microseconds since 1970 reach this one in the year 38,500."""
+"""The largest valid bound. Microseconds since 1970 reach it in the year 38,500."""
 
 
 class CorruptClockError(StorageError):
@@ -41,7 +40,7 @@ class DataDirectory:
     """A data directory, which one master uses at a time."""
 
     def __init__(self, path: Path) -> None:
-        """Make the folder if necessary, and lock it. Raises StorageError."""
+        """Create the directory if necessary, and lock it. Raises StorageError."""
         self.path = path
         try:
             make_folder(path, sync=True)
@@ -52,21 +51,21 @@ class DataDirectory:
             raise StorageError(f"{error.filename or path}: {error.strerror}") from error
 
     def recover_clock(self, now: Callable[[], int], warn: Callable[[str], None]) -> int:
-        """The bound that all new timestamps must exceed, also if the clock is damaged. Raises StorageError.
+        """Return the bound that new timestamps must exceed, rebuilding it if necessary. Raises StorageError.
 
-        *now* returns the time of day in microseconds. *warn* is called with a description of the damage.
+        *now* returns the wall-clock time in microseconds. Corruption is reported to *warn*.
         """
         try:
             return self.read_clock()
-        except CorruptClockError as damage:
-            bound, unread = self.find_bound(largest_number_in)
-            kept = "the file is set aside, and " if self.set_clock_aside(max(now(), bound + 1)) else ""
-            missed = f" (except {', '.join(unread)}, which can't be read)" if unread else ""
-            warn(f"{damage}; {kept}timestamps continue above the largest one in all stores there{missed}")
+        except CorruptClockError as error:
+            bound, unreadable = self.find_bound(largest_number_in)
+            set_aside = "the file is set aside, and " if self.set_clock_aside(max(now(), bound + 1)) else ""
+            missed = f" (except {', '.join(unreadable)}, which can't be read)" if unreadable else ""
+            warn(f"{error}; {set_aside}timestamps continue above the largest one in all stores there{missed}")
             return bound
 
     def read_clock(self) -> int:
-        """The reserved bound, or 0 if there is none yet. Raises CorruptClockError, or StorageError if reading is refused."""
+        """Return the reserved bound, or 0 for a new directory. Raises CorruptClockError, StorageError."""
         file = self.path / "clock"
         try:
             with open(open_file(file, os.O_RDONLY), encoding="ascii") as opened:
@@ -85,29 +84,28 @@ class DataDirectory:
             raise kind(f"{file}: {error.strerror}") from error
 
     def find_bound(self, largest_in: Callable[[bytes], int]) -> tuple[int, list[str]]:
-        """The largest number in all stores that the clock has issued, and the files that can't be read.
+        """Scan all stores, and return their largest clock value and the unreadable files.
 
-        *largest_in* finds it in a delta, and may raise ValueError or TypeError. Blocks for as long as it takes to read
-        all records; few of them are in memory at a time.
+        *largest_in* finds that value in one delta, and may raise ValueError or TypeError.
         """
-        bound, unread = 0, []
+        bound, unreadable = 0, []
         for path in self._store_files():
             try:
                 bound = max(bound, Scan(path, 0).largest_number(largest_in))
             except (OSError, StorageError, ValueError, TypeError):
-                unread.append(printable(str(path)))
-        return bound, unread
+                unreadable.append(printable(str(path)))
+        return bound, unreadable
 
     def _store_files(self) -> Iterator[Path]:
-        """All logs and snapshots, including those that are incomplete or were set aside."""
+        """Yield all logs and snapshots, including those that are incomplete or set aside."""
         for pattern in ("server-*/log.*", "server-*/snapshot.*"):
             yield from self.path.glob(pattern)
 
-    def set_clock_aside(self, stamp: int) -> bool:
-        """Rename a damaged clock, with *stamp* in its name; returns whether there was one. Raises StorageError."""
+    def set_clock_aside(self, timestamp: int) -> bool:
+        """Rename a corrupt clock file, and return whether there was one. Raises StorageError."""
         file = self.path / "clock"
         try:
-            file.rename(file.with_name(f"clock.damaged-{stamp}"))
+            file.rename(file.with_name(f"clock.damaged-{timestamp}"))
             return True
         except FileNotFoundError:
             return False
@@ -115,10 +113,10 @@ class DataDirectory:
             raise StorageError(f"{file}: {error.strerror}") from error
 
     def write_clock(self, bound: int) -> None:
-        """Reserve all timestamps up to *bound*, which is on stable storage when this returns. Raises StorageError.
+        """Durably reserve all timestamps up to *bound*. Raises StorageError.
 
-        The number overwrites the old one in place, which works on a full disk as well. If only its first digits are
-        written, the result is not below the old number. The very first number gets its name once it is complete.
+        The number is overwritten in place, which works on a full disk. A torn write of only the leading digits can't
+        lower it. The very first number is written to a temporary file and renamed.
         """
         file, part = self.path / "clock", self.path / "clock.part"
         number = b"%020d\n" % bound
@@ -139,24 +137,24 @@ class DataDirectory:
     # -- hosts ---------------------------------------------------------------------------------------------
 
     def read_hosts(self) -> dict[int, str]:
-        """Server id -> the host with its store, for those that are not on this machine. Raises StorageError."""
+        """Return the host of each remote store, by server id. Raises StorageError."""
         file = self.path / "hosts"
         try:
             with open(open_file(file, os.O_RDONLY), encoding="ascii") as opened:
                 lines = opened.read().splitlines()
         except FileNotFoundError:
             return {}
-        except (OSError, ValueError) as error:
-            raise StorageError(
-                f"{file}: {error.strerror if isinstance(error, OSError) else 'not what a master writes'}"
-            ) from error
-        found = [re.fullmatch(r"([0-9]{1,18}) (\S+)", line) for line in lines]
-        if None in found:
-            raise StorageError(f"{file}: line {found.index(None) + 1} does not say on which host a server is")
-        return {int(match[1]): unquote(match[2]) for match in found if match}
+        except OSError as error:
+            raise StorageError(f"{file}: {error.strerror}") from error
+        except ValueError as error:
+            raise StorageError(f"{file}: not what a master writes") from error
+        matches = [re.fullmatch(r"([0-9]{1,18}) (\S+)", line) for line in lines]
+        if None in matches:
+            raise StorageError(f"{file}: line {matches.index(None) + 1} does not say on which host a server is")
+        return {int(match[1]): unquote(match[2]) for match in matches if match}
 
     def write_hosts(self, hosts: Mapping[int, str]) -> None:
-        """Remember on which hosts stores are. On stable storage when this returns. Raises StorageError."""
+        """Durably record the host of each remote store. Raises StorageError."""
         file, part = self.path / "hosts", self.path / "hosts.part"
         text = "".join(f"{server} {quote(host, safe='')}\n" for server, host in sorted(hosts.items()))
         try:

@@ -1,83 +1,76 @@
-"""The format of logs and snapshots: how records are appended to a file, and how they are found in it again.
-
-May live here: the format of a record, what reads and writes one file of records, and the errors that this raises. May
-not: which files there are and what follows from damage in them (storage.py), what a delta means (model.py), threads.
-`RecordFile` has a lock because other threads sync and close the file that one thread appends to.
+"""The file format of write-ahead logs and snapshots: appending records, and scanning them during recovery.
 
 Each file is a sequence of records:
 
-    | field          | bytes | what                                                              |
-    |----------------|-------|-------------------------------------------------------------------|
-    | magic          | 4     | 9B 'D' 'k' 'r'                                                    |
-    | length         | 4     | of the payload, little endian                                     |
-    | payload check  | 4     | CRC-32 of the payload                                             |
-    | header check   | 4     | CRC-32 of the record's offset in the file (8 bytes), magic,       |
-    |                |       | length and payload check: so a value that holds a copy of a       |
-    |                |       | record is never taken for one                                     |
-    | payload        | length| one byte for the kind, and the body                               |
+    | field       | bytes  | content                                                                 |
+    |-------------|--------|-------------------------------------------------------------------------|
+    | magic       | 4      | 9B 'D' 'k' 'r'                                                          |
+    | length      | 4      | length of the payload, little endian                                    |
+    | payload CRC | 4      | CRC-32 of the payload                                                   |
+    | header CRC  | 4      | CRC-32 of the record's file offset (8 bytes) and the three fields above |
+    | payload     | length | one byte for the kind, then the body                                    |
 
-    | kind | body                                                                                 |
-    |------|--------------------------------------------------------------------------------------|
-    | 'H'  | first in each file: msgpack ["daadkvs log" or "daadkvs snapshot", format, generation,|
-    |      | length of the log before this one, or 0, lineage]. The lineage tells which files     |
-    |      | belong together: it is the stamp of the start that wrote the first of them           |
-    | 'D'  | a delta, as model.py packs it: [writes, context or nil]; one for all that was        |
-    |      | acknowledged together                                                                |
-    | 'G'  | a delta of a group of commands (see protocol/batch.py): the group's number, 8 bytes, and the |
-    |      | delta                                                                                |
-    | 'E'  | last in a snapshot: its number of deltas, msgpack                                    |
+Because the header CRC covers the offset, a value that contains a copy of a record is never mistaken for one.
 
-A scan keeps every record whose checks are right, also behind damage, and reports the rest with its offset. Only the end
-of a log may be incomplete without being damaged: a write that the end of the process or of the machine has cut short
-leaves a *torn* record, which was never acknowledged.
+    | kind | body                                                                                    |
+    |------|-----------------------------------------------------------------------------------------|
+    | 'H'  | first in each file: msgpack ["daadkvs log" or "daadkvs snapshot", format, generation,   |
+    |      | size of the previous log or 0, lineage]. The lineage identifies the store: it is the    |
+    |      | incarnation that wrote the store's first file                                           |
+    | 'D'  | a delta (model.py): [writes, context or nil], with all that was acknowledged together   |
+    | 'G'  | the delta of a batch (protocol/batch.py), after the batch's number (8 bytes)            |
+    | 'E'  | last in a snapshot: its number of deltas, as msgpack                                    |
+
+A scan keeps every record with valid checksums, even after a corrupt region, and reports the rest by offset. Only the
+end of a log may be incomplete without being corrupt: a crash during a write leaves a *torn* record, which was never
+acknowledged.
 """
 
 from __future__ import annotations
 
-import errno
-import fcntl
 import mmap
 import os
-import stat
 import struct
 import threading
 import zlib
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
 import msgpack
+
+from formats.files import open_file, remove, sync, write_all
 
 FORMAT = 1
 MAGIC = b"\x9bDkr"
 HEADER = struct.Struct("<4sIII")
 _OFFSET = struct.Struct("<Q")
-_GROUP = struct.Struct("<Q")
+_BATCH_NUMBER = struct.Struct("<Q")
 
 LOAD_BYTES = 1 << 20
 """How much of a file is read at a time."""
 BLOCK_BYTES = 4 << 10
-"""The unit in which a damaged disk is read: either all of a block can be read, or nothing."""
+"""The read size on a failing disk, where a block is either readable as a whole or not at all."""
 
 
 class StorageError(Exception):
-    """A file could not be used; the text names it and the reason. Nothing was stored."""
+    """A file operation failed, and nothing was stored. The message names the file and the reason."""
 
     def __init__(self, text: str) -> None:
         super().__init__(printable(text))
 
 
 def printable(text: str) -> str:
-    """The text with all bytes escaped that are not UTF-8, as the names of files may have them."""
+    """Escape the bytes that aren't UTF-8, which file names may contain."""
     return text.encode("utf-8", "backslashreplace").decode()
 
 
 class Progress:
-    """How far a start has got. Any thread may read it."""
+    """A counter that shows that recovery is advancing. Any thread may read it."""
 
     def __init__(self) -> None:
         self.done = 0
-        """About how many bytes have been handled. It rises as long as there is progress."""
+        """The approximate number of bytes processed."""
 
     def advance(self, amount: int) -> None:
         """Count *amount* more bytes as handled."""
@@ -88,46 +81,68 @@ class Progress:
 
 
 def pack_record(offset: int, kind: bytes, body: bytes) -> bytes:
-    """The bytes of a record that will stand at *offset* of its file."""
-    payload_check = zlib.crc32(body, zlib.crc32(kind))
+    """Encode a record that will be written at *offset*."""
+    payload_crc = zlib.crc32(body, zlib.crc32(kind))
     length = len(body) + 1
-    return HEADER.pack(MAGIC, length, payload_check, _header_check(offset, length, payload_check)) + kind + body
+    return HEADER.pack(MAGIC, length, payload_crc, _header_crc(offset, length, payload_crc)) + kind + body
 
 
-def _header_check(offset: int, length: int, payload_check: int) -> int:
-    return zlib.crc32(_OFFSET.pack(offset) + HEADER.pack(MAGIC, length, payload_check, 0)[:12])
+def _header_crc(offset: int, length: int, payload_crc: int) -> int:
+    return zlib.crc32(_OFFSET.pack(offset) + HEADER.pack(MAGIC, length, payload_crc, 0)[:12])
 
 
-def file_header(what: str, generation: int, lineage: int, before: int = 0) -> bytes:
-    """The body of the first record of a log or a snapshot; *before* is the length of the log before this one."""
-    packed: bytes = msgpack.packb([f"daadkvs {what}", FORMAT, generation, before, lineage])
+def file_header(what: str, generation: int, lineage: int, previous_log_size: int = 0) -> bytes:
+    """Encode the body of the 'H' record of a "log" or a "snapshot"."""
+    packed: bytes = msgpack.packb(FileHeader(f"daadkvs {what}", FORMAT, generation, previous_log_size, lineage))
     return packed
 
 
-def batch_body(group: int, delta: bytes) -> bytes:
-    """The body of a record of kind 'G'."""
-    return _GROUP.pack(group) + delta
+def batch_body(batch: int, delta: bytes) -> bytes:
+    """Encode the body of a 'G' record."""
+    return _BATCH_NUMBER.pack(batch) + delta
 
 
 # -- scanning a file ---------------------------------------------------------------------------------------
 
 
+class Record(NamedTuple):
+    """A valid record: its kind, and the offsets of its body in the file."""
+
+    kind: bytes
+    start: int
+    end: int
+
+    @property
+    def offset(self) -> int:
+        """The offset of the record's header."""
+        return self.start - len(self.kind) - HEADER.size
+
+
+class FileHeader(NamedTuple):
+    """The body of an 'H' record."""
+
+    description: str
+    format: int
+    generation: int
+    previous_log_size: int
+    lineage: int | None = None
+
+
 class Scan:
     """The result of scanning one file: where its valid records are, and what is wrong with it."""
 
-    def __init__(self, path: Path, expected: int | None = None, progress: Progress | None = None) -> None:
-        """Read and check the whole file. Blocks. Raises OSError, StorageError.
+    def __init__(self, path: Path, min_size: int | None = None, progress: Progress | None = None) -> None:
+        """Read and verify the whole file. Raises OSError, StorageError.
 
-        *expected* is the length that a log must have at least. A record that the end of the file cuts off is torn
-        if it begins at or behind that offset. If it begins before it, or if the length is unknown, it is damage.
+        *min_size* is the size that a log is known to have reached. An incomplete last record that starts at or after
+        this offset is torn. If it starts earlier, or the size is unknown, it is corrupt.
         """
         self.path = path
-        self._expected = expected
+        self._min_size = min_size
         self._progress = progress or Progress()
-        self.records: list[tuple[bytes, int, int]] = []
-        """Kind, start and end of the body."""
-        self.damages: list[str] = []
-        """A line for each, with the file and the offset."""
+        self.records: list[Record] = []
+        self.corruptions: list[str] = []
+        """One message per problem, with the file and the offset."""
         self.torn_at: int | None = None
         fd = open_file(path, os.O_RDONLY)
         try:
@@ -136,16 +151,16 @@ class Scan:
         finally:
             os.close(fd)
         self._walk(self.size)
-        if expected is not None and self.size < expected:
-            self._damage(self.size, f"the file has been truncated; it had {expected} bytes")
-        self.header()
+        if min_size is not None and self.size < min_size:
+            self._report(self.size, f"the file has been truncated; it had {min_size} bytes")
+        self._header = self._read_header()
         if path.name.startswith("snapshot") and not self._is_whole_snapshot():
-            self._damage(self.size, "the snapshot has no valid end")
+            self._report(self.size, "the snapshot has no valid end")
 
     def _load(self, fd: int, size: int) -> mmap.mmap | bytes:
-        """The content of the file, with zeros in the place of what the disk can't read, which is damage.
+        """Return the file's content. Unreadable blocks are reported and replaced by zeros.
 
-        The file is read before it is mapped, since touching an unreadable page of a mapping would end the process.
+        The file is read before it is mapped, because touching an unreadable mapped page would kill the process.
         """
         try:
             for offset in range(0, size, LOAD_BYTES):
@@ -160,12 +175,12 @@ class Scan:
                 block = os.pread(fd, BLOCK_BYTES, offset)
                 data[offset : offset + len(block)] = block
             except OSError as error:
-                self._damage(offset, f"can't be read: {error.strerror}")
+                self._report(offset, f"can't be read: {error.strerror}")
             self._progress.advance(BLOCK_BYTES)
         return bytes(data)
 
     def _walk(self, size: int) -> None:
-        """Go from record to record; behind an invalid header, search for the next valid one."""
+        """Verify record after record. After an invalid header, search for the next valid one."""
         offset = 0
         while offset < size:
             length = self._length_at(offset, size)
@@ -173,7 +188,7 @@ class Scan:
                 if size - offset < HEADER.size and self._may_end_at(offset):
                     self.torn_at = offset
                     return
-                self._damage(offset, "no valid record header")
+                self._report(offset, "no valid record header")
                 following = self._next_header(offset + 1, size)
                 if following is None:
                     return
@@ -184,26 +199,26 @@ class Scan:
                 if self._may_end_at(offset):
                     self.torn_at = offset
                 else:
-                    self._damage(offset, "the file ends in the middle of a record")
+                    self._report(offset, "the file ends in the middle of a record")
                 return
-            payload_check = HEADER.unpack_from(self._data, offset)[2]
+            _, _, payload_crc, _ = HEADER.unpack_from(self._data, offset)
             with memoryview(self._data) as view, view[start:end] as payload:
-                if zlib.crc32(payload) == payload_check:
-                    self.records.append((bytes(payload[:1]), start + 1, end))
+                if zlib.crc32(payload) == payload_crc:
+                    self.records.append(Record(bytes(payload[:1]), start + 1, end))
                 else:
-                    self._damage(offset, "the record's checksum is wrong")
+                    self._report(offset, "the record's checksum is wrong")
             offset = end
             self._progress.advance(length)
 
     def _may_end_at(self, offset: int) -> bool:
-        return self._expected is not None and offset >= self._expected
+        return self._min_size is not None and offset >= self._min_size
 
     def _length_at(self, offset: int, size: int) -> int | None:
-        """The length of the payload by the header at *offset*; None if there is no valid header."""
+        """Return the payload length in the header at *offset*, or None if there is no valid header."""
         if size - offset < HEADER.size:
             return None
-        magic, length, payload_check, check = HEADER.unpack_from(self._data, offset)
-        valid = magic == MAGIC and length > 0 and check == _header_check(offset, length, payload_check)
+        magic, length, payload_crc, header_crc = HEADER.unpack_from(self._data, offset)
+        valid = magic == MAGIC and length > 0 and header_crc == _header_crc(offset, length, payload_crc)
         return int(length) if valid else None
 
     def _next_header(self, offset: int, size: int) -> int | None:
@@ -216,116 +231,117 @@ class Scan:
             offset = following
         return None
 
-    def _damage(self, offset: int, what: str) -> None:
-        self.damages.append(printable(f"{self.path}: offset {offset}: {what}"))
+    def _report(self, offset: int, what: str) -> None:
+        self.corruptions.append(printable(f"{self.path}: offset {offset}: {what}"))
 
     def _is_whole_snapshot(self) -> bool:
-        if not self.records or self.records[-1][0] != b"E":
+        if not self.records or self.records[-1].kind != b"E":
             return False
-        deltas = sum(kind == b"D" for kind, _, _ in self.records)
-        return bool(msgpack.unpackb(self._body(*self.records[-1][1:])) == deltas)
+        deltas = sum(record.kind == b"D" for record in self.records)
+        return bool(msgpack.unpackb(self._body(self.records[-1])) == deltas)
 
-    def _body(self, start: int, end: int) -> bytes:
-        return self._data[start:end]
+    def _body(self, record: Record, skip: int = 0) -> bytes:
+        return self._data[record.start + skip : record.end]
 
-    def header(self) -> list[Any]:
-        """The fields of the file's header, or an empty list if it can't be read. Raises StorageError."""
-        if not self.records or self.records[0][0] != b"H":
-            return []
-        header: list[Any] = msgpack.unpackb(self._body(*self.records[0][1:]))
-        if header[1] != FORMAT:
-            raise StorageError(f"{self.path}: written by another version, in format {header[1]} instead of {FORMAT}")
-        return header
+    def _batch_number(self, record: Record) -> int:
+        (number,) = _BATCH_NUMBER.unpack_from(self._data, record.start)
+        return int(number)
+
+    def _read_header(self) -> FileHeader | None:
+        """Return the file's header, or None if it is unreadable. Raises StorageError for another format."""
+        if not self.records or self.records[0].kind != b"H":
+            return None
+        fields = msgpack.unpackb(self._body(self.records[0]))
+        _, version, *_ = fields
+        if version != FORMAT:
+            raise StorageError(f"{self.path}: written by another version, in format {version} instead of {FORMAT}")
+        return FileHeader(*fields[: len(FileHeader._fields)])
 
     @property
     def lineage(self) -> int | None:
-        """Which files this one belongs to; None if that is unknown."""
-        return next(iter(self.header()[4:]), None)
+        """The store that this file belongs to, if known."""
+        return self._header.lineage if self._header else None
 
     @property
-    def length_before(self) -> int | None:
-        """How long the log before this one was when this one was begun; None if that is unknown."""
-        header = self.header()
-        return int(header[3]) or None if header else None
+    def previous_log_size(self) -> int | None:
+        """The size of the previous log when this one was created, if known."""
+        return (self._header.previous_log_size or None) if self._header else None
 
     @property
     def end(self) -> int:
-        """Where the file ends, without a torn record."""
+        """The size of the file, excluding a torn record."""
         return self.size if self.torn_at is None else self.torn_at
 
     def require_header(self) -> None:
-        """Report damage if the file is empty, or ends within its first record."""
-        if not self.records and not self.damages:
-            self._damage(0, "the file is empty" if self.torn_at is None else "the file ends within its header")
+        """Report corruption if the file is empty or ends within its first record."""
+        if not self.records and not self.corruptions:
+            self._report(0, "the file is empty" if self.torn_at is None else "the file ends within its header")
             self.torn_at = None
 
-    def require_place(self, generation: int, lineage: int) -> None:
-        """Report damage if the file belongs elsewhere according to its header."""
-        header = self.header()
-        if header and header[2] != generation:
-            self._damage(0, f"the file belongs to generation {header[2]}")
+    def require_identity(self, generation: int, lineage: int) -> None:
+        """Report corruption if the header names another generation or another store."""
+        if self._header and self._header.generation != generation:
+            self._report(0, f"the file belongs to generation {self._header.generation}")
         elif self.lineage not in (None, lineage):
-            self._damage(0, "the file belongs to another store")
+            self._report(0, "the file belongs to another store")
 
     def deltas(self) -> Iterator[bytes]:
-        """All deltas that can be read, in the order in which they were written."""
-        for kind, start, end in self.records:
-            self._progress.advance(end - start)
-            if kind == b"D":
-                yield self._body(start, end)
-            elif kind == b"G":
-                yield self._body(start + _GROUP.size, end)
+        """Yield the readable deltas in the order in which they were written."""
+        for record in self.records:
+            self._progress.advance(record.end - record.start)
+            if record.kind == b"D":
+                yield self._body(record)
+            elif record.kind == b"G":
+                yield self._body(record, skip=_BATCH_NUMBER.size)
 
     def largest_number(self, largest_in: Callable[[bytes], int]) -> int:
-        """The largest number in the file that the master's clock has issued; *largest_in* finds it in a delta."""
-        groups = (self._body(start, start + _GROUP.size) for kind, start, _ in self.records if kind == b"G")
-        numbers = (_GROUP.unpack(group)[0] for group in groups)
-        return max(self.lineage or 0, max(numbers, default=0), max(map(largest_in, self.deltas()), default=0))
+        """Return the file's largest value of the master's clock. *largest_in* finds it in one delta."""
+        batches = (self._batch_number(record) for record in self.records if record.kind == b"G")
+        return max(self.lineage or 0, max(batches, default=0), max(map(largest_in, self.deltas()), default=0))
 
-    def last_batch(self) -> tuple[int, int] | None:
-        """The number and the offset of the group whose record is the last of the file; None if another one is."""
-        if not self.records or self.records[-1][0] != b"G":
+    def final_batch_offset(self, batch: int) -> int | None:
+        """Return the offset of a batch's record, or None unless it is the last record, corrupt ones included."""
+        if not self.records:
             return None
-        _, start, end = self.records[-1]
-        if end != self.end:
-            return None  # something unreadable follows
-        return _GROUP.unpack(self._body(start, start + _GROUP.size))[0], start - 1 - HEADER.size
+        last = self.records[-1]
+        is_final = last.kind == b"G" and last.end == self.end and self._batch_number(last) == batch
+        return last.offset if is_final else None
 
 
 # -- appending to a file -----------------------------------------------------------------------------------
 
 
 class RecordFile:
-    """A file to which records are appended. A failed append leaves nothing behind.
+    """An append-only file of records. One thread appends; any thread may sync or close it.
 
-    A file whose `sync` has failed is never synced again: the system may have dropped what it could not write, and a
-    second fsync would succeed nevertheless (known as *fsyncgate*). `failure` is the reason.
+    After a failed `sync`, the file is never synced again, and `failure` holds the reason: the kernel may have dropped
+    the dirty pages, so a second fsync would succeed without writing them ("fsyncgate").
     """
 
     def __init__(self, path: Path, size: int = 0) -> None:
-        """Open or make the file; the first record goes to offset *size*. Raises OSError."""
+        """Open or create the file, to append at offset *size*. Raises OSError."""
         self.path = path
         self.size = size
         self.synced = 0
-        """How many bytes of it are certainly on stable storage."""
+        """The number of bytes known to be on stable storage."""
         self.failure: str | None = None
-        self._closing = threading.Lock()  # so that no thread syncs another file that has got the same descriptor
+        self._closing = threading.Lock()  # keeps the descriptor from being closed and reused during a sync
         self._fd = open_file(path, os.O_RDWR | os.O_CREAT)
         self._dirty_tail = os.fstat(self._fd).st_size > size
 
     def append(self, kind: bytes, body: bytes, sync: bool = False) -> None:
-        """Write a record. Raises StorageError; then the file is as it was, or will be before the next append."""
+        """Append a record. Raises StorageError; a partial record is then removed, at the latest by the next append."""
         record = pack_record(self.size, kind, body)
         try:
             if self._dirty_tail:
-                self.cut_tail()
+                self.truncate_tail()
             self._dirty_tail = True
             write_all(self._fd, record, self.size)
             if sync:
                 self.sync()
         except (OSError, StorageError) as error:
             try:
-                self.cut_tail()
+                self.truncate_tail()
             except OSError:
                 pass  # the next append tries again first
             if isinstance(error, StorageError):
@@ -336,17 +352,14 @@ class RecordFile:
         if sync:
             self.synced = self.size
 
-    def cut_tail(self) -> None:
-        """Cut off what may follow the last whole record. Raises OSError."""
+    def truncate_tail(self) -> None:
+        """Remove anything after the last complete record. Raises OSError."""
         if self._dirty_tail:
             os.ftruncate(self._fd, self.size)
             self._dirty_tail = False
 
     def sync(self) -> None:
-        """Bring the file to stable storage, unless it is closed. Blocks. Any thread may call it.
-
-        Raises StorageError; after that, it always does.
-        """
+        """Fsync the file unless it is closed. Raises StorageError, and keeps doing so after one failure."""
         with self._closing:
             if self._fd >= 0 and self.failure is None:
                 size = self.size
@@ -359,20 +372,20 @@ class RecordFile:
             raise StorageError(self.failure)
 
     def close(self) -> None:
-        """Close the file. Waits for a sync that is under way. May be called more than once."""
+        """Close the file, after any sync in progress. Closing twice is harmless."""
         with self._closing:
             fd, self._fd = self._fd, -1
             if fd >= 0:
                 os.close(fd)
 
     def discard(self) -> None:
-        """Close and remove the file, as far as that is possible."""
+        """Close the file and try to delete it."""
         self.close()
         remove(self.path)
 
 
-def begin_file(path: Path, header: bytes, sync: bool = False) -> RecordFile:
-    """A new file with its header. If that can't be written, no file is left. Raises StorageError, OSError."""
+def create_file(path: Path, header: bytes, sync: bool = False) -> RecordFile:
+    """Create a file with its header. Raises StorageError or OSError, leaving no file."""
     file = RecordFile(path)
     try:
         file.append(b"H", header, sync)
@@ -380,89 +393,3 @@ def begin_file(path: Path, header: bytes, sync: bool = False) -> RecordFile:
         file.discard()
         raise
     return file
-
-
-# -- calls of the file system ------------------------------------------------------------------------------
-
-
-def write_all(fd: int, data: bytes, offset: int) -> None:
-    """Write all of *data*. Raises OSError."""
-    done = 0
-    with memoryview(data) as view:
-        while done < len(data):
-            done += os.pwrite(fd, view[done:], offset + done)
-
-
-def remove(path: Path) -> None:
-    """Delete a file if that is possible. If not, recovery ignores it."""
-    try:
-        path.unlink(missing_ok=True)
-    except OSError:
-        pass
-
-
-def open_file(path: Path, flags: int) -> int:
-    """Open a file of a store, and return its descriptor. Raises OSError, also for a pipe and for a foreign link.
-
-    A link that another user has made could have this user's own files read or overwritten elsewhere.
-    """
-    flags |= os.O_NONBLOCK | os.O_CLOEXEC  # opening a pipe would block otherwise
-    try:
-        fd = os.open(path, flags | os.O_NOFOLLOW, 0o600)
-    except OSError as error:
-        if error.errno != errno.ELOOP:
-            raise
-        fd = os.open(link_target(path), flags, 0o600)
-    if stat.S_ISFIFO(os.fstat(fd).st_mode):
-        os.close(fd)
-        raise OSError(errno.EINVAL, "a pipe, not a file", str(path))
-    return fd
-
-
-def link_target(link: Path) -> Path:
-    """Where a link leads that this user or root has made. Raises OSError if it is another user's, or no link.
-
-    Its owner is looked up before and after it is read, since somebody else might put another link in its place.
-    """
-    found = link.lstat()
-    target = link.parent / link.readlink()
-    again = link.lstat()
-    if found.st_uid not in (0, os.geteuid()):
-        raise PermissionError(errno.EPERM, "a link that another user has made", str(link))
-    if (found.st_ino, found.st_ctime_ns) != (again.st_ino, again.st_ctime_ns):
-        raise PermissionError(errno.EPERM, "a link that is being changed", str(link))
-    return target
-
-
-def sync(fd: int) -> None:
-    """Bring a file, or the names in a folder, to stable storage. Blocks. Raises OSError.
-
-    On macOS, fsync leaves it in the memory of the device, and only F_FULLFSYNC empties that.
-    """
-    full_sync = getattr(fcntl, "F_FULLFSYNC", None)
-    if full_sync is not None:
-        try:
-            fcntl.fcntl(fd, full_sync)
-            return
-        except OSError as error:
-            if error.errno != errno.ENOTSUP:  # as file systems in the network say
-                raise
-    os.fsync(fd)
-
-
-def sync_path(path: Path) -> None:
-    """Bring a file or the names in a folder to stable storage. Blocks. Raises OSError."""
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        sync(fd)
-    finally:
-        os.close(fd)
-
-
-def sync_folder(folder: Path) -> None:
-    """Bring the names in a folder to stable storage, if permissions and the file system allow it. Raises OSError."""
-    try:
-        sync_path(folder)
-    except OSError as error:
-        if error.errno not in (errno.EACCES, errno.EBADF, errno.EINVAL):
-            raise

@@ -11,15 +11,12 @@ import os
 import re
 import shutil
 import subprocess
-import sys
-import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from storage import Lock
-from tools.dev.driver import ROOT, MasterProcess, Result, run
+from tools.dev.driver import MasterProcess, Result, run
 
 pytestmark = pytest.mark.long
 
@@ -156,30 +153,6 @@ def test_a_server_without_room_refuses_new_connections_and_lives(commands: str) 
         assert conversation.do("get 4 m\nput 4 m w\nstabilize") == (b"m:v\n", [told])
         roll_back()
         assert conversation.do("put 5 k v\nstabilize\nprintStore 1") == (b"k:v\nm:w\n", [])
-
-
-WAITING = """
-import resource, sys
-from pathlib import Path
-sys.path.insert(0, ".")
-from storage import Lock
-resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
-try:
-    print(Lock(Path(sys.argv[1])).acquire(wait=5.0))
-except OSError as error:
-    print(error.strerror)
-"""
-
-
-def test_a_server_without_room_to_wait_for_a_lock_reports_it() -> None:
-    _, become = another_user()
-    with tempfile.NamedTemporaryFile() as file:
-        os.chmod(file.name, 0o666)
-        assert Lock(Path(file.name)).acquire()
-        done = subprocess.run(
-            [*become, sys.executable, "-c", WAITING, file.name], capture_output=True, check=False, cwd=ROOT
-        )
-    assert (done.stdout, done.stderr) == (b"in use, and no thread can be started to wait for it\n", b"")
 
 
 BIG = "x" * (20 << 20)

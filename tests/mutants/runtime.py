@@ -6,7 +6,7 @@ MUTANTS = [
     Mutant(
         "a group that was lost with its server comes back with it",
         "storage.py",
-        "                os.truncate(newest, last[1])",
+        "                os.truncate(newest, offset)",
         "                pass",
     ),
     Mutant(
@@ -18,7 +18,7 @@ MUTANTS = [
     Mutant(
         "a record's checksum is not looked at",
         "formats/wal.py",
-        "if zlib.crc32(payload) == payload_check:",
+        "if zlib.crc32(payload) == payload_crc:",
         "if payload:",
         pytest_run("tests/formats/test_wal.py", "-k", "flipped"),
     ),
@@ -45,7 +45,7 @@ MUTANTS = [
     Mutant(
         "a log that lost all that it had is taken for a new one",
         "storage.py",
-        "if self._was_begun(generation, files):",
+        "if self._had_header(generation, files):",
         "if False:",
         pytest_run("tests/storage/test_corruption.py", "-k", "lost_all or two_empty or very_first"),
     ),
@@ -66,8 +66,8 @@ MUTANTS = [
     Mutant(
         "what is older than a snapshot is removed before that is on the disk itself",
         "storage.py",
-        "self._syncs_snapshots = syncs or kept",
-        "self._syncs_snapshots = syncs",
+        "self._syncs_snapshots = durable or kept",
+        "self._syncs_snapshots = durable",
         pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),
     ),
     Mutant(

@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import threading
+import time
 from concurrent.futures import Executor, ThreadPoolExecutor
 from random import Random
 from typing import Any
@@ -21,6 +22,7 @@ from formats import wal
 from formats.messages import Operation, pack_columns
 from model import Model
 from server import Options, Server
+from tools.dev.driver import LIMIT_SECONDS
 from vector_clock import Replica
 
 
@@ -89,6 +91,32 @@ def test_files_stay_in_proportion_to_the_live_data(eager: None, folders: Folders
         # Half more than live, the slack, and while a snapshot is written the same once more and the new log.
         assert size < 4 * life.model.live_bytes + 4 * storage.SLACK_BYTES, number
     assert len(life.model.writes()) == 20
+
+
+def test_short_runs_finish_compaction(eager: None, folders: Folders) -> None:
+    """Each incarnation exits after one put, before its background snapshot is complete."""
+    life = folders.live()
+    life.put(*((b"key%d" % number, b"v" * 500) for number in range(20)))
+    life.close()
+    for stamp in range(2, 52):
+        background = Background()
+        life = Life(life.folder, stamp, executor=background)
+        life.put((b"key0", b"%05d" % stamp * 100))
+        background.die(1)
+        life.close()
+        contents = files(life.folder)
+        assert len(contents) <= 4
+        assert sum(map(len, contents.values())) < 3 * life.model.live_bytes
+    assert folders.recovered(life.folder).state() == life.state()
+
+
+def test_batches_do_not_overshoot_threshold(eager: None, folders: Folders) -> None:
+    life = folders.live()
+    pairs = [(b"key%d" % number, b"v" * 1000) for number in range(20)]
+    life.put(*pairs)
+    for group in range(1, 20):
+        life.put(*pairs[:9], group=group)
+        assert sum(map(len, files(life.folder).values())) < 1.5 * life.model.live_bytes + storage.SLACK_BYTES
 
 
 def test_no_append_waits_for_a_sync_of_a_snapshot_or_for_a_removal(
@@ -202,7 +230,7 @@ def test_a_snapshot_does_not_speak_of_writes_that_only_the_log_behind_it_has(eag
     background.do()
     assert (life.folder / "snapshot.1").exists()
     whole = folders.recovered(life.folder)
-    header = wal.Scan(life.folder / "log.1", 0).records[0][2]
+    header = wal.Scan(life.folder / "log.1", 0).records[0].end
     for cut in range(0, (life.folder / "log.1").stat().st_size, 5):
         killed = folders.copy(life.folder)
         os.truncate(killed / "log.1", cut)  # as the loss of the machine may leave it
@@ -288,7 +316,9 @@ def test_a_server_leaves_the_syncs_of_a_snapshot_to_another_thread(
     server = Server(Options(0, 2, str(folders.new()), 0.0, "always", 10.0, True))
     server.recover()
     monkeypatch.setattr(os, "fsync", fsync)
+    deadline = time.monotonic() + LIMIT_SECONDS
     while ("snapshot.2.part", False) not in syncs:
+        assert time.monotonic() < deadline, f"no second snapshot was synced in the background: {syncs}"
         answers = server.execute(pack_columns([Operation(b"hot", b"v" * 100, next(TIME), None)]))
         assert not isinstance(answers, str), "the reason of a refusal"
         assert ("snapshot.1.part", True) not in syncs

@@ -39,13 +39,13 @@ def test_a_torn_tail_is_no_damage_once_the_next_log_has_begun(eager: None, folde
     life = folders.live()
     for number in range(8):
         life.put((b"key%d" % number, b"v"))
-    while life.storage._generations.total_bytes() < life.model.live_bytes * 3 // 2 + storage.SLACK_BYTES:
+    while life.storage._generations.total_bytes() + 200 < life.model.live_bytes * 3 // 2 + storage.SLACK_BYTES:
         life.put((b"hot", b"v" * 50))
     life.close()
     torn = (life.folder / "log.0").read_bytes() + b"\x9bDkr\x05"
     (life.folder / "log.0").write_bytes(torn)
     again = folders.live(life.folder, 2, executor=Background())
-    again.put((b"cold", b"v"))
+    again.put((b"cold", b"v" * 200))
     assert (life.folder / "log.1").exists()
     for content in ((life.folder / "log.0").read_bytes(), torn):  # as an older version has left it
         (life.folder / "log.0").write_bytes(content)
@@ -57,10 +57,12 @@ def test_a_log_begun_again_still_tells_how_long_the_one_before_was(eager: None, 
     life, made = between_generations(folders)
     os.truncate(life.folder / "log.1", 10)
     life.close()
+    obstacle = life.folder / "snapshot.2.part"  # keeps the restart from finishing the compaction
+    obstacle.mkdir()
     again = folders.live(life.folder, 2)
+    obstacle.rmdir()
     whole = folders.recovered(life.folder)
-    _, last_record, _ = wal.Scan(life.folder / "log.0").records[-1]
-    os.truncate(life.folder / "log.0", last_record - 1 - wal.HEADER.size)
+    os.truncate(life.folder / "log.0", wal.Scan(life.folder / "log.0").records[-1].offset)
     again.close()
     damaged = Life(life.folder, 3)
     assert "log.0: offset " in damaged.damages[0]

@@ -34,14 +34,14 @@ def works(*command: str) -> bool:
 IS_ROOT = os.geteuid() == 0
 HAS_NAMESPACES = not IS_ROOT and works("unshare", "-Urm", "true")
 needs_mount = pytest.mark.skipif(
-    not IS_ROOT, reason="only root can mount (where there are namespaces, the last test here runs these in one)"
+    not IS_ROOT, reason="not applicable: without root, the last test in this file runs these in a namespace"
 )
 needs_loop = pytest.mark.skipif(
     not IS_ROOT or IN_NAMESPACE in os.environ or not shutil.which("mkfs.ext4"),
-    reason="only root can make a file a disk, with mkfs.ext4",
+    reason="loop devices require root and mkfs.ext4",
 )
 needs_permissions = pytest.mark.skipif(
-    IS_ROOT and not shutil.which("setpriv"), reason="root may do anything, and there is no setpriv to make it not"
+    IS_ROOT and not shutil.which("setpriv"), reason="setpriv is needed to drop root's capabilities"
 )
 WITHOUT_PRIVILEGES = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if IS_ROOT else ()
 """Root without them is bound by the permissions of its own files."""
@@ -169,6 +169,20 @@ def test_a_disk_that_fills_up_by_itself(disks: Disks, tmp_path: Path) -> None:
             assert conversation.do("killServer 0\njoinServer 0\njoinClient 5 0").errors == []
             assert store(conversation, 0) == expected
         assert 0 < refused < 60
+
+
+@needs_mount
+@pytest.mark.parametrize(("keys", "size"), [(1100, "4m"), (300, "1536k")])
+def test_batches_fit_on_a_nearly_full_disk(disks: Disks, tmp_path: Path, keys: int, size: str) -> None:
+    """The disk is large enough for the same puts one at a time."""
+    disks.small(tmp_path / "data", f"size={size}")
+    puts = [(f"k{number % keys:04}", f"{number:01000}") for number in range(5000)]
+    lines = ["joinServer 0", "joinClient 5 0", *(f"put 5 {key} {value}" for key, value in puts)]
+    script = tmp_path / "script"  # a file gives full batches
+    script.write_text("\n".join([*lines, "killServer 0", "joinServer 0", "printStore 0"]))
+    result = run("", str(script), "--data-dir", str(tmp_path / "data"))
+    assert result.errors[:3] == []
+    assert result.stdout.decode().splitlines() == [f"{key}:{value}" for key, value in dict(puts).items()]
 
 
 @needs_mount
@@ -474,7 +488,8 @@ def unprivileged(script: str, data: Path, *options: str) -> Result:
 # -- without root ------------------------------------------------------------------------------------------
 
 
-@pytest.mark.skipif(not HAS_NAMESPACES, reason="done above by root, or there are no namespaces for users")
+@pytest.mark.skipif(IS_ROOT, reason="not applicable: root runs these tests directly")
+@pytest.mark.skipif(not IS_ROOT and not HAS_NAMESPACES, reason="user namespaces are unavailable")
 def test_full_and_read_only_disks_in_a_namespace() -> None:
     command = [sys.executable, "-m", "pytest", __file__, "-k", "full or fills or read_only or room"]
     done = subprocess.run(
