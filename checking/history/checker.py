@@ -12,9 +12,10 @@ from collections import deque
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
+from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
-from checking.history.search import explain
-from checking.history.timeline import LINE, InvalidHistoryError, RecordedMembership, Timeline
+from checking.history.reasons import explain
+from checking.history.timeline import LINE, Timeline
 
 SHORT = 40
 """Longer values are kept as hashes."""

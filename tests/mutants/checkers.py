@@ -58,14 +58,14 @@ MUTANTS = [
     ),
     Mutant(
         "the checker forgets at once what a client was that has died",
-        "checking/history/timeline.py",
+        "checking/history/membership.py",
         "return ghost if died_at > began else None",
         "return None",
         pytest_run("tests/checking/history/test_checker.py", "-k", "client_may_have_answered"),
     ),
     Mutant(
         "the checker believes any reason why a command failed",
-        "checking/history/timeline.py",
+        "checking/history/membership.py",
         "self._speaks_against(excuse, int(found[1])) if found else None",
         "None",
         pytest_run("tests/checking/history/test_checker.py", "-k", "fails_only_for_a_reason"),

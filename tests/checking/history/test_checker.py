@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from support.judge import Judge
 from support.small import Run, puzzle, spelled, tamper
 
-from checking.history import search
+from checking.history import reasons
 from checking.history.verdict import Verdict, check
 from tools.dev.driver import ROOT, run
 from tools.dev.oracle import random_script
@@ -393,7 +393,7 @@ def test_the_other_relay_is_found_where_the_first_choice_spoils_it(tmp_path: Pat
 
 
 def test_with_too_many_orders_of_gossip_the_verdict_is_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search, "MOST_STATES", 3)
+    monkeypatch.setattr(reasons, "MOST_STATES", 3)
     verdict = verdict_of(spelled(GOSSIP, two_ways([2, 5], [])), tmp_path)
     assert verdict.verdict == "unknown"
     assert "too many ways" in verdict.why
