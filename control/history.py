@@ -1,15 +1,11 @@
-"""The history of a run: its operations and their outcomes, as JSON Lines in the vocabulary of Jepsen.
+"""Records a run's operations and their outcomes as JSON Lines, in Jepsen's vocabulary (see docs/history.md).
 
-May live here: the format of a history, and writing it to a file. May not: what a command means, and who carries it out.
-docs/history.md describes each field; scripts/check.py decides whether a history keeps the contract.
+Each operation has an *invoke* line, written before it starts, and a completion line, written before its answer is
+printed: *ok*, *fail* (it had no effect) or *info* (it may have had an effect). The lines of a batch are written
+together. A killed run therefore leaves a complete history, except that the last line may be truncated.
 
-A line records that an operation begins (*invoke*) or how it has ended: *ok*, *fail* (it has certainly done nothing) or
-*info* (it may have done something). The first line is written to the file before the operation is under way, and the
-second before anything of its answer is printed. Several operations that are under way at once are recorded by one
-write. A run that is killed therefore leaves a complete history of what it did, and at worst the last line is torn.
-
-JSON has no bytes. Keys and values are read as UTF-8, and each byte that is not valid becomes a lone surrogate (PEP 383,
-Python's surrogateescape). This loses nothing, and text remains readable. The lines themselves are ASCII.
+JSON has no byte strings, so keys and values are decoded as UTF-8 with Python's surrogateescape handler. This is
+lossless and keeps text readable. The file itself is ASCII.
 """
 
 from __future__ import annotations
@@ -27,19 +23,19 @@ from control.settings import Arguments, StartupError
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
-"""The version of the format, which the first line of each history contains."""
+"""The format version in the header line."""
 
 MASTER = '"master"'
-"""The process of all operations that do not belong to a client."""
+"""The `process` field of everything except puts and gets."""
 
 
 class History:
-    """The history of a run, as it is written. The lines are in the file once `flush` has returned."""
+    """Writes a history file. Lines are buffered until `flush`."""
 
     def __init__(self, path: Path, options: dict[str, Any], warn: Callable[[str], None]) -> None:
-        """Create or overwrite the file. *options*: those of the run. Raises OSError if the file can't be written.
+        """Create or overwrite the file, with *options* in its header. Raises OSError.
 
-        If it can't be written later, *warn* is called once with a description, and nothing more is written.
+        If a later write fails, *warn* is called once and recording stops.
         """
         self._fd: int | None = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o666)
         self.path = path
@@ -47,14 +43,14 @@ class History:
         self._start = time.monotonic_ns()
         self._index = 0
         self.under_way = 0
-        """How many operations have begun whose end has not been recorded."""
+        """The number of operations that have been invoked but not completed."""
         self._lines = [json.dumps({"history": FORMAT, **options}) + "\n"]
         self.flush()
 
     # -- lines ---------------------------------------------------------------------------------------------
 
     def invoke(self, commands: Iterable[Command]) -> None:
-        """Record that these commands begin, in this order, and flush."""
+        """Record the start of these commands, in order, and flush."""
         now = time.monotonic_ns() - self._start
         for command in commands:
             self._add("invoke", command, _invoked(command), now)
@@ -63,59 +59,56 @@ class History:
 
     def complete(self, command: Command, outcome: Outcome) -> None:
         """Record that a command has succeeded, with this outcome. Does not flush."""
-        value, more = _invoked(command), ""
+        value, extra = _invoked(command), ""
         match outcome:
             case Stored(server, timestamp):
-                more = f', "server": {server}, "timestamp": {timestamp}'
+                extra = f', "server": {server}, "timestamp": {timestamp}'
             case Value(read, server, timestamp):
-                value, more = _pair(command.key, read), f', "server": {server}, "timestamp": {timestamp}'
+                value, extra = _pair(command.key, read), f', "server": {server}, "timestamp": {timestamp}'
             case NoValue(server):
-                more = f', "server": {server}, "answer": "{Missing.KEY.value}"'
+                extra = f', "server": {server}, "answer": "{Missing.KEY.value}"'
             case Unsatisfied():
-                more = f', "answer": "{Missing.DEPENDENCY.value}"'
+                extra = f', "answer": "{Missing.DEPENDENCY.value}"'
             case Store(server, entries):
                 value = f"[{', '.join(_pair(key, read) for key, read, _ in entries)}]"
-                more = f', "server": {server}, "timestamp": {[timestamp for _, _, timestamp in entries]}'
+                extra = f', "server": {server}, "timestamp": {[timestamp for _, _, timestamp in entries]}'
         self.under_way -= 1
-        self._add("ok", command, value, time.monotonic_ns() - self._start, more)
+        self._add("ok", command, value, time.monotonic_ns() - self._start, extra)
 
     def fail(self, command: Command, text: str, uncertain: Exception | None) -> None:
-        """Record that a command was an error, and flush.
-
-        *uncertain*: where it may have been carried out all the same, or still will be, why that is so.
-        """
+        """Record that a command failed, and flush. *uncertain* is the error if it may still have taken effect."""
         kind = "fail" if uncertain is None else "info"
-        more = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
+        extra = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
         self.under_way -= 1
         self._add(
-            kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{more}, "error": {quoted(text)}'
+            kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}'
         )
         self.flush()
 
-    def notice(self, what: str, ids: Iterable[int], text: str) -> None:
-        """Record an event that no command has caused, such as a death, and flush. *what*: the kind of event."""
+    def notice(self, event: str, ids: Iterable[int], text: str) -> None:
+        """Record an event that isn't a command ("died" or "warning"), and flush."""
         now = time.monotonic_ns() - self._start
         self._lines.append(
-            f'{{"index": {self._index}, "type": "info", "process": {MASTER}, "f": "{what}", '
+            f'{{"index": {self._index}, "type": "info", "process": {MASTER}, "f": "{event}", '
             f'"value": {list(ids)}, "time": {now}, "error": {quoted(text)}}}\n'
         )
         self._index += 1
         self.flush()
 
-    def _add(self, kind: str, command: Command, value: str, now: int, more: str = "") -> None:
+    def _add(self, kind: str, command: Command, value: str, now: int, extra: str = "") -> None:
         process = command.ids[0] if command.name in ("put", "get") else MASTER
         if command.name == "shapeConnection":
-            more += f', "shape": {_bytes(command.key)}'
+            extra += f', "shape": {_bytes(command.key)}'
         self._lines.append(
             f'{{"index": {self._index}, "type": "{kind}", "process": {process}, "f": "{command.name}", '
-            f'"value": {value}, "time": {now}{more}}}\n'
+            f'"value": {value}, "time": {now}{extra}}}\n'
         )
         self._index += 1
 
     # -- the file ------------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """Write all lines that have been added so far. Does not raise: a failure is reported by *warn*."""
+        """Write the buffered lines. A failure is reported as a warning."""
         data, self._lines = "".join(self._lines).encode("ascii"), []
         try:
             while data and self._fd is not None:
@@ -125,16 +118,16 @@ class History:
             self.close()
 
     def close(self) -> None:
-        """Close the file. Nothing is written from now on."""
+        """Close the file and stop recording."""
         if self._fd is not None:
             os.close(self._fd)
             self._fd = None
 
 
 def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
-    """Begin a history. *facts*: what is to stand in it about the run, besides its options. *warn*: as for `History`.
+    """Open a history whose header has the run's options and *facts*.
 
-    Raises StartupError where the file can't be written, or is one of the scripts.
+    Raises StartupError if the file can't be written or is one of the scripts.
     """
     try:
         scripts = [name for name in arguments.scripts if name != "-"]
@@ -153,7 +146,7 @@ def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], wa
 
 
 def _invoked(command: Command) -> str:
-    """The field *value* of a line about a command, as long as its result is not known."""
+    """Format the `value` field of a command without its result."""
     if command.name == "put":
         return _pair(command.key, command.value)
     if command.name == "get":

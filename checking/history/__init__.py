@@ -1,1 +1,1 @@
-"""The checker of histories: a second opinion on every run, which imports nothing of the store."""
+"""The history checker. It shares no logic with the store, so that a bug in the store can't hide itself."""

@@ -1,8 +1,7 @@
-"""The checker of histories: it takes their lines one by one, and finds what the contract does not allow.
+"""Checks a history line by line against the guarantees in docs/semantics.md.
 
-May live here: what a line means for keys and sessions. May not: files, and any module of the store, since the checker
-is a second opinion. timeline.py knows who is running and connected; propagation.py and search.py know how
-versions spread.
+Session guarantees and values are checked immediately. What each answer reveals about a server's version of a key is
+collected in a `KeyLog`, and verified at the next stabilize of all servers or at the end of the history.
 """
 
 from __future__ import annotations
@@ -14,18 +13,16 @@ from typing import Any, NamedTuple
 
 from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
-from checking.history.reasons import explain
-from checking.history.timeline import LINE, Timeline
+from checking.history.reasons import verify_key
+from checking.history.timeline import TICKS_PER_LINE, Timeline
+from formats.text import printable
 
-SHORT = 40
-"""Longer values are kept as hashes."""
+MAX_SHOWN = 40
+"""Longer values are shortened in messages, and stored as hashes to save memory."""
 
 
 class ImpossibleHistoryError(InvalidHistoryError):
-    """A server showed a version of a key that it cannot have held.
-
-    `verdict.py` makes the text of it, from what the lines say.
-    """
+    """A server showed a version of a key that it can't have held. verdict.py builds the message."""
 
     def __init__(
         self,
@@ -43,18 +40,18 @@ class ImpossibleHistoryError(InvalidHistoryError):
         self.line = line
         self.written = written
         self.because = because
-        """The lines that contradict it, each with the server that the line speaks about."""
+        """The conflicting lines, each with the server that it concerns."""
         self.cuts = cuts
-        """The lines that have cut the links over which the version might have come."""
+        """The lines that broke links over which the version could have arrived."""
         self.otherwise = otherwise
-        """The reason to give if no line contradicts it."""
+        """The reason to report if no line conflicts with it."""
 
 
 class UnknownVerdictError(Exception):
-    """No verdict is possible; the text says why."""
+    """The history can be neither accepted nor rejected."""
 
 
-class Write(NamedTuple):
+class RecordedWrite(NamedTuple):
     """A put; its timestamp is its version."""
 
     line: int
@@ -62,7 +59,7 @@ class Write(NamedTuple):
     session: int
 
 
-class Seen(NamedTuple):
+class SeenVersion(NamedTuple):
     """The newest version of a key that a session had seen after a line of the history."""
 
     line: int
@@ -71,76 +68,83 @@ class Seen(NamedTuple):
     """Whether the session had written it rather than read it."""
 
 
-class Key:
-    """What is known of a key."""
+class Gap(NamedTuple):
+    """An event whose effects the history doesn't record, such as disk corruption or an interrupted command."""
+
+    line: int
+    reason: str
+
+
+class KeyState:
+    """Everything that the history has revealed about one key."""
 
     def __init__(self) -> None:
-        self.writes: dict[int, Write] = {}
+        self.writes: dict[int, RecordedWrite] = {}
         self.log = KeyLog()
-        self.sessions: dict[int, list[Seen]] = {}
-        """Session -> the versions that it has seen, in rising order."""
+        self.sessions: dict[int, list[SeenVersion]] = {}
+        """Session -> the versions that it has seen, in ascending order."""
 
 
 class Checker:
-    """Judges a history line by line. Every method raises InvalidHistoryError, and Unknown where no verdict is possible."""
+    """An incremental checker. `add` and `finish` raise InvalidHistoryError or UnknownVerdictError."""
 
     def __init__(self, header: dict[str, Any]) -> None:
         self.timeline = Timeline(gossips=header["gossip_interval"] > 0)
-        self.kept = bool(header["kept_stores"])
-        """Whether servers may have begun with data."""
+        self.persisted = bool(header["kept_stores"])
+        """Whether servers may have started with data from an earlier run."""
         self.operations = 0
-        self.doubt: tuple[int, str] | None = None
-        """The line from which on the history may leave out something that happened, and the reason."""
+        self.gap: Gap | None = None
+        """The first gap. A violation after it makes the verdict unknown instead of invalid."""
         self.undecided = 0
         self.broken: dict[str, list[str]] = {"Monotonic Writes": [], "Writes Follow Reads": []}
         self.broken_count = dict.fromkeys(self.broken, 0)
-        self.keys: dict[str, Key] = {}
-        self._open: dict[str, Key] = {}
+        self.keys: dict[str, KeyState] = {}
+        self._unverified: dict[str, KeyState] = {}
         self._members = RecordedMembership(self.timeline)
         self._first = 0
         self._newest = 0
         self._newest_line = 0
-        self._under_way: dict[object, deque[tuple[int, str, Any]]] = {}
+        self._in_flight: dict[object, deque[tuple[int, str, Any]]] = {}
         self._time = 0
-        self._prints: dict[int, int] = {}
+        self._printed_at: dict[int, int] = {}
         self._held: dict[int, dict[int, int]] = {}  # server -> session -> the line of its newest write there
 
     # -- lines ---------------------------------------------------------------------------------------------
 
-    def take(self, line: int, entry: dict[str, Any]) -> None:
-        """Take the next line of the history, whose fields are well formed (`verdict.wrong_with`)."""
+    def add(self, line: int, entry: dict[str, Any]) -> None:
+        """Check the next line, which must have passed `schema.find_defect`."""
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
         if entry["index"] != line - 2:
             raise UnknownVerdictError(
-                f"line {line}: its index is {entry['index']}, not {line - 2}: a line is missing, or one is too many"
+                f"line {line}: its index is {show(str(entry['index']))}, not {line - 2}; a line was added or removed"
             )
         if entry["time"] < self._time:
-            raise UnknownVerdictError(f"line {line}: its time is before that of the line before")
+            raise UnknownVerdictError(f"line {line}: its time is earlier than the previous line's")
         self._time = entry["time"]
         if kind == "invoke":
-            self._under_way.setdefault(process, deque()).append((line, f, value))
+            self._in_flight.setdefault(process, deque()).append((line, f, value))
         elif f == "died":
-            began = self._under_way.get("master")
+            began = self._in_flight.get("master")
             _, during, ids = began[0] if began else (0, "", [])
             self._members.died(line, value[0], during, ids)
         elif f == "warning":
-            self._doubt(line, entry["error"])
+            self._note_gap(line, printable(entry["error"], 1000))
         else:
             self._complete(line, entry)
 
     def _complete(self, line: int, entry: dict[str, Any]) -> None:
-        """Take the line that ends a command."""
+        """Check a line that completes a command."""
         kind, f, process, value = entry["type"], entry["f"], entry["process"], entry["value"]
-        waiting = self._under_way.get(process)
+        waiting = self._in_flight.get(process)
         if not waiting:
-            raise UnknownVerdictError(f"line {line}: the line that began this command is missing")
+            raise UnknownVerdictError(f"line {line}: this command has no invoke line")
         began, asked_f, asked = waiting.popleft()
         answered = asked if f == "printStore" or (f == "get" and kind == "ok" and value[:1] == asked[:1]) else value
         if (asked_f, asked) != (f, answered):
-            raise UnknownVerdictError(f"line {line}: it does not match line {began}, which began this command")
+            raise UnknownVerdictError(f"line {line}: it does not match its invoke line ({began})")
         self.operations += 1
         if kind == "info":
-            self._info(line, began, process, entry)
+            self._indeterminate(line, began, process, entry)
         elif kind == "fail":
             self._members.failed(line, f, entry["error"])
         elif f == "get":
@@ -150,46 +154,46 @@ class Checker:
         elif f == "printStore":
             self._print_store(line, began, asked[0], entry)
         elif f == "stabilize":
-            self._stabilize(LINE * line)
+            self._stabilize(TICKS_PER_LINE * line)
         else:
             self._members.change(line, f, asked)
-        self.timeline.settle(LINE * line)
+        self.timeline.close_dead_links(TICKS_PER_LINE * line)
 
     def finish(self) -> None:
-        """Judge what is left once the last line was taken."""
-        for name, key in self._open.items():
-            self._explain(name, key)
+        """Verify the remaining keys after the last line."""
+        for name, key in self._unverified.items():
+            self._verify(name, key)
 
-    def _doubt(self, line: int, why: str) -> None:
-        if self.doubt is None:
-            self.doubt = line, why
+    def _note_gap(self, line: int, why: str) -> None:
+        if self.gap is None:
+            self.gap = Gap(line, why)
 
     # -- keys ----------------------------------------------------------------------------------------------
 
     def _stabilize(self, time: int) -> None:
-        if self.timeline.is_whole():
-            for name in [name for name, key in self._open.items() if key.log.can_close()]:
-                key = self._open.pop(name)
-                self._explain(name, key)
+        if self.timeline.is_connected():
+            for name in [name for name, key in self._unverified.items() if key.log.can_close()]:
+                key = self._unverified.pop(name)
+                self._verify(name, key)
                 key.log.close(time)
         self.timeline.stabilize(time)
 
-    def _explain(self, name: str, key: Key) -> None:
+    def _verify(self, name: str, key: KeyState) -> None:
         try:
-            explain(self.timeline, key.log)
+            verify_key(self.timeline, key.log)
         except UndecidedError:
             self.undecided += 1
         except ContradictionError as contradiction:
-            raise self._invalid(name, key, contradiction) from None
+            raise self._impossible(name, key, contradiction) from None
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def _key(self, name: str) -> Key:
+    def _key(self, name: str) -> KeyState:
         key = self.keys.get(name)
         if key is None:
-            key = self.keys[name] = Key()
-            if self.kept:
-                for server, time in self._prints.items():
+            key = self.keys[name] = KeyState()
+            if self.persisted:
+                for server, time in self._printed_at.items():
                     key.log.saw(server, time, 0, self.timeline)  # the store was printed without this key
         return key
 
@@ -198,46 +202,46 @@ class Checker:
         server, version = entry["server"], entry["timestamp"]
         asked, usable, certain = self._members.usable(line, began, client)
         if server not in usable or any(other in certain for other in usable[: usable.index(server)]):
-            raise self._members.wrong_turn(line, client, asked, certain, server, "took the put")
+            raise self._members.wrong_server(line, client, asked, certain, server, "stored the put")
         key = self._write(line, asked.session, name, value, version)
-        time = LINE * line
+        time = TICKS_PER_LINE * line
         key.log.put(server, time, version, self.timeline)
         for other in self._members.died_since(began) & asked.connections.keys() - {server}:
             key.log.may_put(other, time, version, later=False, timeline=self.timeline)
-        self.timeline.settle(time + 2)  # a server that died may have passed the put on before
-        self._open[name] = key
+        self.timeline.close_dead_links(time + 2)  # a server may have gossiped the put before it died
+        self._unverified[name] = key
         self._see(key, asked.session, line, version, own=True)
         self._held.setdefault(server, {})[asked.session] = line
 
-    def _write(self, line: int, session: int, name: str, value: str, version: int) -> Key:
+    def _write(self, line: int, session: int, name: str, value: str, version: int) -> KeyState:
         if version <= self._newest:
-            text = f"line {line}: timestamp {version} is not larger than that of the put in line {self._newest_line}"
+            text = f"line {line}: timestamp {version} is not larger than the previous put's (line {self._newest_line})"
             raise InvalidHistoryError(text, self._newest_line, line)
         self._first = self._first or version
         self._newest, self._newest_line = version, line
         key = self._key(name)
-        key.writes[version] = Write(line, kept(value), session)
+        key.writes[version] = RecordedWrite(line, fingerprint(value), session)
         return key
 
-    def _info(self, line: int, began: int, client: int, entry: dict[str, Any]) -> None:
+    def _indeterminate(self, line: int, began: int, client: int, entry: dict[str, Any]) -> None:
         if entry["f"] != "put" or "timestamp" not in entry:
-            self._doubt(line, f"whether {entry['f']} was carried out is not known")
+            self._note_gap(line, f"{entry['f']} may or may not have taken effect")
             return
         name, value = entry["value"]
         asked = self._members.asked(began, client)
         key = self._write(line, 0 if asked is None else asked.session, name, value, entry["timestamp"])
         died = self._members.died_since(began)
         for server in () if asked is None else asked.connections:
-            alive = server in self.timeline.running  # the put may still be on its way there
+            alive = server in self.timeline.running  # the put may still be in flight to it
             if alive or server in died:
-                key.log.may_put(server, LINE * line, entry["timestamp"], later=alive, timeline=self.timeline)
-        self.timeline.settle(LINE * line + 2)
-        self._open[name] = key
+                key.log.may_put(server, TICKS_PER_LINE * line, entry["timestamp"], later=alive, timeline=self.timeline)
+        self.timeline.close_dead_links(TICKS_PER_LINE * line + 2)
+        self._unverified[name] = key
 
     def _get(self, line: int, began: int, client: int, entry: dict[str, Any]) -> None:
         name, value = entry["value"]
-        who, usable, certain = self._members.usable(line, began, client)
-        session = who.session
+        member, usable, certain = self._members.usable(line, began, client)
+        session = member.session
         key = self._key(name)
         seen = key.sessions.get(session, ())
         dependency = seen[-1].version if seen else 0
@@ -253,49 +257,50 @@ class Checker:
             server = entry["server"]
             asked = [other for other in usable[: usable.index(server)] if other in certain] if server in usable else []
             if server not in usable or (asked and not dependency):
-                raise self._members.wrong_turn(line, client, who, certain, server, "answered")
-        time = LINE * line
+                raise self._members.wrong_server(line, client, member, certain, server, "answered")
+        time = TICKS_PER_LINE * line
         try:
             for other in asked:
-                if key.writes or self.kept:
+                if key.writes or self.persisted:
                     key.log.at_most(other, time, dependency - 1, self.timeline)
-                    self._open[name] = key
+                    self._unverified[name] = key
                 time += 2  # one after another: gossip may run in between
-            self.timeline.settle(time)
+            self.timeline.close_dead_links(time)
             if answer != "ERR_DEP":
                 version = 0 if answer == "ERR_KEY" else self._read(line, name, key, value, entry["timestamp"])
-                self._keep_session(line, client, name, value, version, seen)
+                self._check_session(line, client, name, value, version, seen)
                 self._observe(line, time, name, key, server, version)
-                self._compare(line, name, key, server, version)
+                self._check_cross_key_order(line, name, key, server, version)
                 if version:
                     self._see(key, session, line, version, own=False)
         except ContradictionError as contradiction:
-            raise self._invalid(name, key, contradiction) from None
+            raise self._impossible(name, key, contradiction) from None
 
-    def _read(self, line: int, name: str, key: Key, value: str, version: int) -> int:
-        """Return the version that was read, after a check that it was written with that value."""
+    def _read(self, line: int, name: str, key: KeyState, value: str, version: int) -> int:
+        """Check that this version of the key was written with this value, and return the version."""
         write = key.writes.get(version)
         if write is None:
-            if self.kept and (not self._first or version < self._first):
-                key.writes[version] = Write(0, kept(value), 0)
+            if self.persisted and (not self._first or version < self._first):
+                key.writes[version] = RecordedWrite(0, fingerprint(value), 0)
                 key.log.earlier.add(version)
                 return version
-            if self.kept:
-                text = f"line {line}: {show(name)}={show(value)} was not put in this history"
-                raise UnknownVerdictError(f"{text}, but it is not older than it either")
+            if self.persisted:
+                text = f"line {line}: {show(name)}={show(value)} was not written in this run"
+                raise UnknownVerdictError(f"{text}, but its timestamp is too recent for an earlier run")
             raise InvalidHistoryError(
-                f"line {line}: it shows {show(name)}={show(value)}, which nobody had put there", line
+                f"line {line}: {show(name)}={show(value)} was read but had not been written", line
             )
-        if write.value != kept(value):
-            text = f"line {line}: it shows {show(name)}={show(value)}"
+        if write.value != fingerprint(value):
+            text = f"line {line}: {show(name)}={show(value)} was read"
             raise InvalidHistoryError(
-                f"{text}, but the value that was put there at that time is another one", write.line, line
+                f"{text}, but the put with that timestamp wrote a different value", write.line, line
             )
         return version
 
-    def _keep_session(
-        self, line: int, client: int, name: str, value: str | None, version: int, seen: list[Seen] | tuple[()]
+    def _check_session(
+        self, line: int, client: int, name: str, value: str | None, version: int, seen: list[SeenVersion] | tuple[()]
     ) -> None:
+        """Check Read Your Writes and Monotonic Reads."""
         if not seen or version >= seen[-1].version:
             return
         before, newest = seen[-1], self.keys[name].writes[seen[-1].version]
@@ -305,14 +310,14 @@ class Checker:
         else:
             written, shown = 0, f"got ERR_KEY for {show(name)}"
         verb = "written" if before.own else "read"
-        which = "Read Your Writes" if before.own else "Monotonic Reads"
-        text = f"line {line}: client {client} {shown}, but it had itself {verb} {show(newest.value)}"
-        raise InvalidHistoryError(f"{text} in line {before.line} ({which})", written, before.line, line)
+        guarantee = "Read Your Writes" if before.own else "Monotonic Reads"
+        text = f"line {line}: client {client} {shown}, but it had already {verb} {show(newest.value)}"
+        raise InvalidHistoryError(f"{text} in line {before.line} ({guarantee})", written, before.line, line)
 
-    def _see(self, key: Key, session: int, line: int, version: int, own: bool) -> None:
+    def _see(self, key: KeyState, session: int, line: int, version: int, own: bool) -> None:
         seen = key.sessions.setdefault(session, [])
         if not seen or seen[-1].version < version:
-            seen.append(Seen(line, version, own))
+            seen.append(SeenVersion(line, version, own))
 
     def _print_store(self, line: int, began: int, asked: int, entry: dict[str, Any]) -> None:
         server = entry["server"]
@@ -320,95 +325,95 @@ class Checker:
             raise InvalidHistoryError(
                 f"line {line}: server {server} printed its store, but server {asked} was asked to", began, line
             )
-        self._members.need_running(line, server)
+        self._members.require_running(line, server)
         shown: dict[str, int] = {}
-        last = b""
+        last: bytes | None = None
         for (name, value), version in zip(entry["value"], entry["timestamp"], strict=True):
             raw = name.encode("utf-8", "surrogateescape")
-            if raw <= last:
+            if last is not None and raw <= last:
                 raise InvalidHistoryError(f"line {line}: the store's keys are not sorted, at {show(name)}", line)
             last = raw
             shown[name] = self._read(line, name, self._key(name), value, version)
         missing = [name for name in self.keys if name not in shown] if len(shown) < len(self.keys) else []
-        time = LINE * line
+        time = TICKS_PER_LINE * line
         for name, version in (*shown.items(), *dict.fromkeys(missing, 0).items()):
             try:
                 self._observe(line, time, name, self.keys[name], server, version)
             except ContradictionError as contradiction:
-                raise self._invalid(name, self.keys[name], contradiction) from None
+                raise self._impossible(name, self.keys[name], contradiction) from None
         for name, version in shown.items():
-            self._compare(line, name, self.keys[name], server, version)
-        self._prints[server] = time
+            self._check_cross_key_order(line, name, self.keys[name], server, version)
+        self._printed_at[server] = time
 
-    def _observe(self, line: int, time: int, name: str, key: Key, server: int, version: int) -> None:
-        """A server has shown exactly this version, at a moment of the line."""
+    def _observe(self, line: int, time: int, name: str, key: KeyState, server: int, version: int) -> None:
+        """Record that a server held exactly this version at *time*."""
         log = key.log
         if version:
             write = key.writes[version]
             held = self._held.setdefault(server, {})
             if held.get(write.session, 0) < write.line:
                 held[write.session] = write.line
-        if name not in self._open:
-            if not key.writes and not self.kept:
+        if name not in self._unverified:
+            if not key.writes and not self.persisted:
                 return
-            if not log.tracks and version == log.base_at(server, self.timeline):
+            if not log.bounds and version == log.base_at(server, self.timeline):
                 return
-            self._open[name] = key
+            self._unverified[name] = key
         log.saw(server, time, version, self.timeline)
 
-    def _compare(self, line: int, name: str, key: Key, server: int, version: int) -> None:
-        """Count where a server has a write, but lacks what the session had seen of another key before that write."""
+    def _check_cross_key_order(self, line: int, name: str, key: KeyState, server: int, version: int) -> None:
+        """Count cases where a server has a session's write, but not what it saw of this key before."""
         if version == max(key.log.newest, key.log.base):
             return
         for session, until in self._held[server].items() if server in self._held else ():
             seen = key.sessions.get(session)
             if seen and seen[-1].version > version and session:
-                place = bisect_left(seen, until, key=lambda one: one.line) - 1
-                if place >= 0 and seen[place].version > version:
-                    which = "Monotonic Writes" if seen[place].own else "Writes Follow Reads"
-                    self.broken_count[which] += 1
-                    if len(self.broken[which]) < 3:
-                        done = "wrote" if seen[place].own else "read"
-                        self.broken[which].append(
-                            f"line {line}: server {server} has what a client wrote in line {until}, but of "
-                            f"{show(name)} not yet what that client {done} before, in line {seen[place].line}"
+                position = bisect_left(seen, until, key=lambda one: one.line) - 1
+                if position >= 0 and seen[position].version > version:
+                    guarantee = "Monotonic Writes" if seen[position].own else "Writes Follow Reads"
+                    self.broken_count[guarantee] += 1
+                    if len(self.broken[guarantee]) < 3:
+                        earlier = "its earlier write to" if seen[position].own else "what it had read from"
+                        self.broken[guarantee].append(
+                            f"line {line}: server {server} has a client's write from line {until} "
+                            f"but not {earlier} {show(name)} (line {seen[position].line})"
                         )
 
     # -- reasons -------------------------------------------------------------------------------------------
 
-    def _invalid(self, name: str, key: Key, found: ContradictionError) -> ImpossibleHistoryError:
-        line, server = found.time // LINE, found.server
+    def _impossible(self, name: str, key: KeyState, found: ContradictionError) -> ImpossibleHistoryError:
+        line, server = found.time // TICKS_PER_LINE, found.server
         write = key.writes.get(found.version)
         written = write.line if write else 0
-        reasons = {(time // LINE, at) for time, at in found.because if time and (time, at) != (found.time, server)}
+        reasons = {
+            (time // TICKS_PER_LINE, at) for time, at in found.because if time and (time, at) != (found.time, server)
+        }
         if key.log.base and any(time == key.log.base_time for time, _ in found.because):
             reasons.add((key.writes[key.log.base].line, server))
         because = sorted(one for one in reasons if one[0] != written)
-        cuts = [time // LINE for time in found.cuts]
+        cuts = [time // TICKS_PER_LINE for time in found.cuts]
         since = key.log.puts.get(found.version)
         if since is None:
-            otherwise = f"but nothing has brought it to server {server}"
+            otherwise = f"but it can't have reached server {server}"
         elif self.timeline.gossips:
-            otherwise = f"but since then no chain of links has led from server {since[0]} to server {server} in time"
+            otherwise = f"but there was no path for it from server {since[0]} to server {server}"
         else:
-            otherwise = f"but gossip is off, and no stabilize has brought it from server {since[0]} to server {server}"
+            otherwise = f"but gossip is off and no stabilize copied it from server {since[0]} to server {server}"
         return ImpossibleHistoryError(name, server, line, written, because, cuts, otherwise)
 
 
 # -- keys and values ---------------------------------------------------------------------------------------------
 
 
-def kept(value: str) -> str | bytes:
-    """Return what is kept of a value: the value itself, or a hash of it if it is long."""
-    if len(value) <= SHORT:
+def fingerprint(value: str) -> str | bytes:
+    """Return the value itself, or its hash if it is long."""
+    if len(value) <= MAX_SHOWN:
         return value
     return blake2b(value.encode("utf-8", "surrogatepass"), digest_size=16).digest()
 
 
 def show(value: str | bytes | None) -> str:
-    """Return a key or value as printable text, cut if it is long."""
+    """Format a key, a value or its fingerprint for a message."""
     if isinstance(value, bytes):
         return "(a long value)"
-    text = (value or "").encode("utf-8", "backslashreplace").decode()
-    text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
-    return text if len(text) <= SHORT else text[: SHORT - 3] + "..."
+    return printable(value, MAX_SHOWN) if value else '""'

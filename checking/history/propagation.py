@@ -1,29 +1,28 @@
-"""How the versions of a key spread over the links of a history; checking/history/search.py decides with it.
-
-May live here: what is known of a key, and how early a version can reach a server by the contract
-(docs/semantics.md). May not: files, what a command means, sessions, and any module of the store, since the checker is a
-second opinion.
+"""A model of how the versions of one key can propagate between servers.
 
 Theory of operation
 -------------------
-Each key is a case of its own. A server holds one version of it at a time, a number; of two versions the larger one
-stands, and 0 stands for no value. Versions are numbered in the order of the script, so each put makes the largest so
-far. What a server holds never becomes smaller. Besides a put at the server, two things raise it: *stabilize* gives all
-servers of a component the largest version that any of them holds, and *gossip* may give a server what a neighbour
-holds, or has held since their link was made, at any moment, or never: an answer may arrive late.
+Keys are checked independently. A server holds one version of a key at a time. Versions are numbers in script order, the
+larger one wins, and 0 means no value. A server's version never decreases, and three things can raise it:
 
-All that is known are *lows* (from this moment on the server held at least this version: it took a put, or showed the
-version) and *ups* (until this moment it held at most this one). Stabilize carries both over a component: afterwards
-all of them have the largest low; before it none of them had more than the smallest up.
+- a put at that server;
+- stabilize, which gives every server of a partition the largest version in it;
+- gossip, which may deliver any version that a neighbour has held since their link was created, at any time or never.
 
-A version v that was seen at a server must have come there along a path of servers, each of which held exactly v when it
-passed it on. A server can hold v from its last up below v until its first low above v, and what it has passed on
-arrives there and then, or at any later moment while the link stands. So whether v can have come in time is a question
-of earliest arrival, as in a timetable (Dijkstra): where even the earliest is too late, the history is wrong, whatever
-gossip did. Where every version has a path, one question remains: whether the paths go together, since a server that
-passes on v can't have had a larger version before. They are chosen one by one, the smallest version first, each path
-adding ups for the versions to come. If all find one, that is a schedule of gossip which explains everything. If one
-doesn't, every schedule is tried, within limits.
+The history provides only bounds. A *lower bound* says that a server held at least some version from some time on,
+because it stored or returned that version. An *upper bound* says that it held at most some version until some time.
+Stabilize spreads both across a partition: afterwards every server has the largest lower bound, and beforehand none
+exceeded the smallest upper bound.
+
+A version v observed at a server must have arrived along a path of servers, each of which held exactly v when it sent
+it. A server can hold v between its last upper bound below v and its first lower bound above v, and a message can arrive
+at any time while its link stays up. This is an earliest-arrival problem, solved with Dijkstra's algorithm. If even the
+earliest arrival is too late, the history is invalid whatever gossip did.
+
+The paths must also be compatible, because a server that forwards v can't have held a larger version before. search.py
+chooses them greedily, smallest version first, and each path adds upper bounds for the later ones. If every version
+finds a path, the paths form a gossip schedule that explains the history. Otherwise it tries all schedules, up to a
+limit.
 """
 
 from __future__ import annotations
@@ -32,14 +31,14 @@ import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
-from checking.history.timeline import FOREVER, Links, Stabilize, Timeline
+from checking.history.timeline import FOREVER, LinkIntervals, StabilizeEvent, Timeline
 
 
 class ContradictionError(Exception):
-    """A server cannot have held exactly this version, or at most this version, at this moment.
+    """A server can't have held exactly (or at most) this version at this time.
 
-    *because*: the moments and servers of the facts that contradict it, as few as were found. *cuts*: when links were
-    cut over which the version might have come otherwise.
+    *because* lists the (time, server) of the conflicting facts. *cuts* lists the times at which links were broken that
+    could otherwise have delivered the version.
     """
 
     def __init__(
@@ -59,165 +58,167 @@ class ContradictionError(Exception):
 
 
 class UndecidedError(Exception):
-    """There are too many ways in which gossip can have run."""
+    """There are too many gossip schedules to search."""
 
 
-class Track:
-    """What is known of a key at one server: its lows and its ups. Both pairs of lists rise strictly."""
+class Bounds:
+    """The lower and upper bounds on one server's version of a key. All four lists are strictly increasing."""
 
-    __slots__ = ("low_times", "lows", "up_times", "ups")
+    __slots__ = ("lower", "lower_times", "upper", "upper_times")
 
     def __init__(self, low: int, time: int) -> None:
-        self.lows = [low] if low else []
-        self.low_times = [time] if low else []
-        self.ups: list[int] = []
-        self.up_times: list[int] = []
+        self.lower = [low] if low else []
+        self.lower_times = [time] if low else []
+        self.upper: list[int] = []
+        self.upper_times: list[int] = []
 
-    def low(self, time: int, version: int) -> None:
-        self.lows.append(version)
-        self.low_times.append(time)
+    def add_lower(self, time: int, version: int) -> None:
+        self.lower.append(version)
+        self.lower_times.append(time)
 
-    def up(self, time: int, version: int) -> None:
-        while self.ups and self.ups[-1] >= version:
-            self.ups.pop()
-            self.up_times.pop()
-        self.ups.append(version)
-        self.up_times.append(time)
+    def add_upper(self, time: int, version: int) -> None:
+        while self.upper and self.upper[-1] >= version:
+            self.upper.pop()
+            self.upper_times.pop()
+        self.upper.append(version)
+        self.upper_times.append(time)
 
 
 class KeyLog:
-    """What is known of one key since the last moment at which all servers held the same version."""
+    """The facts about one key since all servers last held the same version."""
 
-    __slots__ = ("base", "base_time", "earlier", "maybes", "needs", "newest", "puts", "tracks")
+    __slots__ = ("base", "base_time", "bounds", "earlier", "newest", "observations", "puts", "uncertain_puts")
 
     def __init__(self) -> None:
         self.base = self.base_time = 0
-        """At `base_time`, every server that had been started by then held this version; later ones began with 0."""
-        self.tracks: dict[int, Track] = {}
-        self.needs: dict[int, list[tuple[int, int]]] = {}
-        """Version -> (server, time) of each server that showed it without having taken the put; the first time only."""
+        """At `base_time`, every server started so far held this version. Later servers start with 0."""
+        self.bounds: dict[int, Bounds] = {}
+        self.observations: dict[int, list[tuple[int, int]]] = {}
+        """Version -> (server, time) for the first observation at each server that didn't store the put itself."""
         self.puts: dict[int, tuple[int, int]] = {}
-        """Version -> the server that took the put, and when."""
-        self.maybes: dict[int, list[tuple[int, int, bool]]] = {}
-        """Version -> (server, time, later) of each server that may have taken the put at that time, or also *later*."""
+        """Version -> (server, time) of the put."""
+        self.uncertain_puts: dict[int, list[tuple[int, int, bool]]] = {}
+        """Version -> (server, time, later) for each server that may have stored the put; see `may_put`."""
         self.earlier: set[int] = set()
-        """Versions from before this history: any server may have begun with them."""
+        """Versions from an earlier run. Any server may have started with them."""
         self.newest = 0
 
-    def track(self, server: int, timeline: Timeline) -> Track:
-        """Return what is known at one server."""
-        track = self.tracks.get(server)
-        if track is None:
-            track = self.tracks[server] = Track(self.base_at(server, timeline), self.base_time)
-        return track
+    def bounds_at(self, server: int, timeline: Timeline) -> Bounds:
+        """Return a server's bounds, creating them on first use."""
+        bounds = self.bounds.get(server)
+        if bounds is None:
+            bounds = self.bounds[server] = Bounds(self.base_at(server, timeline), self.base_time)
+        return bounds
 
     def base_at(self, server: int, timeline: Timeline) -> int:
-        """Return the version that a server began with."""
-        return self.base if timeline.births[server] < self.base_time else 0
+        """Return the version that a server held at the start of this log."""
+        return self.base if timeline.first_starts[server] < self.base_time else 0
 
     def put(self, server: int, time: int, version: int, timeline: Timeline) -> None:
-        """A server has taken a put."""
-        self.track(server, timeline).low(time, version)
+        """Record that a server stored a put."""
+        self.bounds_at(server, timeline).add_lower(time, version)
         self.puts[version] = server, time
         self.newest = version
 
     def may_put(self, server: int, time: int, version: int, later: bool, timeline: Timeline) -> None:
-        """A server may have taken a put at this time, or, if *later* says so, at any later time."""
-        self.track(server, timeline)
-        self.maybes.setdefault(version, []).append((server, time, later))
+        """Record that a server may have stored a put at *time* or, if *later* is true, at any later time."""
+        self.bounds_at(server, timeline)
+        self.uncertain_puts.setdefault(version, []).append((server, time, later))
 
     def saw(self, server: int, time: int, version: int, timeline: Timeline) -> None:
-        """A server has shown that it holds exactly this version. Raises ContradictionError."""
-        track = self.track(server, timeline)
-        low = track.lows[-1] if track.lows else 0
+        """Record that a server held exactly this version. Raises ContradictionError."""
+        bounds = self.bounds_at(server, timeline)
+        low = bounds.lower[-1] if bounds.lower else 0
         if low > version:
-            self._contradict(track, server, time, version)
+            self._contradict(bounds, server, time, version)
         if low < version:
-            track.low(time, version)
-            self.needs.setdefault(version, []).append((server, time))
-        track.up(time, version)
+            bounds.add_lower(time, version)
+            self.observations.setdefault(version, []).append((server, time))
+        bounds.add_upper(time, version)
 
     def at_most(self, server: int, time: int, version: int, timeline: Timeline) -> None:
-        """A server has shown that it holds at most this version. Raises ContradictionError."""
-        track = self.track(server, timeline)
-        if track.lows and track.lows[-1] > version:
-            self._contradict(track, server, time, version)
-        track.up(time, version)
+        """Record that a server held at most this version. Raises ContradictionError."""
+        bounds = self.bounds_at(server, timeline)
+        if bounds.lower and bounds.lower[-1] > version:
+            self._contradict(bounds, server, time, version)
+        bounds.add_upper(time, version)
 
     @staticmethod
-    def _contradict(track: Track, server: int, time: int, version: int) -> None:
-        raise ContradictionError(server, time, version, [(track.low_times[bisect_right(track.lows, version)], server)])
+    def _contradict(bounds: Bounds, server: int, time: int, version: int) -> None:
+        raise ContradictionError(
+            server, time, version, [(bounds.lower_times[bisect_right(bounds.lower, version)], server)]
+        )
 
     def can_close(self) -> bool:
-        """Whether a stabilize over all servers leaves no doubt which version they hold."""
+        """Return whether the winning version is known after a stabilize of all servers."""
         return (
             bool(self.puts)
             and self.newest in self.puts
-            and self.newest >= max((*self.maybes, *self.earlier), default=0)
+            and self.newest >= max((*self.uncertain_puts, *self.earlier), default=0)
         )
 
     def close(self, time: int) -> None:
-        """From this time on all servers hold the newest version; forget the rest."""
+        """Record that all servers hold the newest version from *time* on, and discard the older facts."""
         self.base, self.base_time = self.newest, time
-        self.tracks, self.needs, self.puts, self.maybes, self.earlier = {}, {}, {}, {}, set()
+        self.bounds, self.observations, self.puts, self.uncertain_puts, self.earlier = {}, {}, {}, {}, set()
 
 
 Steps = tuple[list[int], list[int]]
-"""Times and versions, both in rising order."""
+"""A step function: ascending times and the corresponding ascending versions."""
 
 
-class Case:
-    """The lows and ups of a key at all servers, carried over components by each stabilize."""
+class KeyConstraints:
+    """The bounds on a key at every server, propagated across partitions by each stabilize."""
 
     def __init__(
         self,
         timeline: Timeline,
         log: KeyLog,
-        lows: dict[int, Steps],
-        ups: dict[int, Steps],
-        neighbours: dict[int, dict[int, Links]] | None = None,
+        lower: dict[int, Steps],
+        upper: dict[int, Steps],
+        neighbours: dict[int, dict[int, LinkIntervals]] | None = None,
     ) -> None:
-        """*neighbours*: the links, if they are not those of the time-line."""
+        """Propagate the bounds. *neighbours* overrides the timeline's links."""
         self.timeline = timeline
         self.log = log
         self.neighbours = timeline.neighbours if neighbours is None else neighbours
         self.stabilizes = stabilizes_of(timeline, log)
-        self._moments = [stabilize.time for stabilize in self.stabilizes]
-        self._own_ups = ups
-        self.lows = self._carry_lows(lows) if self.stabilizes else lows
-        self.ups = self._carry_ups(ups) if self.stabilizes else ups
+        self._ticks = [stabilize.time for stabilize in self.stabilizes]
+        self._observed_upper = upper
+        self.lower = self._propagate_lower(lower) if self.stabilizes else lower
+        self.upper = self._propagate_upper(upper) if self.stabilizes else upper
 
     @classmethod
-    def of(cls, timeline: Timeline, log: KeyLog) -> Case:
-        """Return the case in which all that is known counts."""
-        lows: dict[int, Steps] = {}
-        ups: dict[int, Steps] = {}
-        for server in timeline.births:
-            track = log.tracks.get(server) or Track(log.base_at(server, timeline), log.base_time)
-            lows[server] = track.low_times, track.lows
-            ups[server] = track.up_times, track.ups
-        return cls(timeline, log, lows, ups)
+    def of(cls, timeline: Timeline, log: KeyLog) -> KeyConstraints:
+        """Build the constraints from all facts in the log."""
+        lower: dict[int, Steps] = {}
+        upper: dict[int, Steps] = {}
+        for server in timeline.first_starts:
+            bounds = log.bounds.get(server) or Bounds(log.base_at(server, timeline), log.base_time)
+            lower[server] = bounds.lower_times, bounds.lower
+            upper[server] = bounds.upper_times, bounds.upper
+        return cls(timeline, log, lower, upper)
 
-    def _carry_lows(self, known: dict[int, Steps]) -> dict[int, Steps]:
+    def _propagate_lower(self, known: dict[int, Steps]) -> dict[int, Steps]:
         carried: dict[int, Steps] = {server: ([], []) for server in known}
-        places = dict.fromkeys(known, 0)
+        positions = dict.fromkeys(known, 0)
 
         def advance(server: int, time: int) -> int:
-            """Return the largest low up to *time*."""
+            """Return the largest lower bound up to *time*."""
             times, versions = known[server]
             out_times, out = carried[server]
-            place = places[server]
-            while place < len(times) and times[place] <= time:
-                if not out or out[-1] < versions[place]:
-                    out_times.append(times[place])
-                    out.append(versions[place])
-                place += 1
-            places[server] = place
+            position = positions[server]
+            while position < len(times) and times[position] <= time:
+                if not out or out[-1] < versions[position]:
+                    out_times.append(times[position])
+                    out.append(versions[position])
+                position += 1
+            positions[server] = position
             return out[-1] if out else 0
 
         for stabilize in self.stabilizes:
-            for component in stabilize.components:
-                held = {server: advance(server, stabilize.time) for server in component}
+            for partition in stabilize.partitions:
+                held = {server: advance(server, stabilize.time) for server in partition}
                 largest = max(held.values())
                 for server, low in held.items():
                     if low < largest:
@@ -227,26 +228,26 @@ class Case:
             advance(server, FOREVER)
         return carried
 
-    def _carry_ups(self, known: dict[int, Steps]) -> dict[int, Steps]:
+    def _propagate_upper(self, known: dict[int, Steps]) -> dict[int, Steps]:
         carried: dict[int, Steps] = {server: ([], []) for server in known}
-        places = {server: len(times) for server, (times, _) in known.items()}
+        positions = {server: len(times) for server, (times, _) in known.items()}
 
         def go_back(server: int, time: int) -> int:
-            """Return the smallest up after *time*."""
+            """Return the smallest upper bound after *time*."""
             times, versions = known[server]
             out_times, out = carried[server]
-            place = places[server]
-            while place and times[place - 1] > time:
-                place -= 1
-                if not out or out[-1] > versions[place]:
-                    out_times.append(times[place])
-                    out.append(versions[place])
-            places[server] = place
+            position = positions[server]
+            while position and times[position - 1] > time:
+                position -= 1
+                if not out or out[-1] > versions[position]:
+                    out_times.append(times[position])
+                    out.append(versions[position])
+            positions[server] = position
             return out[-1] if out else FOREVER
 
         for stabilize in reversed(self.stabilizes):
-            for component in stabilize.components:
-                held = {server: go_back(server, stabilize.time) for server in component}
+            for partition in stabilize.partitions:
+                held = {server: go_back(server, stabilize.time) for server in partition}
                 smallest = min(held.values())
                 for server, up in held.items():
                     if up > smallest:
@@ -257,42 +258,46 @@ class Case:
         return {server: (times[::-1], versions[::-1]) for server, (times, versions) in carried.items()}
 
     def ends(self, server: int, version: int) -> int:
-        """Return the moment from which on a server held more than *version*."""
-        times, versions = self.lows[server]
-        place = bisect_right(versions, version)
-        return times[place] if place < len(times) else FOREVER
+        """Return the first time at which a server is known to hold more than *version*."""
+        times, versions = self.lower[server]
+        position = bisect_right(versions, version)
+        return times[position] if position < len(times) else FOREVER
 
-    def crossed(self) -> tuple[int, int, int] | None:
-        """Find a server and a moment where an up is below a low: (server, time, version), or None."""
-        for server, (times, versions) in self._own_ups.items():  # lows are carried to where they meet these
+    def conflict(self) -> tuple[int, int, int] | None:
+        """Return the (server, time, version) of an upper bound that is below a lower bound, if there is one."""
+        for server, (times, versions) in self._observed_upper.items():  # the propagated lower bounds reach these
             for time, version in zip(times, versions, strict=True):
                 if self.ends(server, version) <= time:
                     return server, time, version
         return None
 
     def sources(self, version: int) -> Iterator[tuple[int, int, bool]]:
-        """Where a version comes from: (server, time, later), where *later* says that it may also be at a later time."""
-        log, births = self.log, self.timeline.births
+        """Yield the possible origins of a version as (server, time, later); see `KeyLog.may_put`."""
+        log, first_starts = self.log, self.timeline.first_starts
         if version in log.puts:
             yield (*log.puts[version], False)
         if version == log.base:
-            yield from ((server, log.base_time, False) for server, birth in births.items() if birth < log.base_time)
-        yield from log.maybes.get(version, ())
+            yield from (
+                (server, log.base_time, False)
+                for server, first_start in first_starts.items()
+                if first_start < log.base_time
+            )
+        yield from log.uncertain_puts.get(version, ())
         if version in log.earlier:
-            yield from ((server, birth, False) for server, birth in births.items())
+            yield from ((server, first_start, False) for server, first_start in first_starts.items())
 
-    def spread(self, version: int, needs: list[tuple[int, int]], ups: dict[int, Steps]) -> Arrivals:
-        """Find out how early a version can come to the servers that need it, and over which servers."""
+    def spread(self, version: int, observations: list[tuple[int, int]], upper: dict[int, Steps]) -> Arrivals:
+        """Compute the earliest arrival of a version, and its path, at each server where it was observed."""
         begins: dict[int, int] = {}
         ends: dict[int, int] = {}
-        for server in self.timeline.births:
-            times, versions = ups[server]
-            place = bisect_left(versions, version)
-            begins[server] = times[place - 1] if place else 0
+        for server in self.timeline.first_starts:
+            times, versions = upper[server]
+            position = bisect_left(versions, version)
+            begins[server] = times[position - 1] if position else 0
             ends[server] = self.ends(server, version)
         arrivals = Arrivals(version)
-        left = {server for server, _ in needs}
-        latest = max(time for _, time in needs)
+        left = {server for server, _ in observations}
+        latest = max(time for _, time in observations)
         heap = [
             (max(time, begins[server]), 0, server, -1, time)
             for server, time, later in self.sources(version)
@@ -307,72 +312,72 @@ class Case:
             left.discard(server)
             for other, links in self.neighbours[server].items():
                 if other not in arrivals.times:
-                    passed = links.first_late(time, ends[server], begins[other])
+                    passed = links.first_delivery(time, ends[server], begins[other])
                     if passed is not None:
                         heapq.heappush(heap, (passed[1], hops + 1, other, server, passed[0]))
-            for moment, component in self._stabilizes_of(server, time, min(ends[server] - 1, latest)):
-                for other in component:
+            for tick, partition in self._stabilizes_of(server, time, min(ends[server] - 1, latest)):
+                for other in partition:
                     if other not in arrivals.times:
-                        heapq.heappush(heap, (moment, hops + 1, other, server, moment))
-        arrivals.missing = next(((s, t) for s, t in needs if arrivals.times.get(s, FOREVER) > t), None)
+                        heapq.heappush(heap, (tick, hops + 1, other, server, tick))
+        arrivals.missing = next(((s, t) for s, t in observations if arrivals.times.get(s, FOREVER) > t), None)
         return arrivals
 
-    def add_up(self, ups: dict[int, Steps], server: int, time: int, version: int) -> None:
-        """Note that a server passed on a version at this time, so that it held no larger one before."""
-        border = [(server, time)]
-        while border:
-            server, time = border.pop()
-            times, versions = ups[server]
-            place = bisect_left(times, time)
-            if place < len(times) and versions[place] <= version:
+    def tighten_upper(self, upper: dict[int, Steps], server: int, time: int, version: int) -> None:
+        """Add the upper bounds implied by a server sending *version* at *time*."""
+        frontier = [(server, time)]
+        while frontier:
+            server, time = frontier.pop()
+            times, versions = upper[server]
+            position = bisect_left(times, time)
+            if position < len(times) and versions[position] <= version:
                 continue
-            first = bisect_left(versions, version, 0, place)
-            since = times[first - 1] if first else -1  # what holds until then is less, and has been carried on
-            if place < len(times) and times[place] == time:
-                place += 1
-            times[first:place], versions[first:place] = [time], [version]
-            for moment, component in self._stabilizes_of(server, since, time):
-                border += [(other, moment) for other in component]
+            first = bisect_left(versions, version, 0, position)
+            since = times[first - 1] if first else -1  # earlier bounds are tighter and already propagated
+            if position < len(times) and times[position] == time:
+                position += 1
+            times[first:position], versions[first:position] = [time], [version]
+            for tick, partition in self._stabilizes_of(server, since, time):
+                frontier += [(other, tick) for other in partition]
 
     def _stabilizes_of(self, server: int, after: int, until: int) -> Iterator[tuple[int, frozenset[int]]]:
-        """When a stabilize took place in a component with this server, and the component.
+        """Yield (time, partition) for each stabilize in (*after*, *until*] that included this server.
 
-        Only those after *after*, up to *until*: to look at all of them for each version would take quadratic time.
+        Scanning all stabilizes for every version would take quadratic time.
         """
-        for place in range(bisect_right(self._moments, after), bisect_right(self._moments, until)):
-            for component in self.stabilizes[place].components:
-                if server in component:
-                    yield self._moments[place], component
+        for position in range(bisect_right(self._ticks, after), bisect_right(self._ticks, until)):
+            for partition in self.stabilizes[position].partitions:
+                if server in partition:
+                    yield self._ticks[position], partition
 
 
 class Arrivals:
-    """When a version can come to each server at the earliest, and from which other server."""
+    """The earliest time at which a version can reach each server, and the parent that it comes from."""
 
     def __init__(self, version: int) -> None:
         self.version = version
         self.times: dict[int, int] = {}
         self.parents: dict[int, int] = {}
         self.sent: dict[int, int] = {}
-        """When that other server passed it on."""
+        """Server -> the time at which its parent sent the version."""
         self.missing: tuple[int, int] | None = None
-        """A server that showed the version before it can have come there, and the time at which it did."""
+        """The (server, time) of an observation that precedes the earliest possible arrival."""
 
 
-def stabilizes_of(timeline: Timeline, log: KeyLog) -> list[Stabilize]:
-    """The stabilizes that may have moved the key: not the second of two between which nothing happened."""
-    begins = [track.low_times[0] for track in log.tracks.values() if track.low_times]
-    begins += [time for found in log.maybes.values() for _, time, _ in found]
+def stabilizes_of(timeline: Timeline, log: KeyLog) -> list[StabilizeEvent]:
+    """Return the stabilizes that may have moved the key, omitting repeats with no event in between."""
+    begins = [bounds.lower_times[0] for bounds in log.bounds.values() if bounds.lower_times]
+    begins += [time for found in log.uncertain_puts.values() for _, time, _ in found]
     since = log.base_time if log.earlier or log.base else min(begins, default=FOREVER) - 1
-    place = bisect_right(timeline.stabilizes, since, key=lambda stabilize: stabilize.time)
-    if place == len(timeline.stabilizes):
+    position = bisect_right(timeline.stabilizes, since, key=lambda stabilize: stabilize.time)
+    if position == len(timeline.stabilizes):
         return []
-    moments = sorted({time for track in log.tracks.values() for time in (*track.low_times, *track.up_times)})
-    found: list[Stabilize] = []
-    for stabilize in timeline.stabilizes[place:]:
-        if stabilize.components:
+    ticks = sorted({time for bounds in log.bounds.values() for time in (*bounds.lower_times, *bounds.upper_times)})
+    found: list[StabilizeEvent] = []
+    for stabilize in timeline.stabilizes[position:]:
+        if stabilize.partitions:
             if found and found[-1].topology == stabilize.topology:
-                between = bisect_right(moments, found[-1].time)
-                if between == len(moments) or moments[between] > stabilize.time:
+                between = bisect_right(ticks, found[-1].time)
+                if between == len(ticks) or ticks[between] > stabilize.time:
                     continue
             found.append(stabilize)
     return found

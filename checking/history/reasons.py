@@ -1,91 +1,100 @@
-"""x"""
+"""Verifies a key and, on a contradiction, reduces the evidence to a few facts that a reader can check."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
-from typing import TypeVar
+from typing import Literal, NamedTuple, TypeVar
 
-from checking.history.propagation import Case, ContradictionError, KeyLog, Steps, Track, UndecidedError
+from checking.history.propagation import Bounds, ContradictionError, KeyConstraints, KeyLog, Steps, UndecidedError
 from checking.history.search import solve
-from checking.history.timeline import FOREVER, Links, Timeline
+from checking.history.timeline import FOREVER, LinkIntervals, Timeline
 
-_Any = TypeVar("_Any")
+T = TypeVar("T")
+
+MAX_STATES = 100_000
+"""The number of states that the exhaustive search visits before it leaves a key undecided."""
 
 
-def explain(timeline: Timeline, log: KeyLog) -> None:
-    """Find a way in which all that is known of a key can have come about.
+def verify_key(timeline: Timeline, log: KeyLog) -> None:
+    """Check that some gossip schedule explains all facts about a key.
 
-    Raises ContradictionError if there is none, Undecided if none was found within the limits.
+    Raises ContradictionError with minimized reasons if none does, and UndecidedError if the search reaches its limit.
     """
-    if not log.needs and (not timeline.stabilizes or timeline.stabilizes[-1].time <= log.base_time):
+    if not log.observations and (not timeline.stabilizes or timeline.stabilizes[-1].time <= log.base_time):
         return
     try:
-        solve(Case.of(timeline, log), MOST_STATES)
+        solve(KeyConstraints.of(timeline, log), MAX_STATES)
     except ContradictionError as found:
-        raise _Reasons(timeline, log, found).find() from None
+        raise _ReasonFinder(timeline, log, found).find() from None
 
 
-Fact = tuple[str, int, int, int]
-"""The kind ("low", "up" or "need"), then server, time and version."""
+class Fact(NamedTuple):
+    """A bound on a server's version, or an observation of it."""
 
-MOST_FACTS = 500
-"""Above this number, a contradiction between several versions names all facts, not only those that it takes."""
+    kind: Literal["lower", "upper", "observation"]
+    server: int
+    time: int
+    version: int
 
 
-class _Reasons:
-    """Looks for as few facts as it takes to contradict a version at a server at a moment."""
+MAX_FACTS = 500
+"""A contradiction between several versions is not minimized if it involves more facts than this."""
+
+
+class _ReasonFinder:
+    """Finds a small set of facts that still produces a contradiction."""
 
     def __init__(self, timeline: Timeline, log: KeyLog, found: ContradictionError) -> None:
         self._timeline = timeline
         self._log = log
         self._found = found
-        self._need = "need", found.server, found.time, found.version
+        self._observation = Fact("observation", found.server, found.time, found.version)
 
     def find(self) -> ContradictionError:
-        """The contradiction with its reasons: of the facts about this version alone if these do, else of all facts."""
+        """Return the contradiction with its reasons, preferring facts that rule out the version directly."""
         known = list(_facts(self._timeline, self._log))
         version = self._found.version
         own = [
             fact
             for fact in known
-            if (fact[0] == "low" and fact[3] > version) or (fact[0] == "up" and fact[3] < version)
+            if (fact.kind == "lower" and fact.version > version) or (fact.kind == "upper" and fact.version < version)
         ]
         if self._rule_out_version(own):
-            return self._with_fewest(own, self._rule_out_version)
-        others = [fact for fact in known if fact != self._need]
-        if len(others) > MOST_FACTS:
+            return self._minimized(own, self._rule_out_version)
+        others = [fact for fact in known if fact != self._observation]
+        if len(others) > MAX_FACTS:
             return self._because(others)
-        return self._with_fewest(others, self._rule_out_all)
+        return self._minimized(others, self._rule_out_all)
 
     def _rule_out_version(self, facts: list[Fact], cuts: list[int] | None = None) -> bool:
-        """Whether these facts rule the version out by themselves, whatever is known of other versions."""
+        """Return whether these facts rule out the version, regardless of the paths of other versions."""
         server, time, version = self._found.server, self._found.time, self._found.version
-        case = _case_of(self._timeline, self._log, [*facts, self._need], cuts)
-        if case.ends(server, version) <= time:
+        constraints = _constraints_of(self._timeline, self._log, [*facts, self._observation], cuts)
+        if constraints.ends(server, version) <= time:
             return True
-        is_need = (server, time) in self._log.needs.get(version, ())
-        return is_need and case.spread(version, [(server, time)], case.ups).missing is not None
+        was_observed = (server, time) in self._log.observations.get(version, ())
+        return was_observed and constraints.spread(version, [(server, time)], constraints.upper).missing is not None
 
     def _rule_out_all(self, facts: list[Fact], cuts: list[int] | None = None) -> bool:
-        """Whether these facts, about all versions, rule out every way that is tried."""
+        """Return whether a short search proves that no schedule satisfies these facts."""
         try:
-            solve(_case_of(self._timeline, self._log, [*facts, self._need], cuts), MOST_STATES // 50)
+            solve(_constraints_of(self._timeline, self._log, [*facts, self._observation], cuts), MAX_STATES // 50)
         except ContradictionError:
             return True
         except UndecidedError:
             pass
         return False
 
-    def _with_fewest(self, facts: list[Fact], rule_out: Callable[..., bool]) -> ContradictionError:
-        """The contradiction with as few of these facts, and of the cuts of links, as still rule it out."""
-        facts = _fewest(facts, rule_out)
-        ends = _case_of(self._timeline, self._log, facts, None).ends(self._found.server, self._found.version)
+    def _minimized(self, facts: list[Fact], rule_out: Callable[..., bool]) -> ContradictionError:
+        """Return the contradiction with as few facts and broken links as *rule_out* needs."""
+        facts = _minimize(facts, rule_out)
+        ends = _constraints_of(self._timeline, self._log, facts, None).ends(self._found.server, self._found.version)
         if ends <= self._found.time:
             return self._because(facts, [(ends, self._found.server)])
         links = [links for others in self._timeline.neighbours.values() for links in others.values()]
         cuts = sorted({end for one in links for end in one.ends if end < self._found.time})
-        fewest_cuts = _fewest(cuts, lambda fewer: rule_out(facts, fewer)) if self._timeline.gossips else []
+        fewest_cuts = _minimize(cuts, lambda fewer: rule_out(facts, fewer)) if self._timeline.gossips else []
         return self._because(facts, cuts=fewest_cuts)
 
     def _because(
@@ -96,38 +105,40 @@ class _Reasons:
 
 
 def _facts(timeline: Timeline, log: KeyLog) -> Iterator[Fact]:
-    """Return all that is known of a key."""
-    for server in timeline.births:
-        track = log.tracks.get(server) or Track(log.base_at(server, timeline), log.base_time)
-        yield from (("low", server, time, low) for time, low in zip(track.low_times, track.lows, strict=True))
-        yield from (("up", server, time, up) for time, up in zip(track.up_times, track.ups, strict=True))
-    for version, needs in log.needs.items():
-        yield from (("need", server, time, version) for server, time in needs)
+    """Yield all facts about a key."""
+    for server in timeline.first_starts:
+        bounds = log.bounds.get(server) or Bounds(log.base_at(server, timeline), log.base_time)
+        yield from (
+            Fact("lower", server, time, low) for time, low in zip(bounds.lower_times, bounds.lower, strict=True)
+        )
+        yield from (Fact("upper", server, time, up) for time, up in zip(bounds.upper_times, bounds.upper, strict=True))
+    for version, observations in log.observations.items():
+        yield from (Fact("observation", server, time, version) for server, time in observations)
 
 
-def _case_of(timeline: Timeline, log: KeyLog, facts: list[Fact], cuts: list[int] | None) -> Case:
-    """Return the case in which only these facts were known, and links had been cut only at these moments."""
-    lows: dict[int, Steps] = {other: ([], []) for other in timeline.births}
-    ups: dict[int, Steps] = {other: ([], []) for other in timeline.births}
-    partly = copy(log)
-    partly.needs = {}
+def _constraints_of(timeline: Timeline, log: KeyLog, facts: list[Fact], cuts: list[int] | None) -> KeyConstraints:
+    """Build constraints from these facts alone. If *cuts* is given, links break only at those times."""
+    lower: dict[int, Steps] = {other: ([], []) for other in timeline.first_starts}
+    upper: dict[int, Steps] = {other: ([], []) for other in timeline.first_starts}
+    reduced = copy(log)
+    reduced.observations = {}
     for kind, server, time, version in facts:
-        if kind == "need":
-            partly.needs.setdefault(version, []).append((server, time))
+        if kind == "observation":
+            reduced.observations.setdefault(version, []).append((server, time))
         else:
-            times, versions = (lows if kind == "low" else ups)[server]
+            times, versions = (lower if kind == "lower" else upper)[server]
             times.append(time)
             versions.append(version)
-    return Case(timeline, partly, lows, ups, None if cuts is None else _only_cut(timeline, set(cuts)))
+    return KeyConstraints(timeline, reduced, lower, upper, None if cuts is None else _only_cut(timeline, set(cuts)))
 
 
-def _only_cut(timeline: Timeline, cuts: set[int]) -> dict[int, dict[int, Links]]:
-    """Return the links as if they had been cut only at these moments."""
-    neighbours: dict[int, dict[int, Links]] = {server: {} for server in timeline.neighbours}
+def _only_cut(timeline: Timeline, cuts: set[int]) -> dict[int, dict[int, LinkIntervals]]:
+    """Return the links as if they had been broken only at these times."""
+    neighbours: dict[int, dict[int, LinkIntervals]] = {server: {} for server in timeline.neighbours}
     for one, others in timeline.neighbours.items():
         for other, known in others.items():
             if one < other:
-                links = neighbours[one][other] = neighbours[other][one] = Links()
+                links = neighbours[one][other] = neighbours[other][one] = LinkIntervals()
                 links.starts.append(known.starts[0])
                 for end, start in zip(known.ends, [*known.starts[1:], FOREVER], strict=True):
                     if end in cuts:
@@ -137,8 +148,8 @@ def _only_cut(timeline: Timeline, cuts: set[int]) -> dict[int, dict[int, Links]]
     return neighbours
 
 
-def _fewest(found: list[_Any], suffice: Callable[[list[_Any]], bool], tries: int = 500) -> list[_Any]:
-    """Return as few of these as still suffice, as far as that many tries can show (delta debugging)."""
+def _minimize(found: list[T], suffice: Callable[[list[T]], bool], tries: int = 500) -> list[T]:
+    """Shrink a list by delta debugging while *suffice* holds, in about *tries* attempts at most."""
     parts = 2
     while found and tries > 0:
         size = -(-len(found) // parts)
@@ -153,7 +164,3 @@ def _fewest(found: list[_Any], suffice: Callable[[list[_Any]], bool], tries: int
                 break
             parts = min(len(found), 2 * parts)
     return found
-
-
-MOST_STATES = 100_000
-"""How many states of the servers are looked at until a case is left undecided."""

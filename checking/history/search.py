@@ -1,12 +1,8 @@
-"""Decides whether the versions of a key can have come where they were seen, and if not, which facts show it.
+"""Searches for a gossip schedule that satisfies the constraints on a key (see propagation.py).
 
-May live here: looking for a schedule of gossip that explains all that is known of a key, first by one path for each
-version and then by trying every schedule; and looking for the few facts that rule out all schedules. May not: how
-versions spread (checking/history/propagation.py), and what lines say (checking/history/checker.py).
-
-To try every schedule, the *states* of all servers are followed: a state says what each server holds at a moment, and
-what it held before that may still arrive at a neighbour. From moment to moment, all states are kept that can have come
-about; if none is left, no schedule explains the history.
+`solve` first chooses one path per version greedily. If that fails, `search` tracks the set of all reachable states from
+one tick to the next. A state consists of each server's version and the older versions still in flight. If the set
+becomes empty, no schedule explains the history.
 """
 
 from __future__ import annotations
@@ -16,195 +12,201 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from checking.history.propagation import Arrivals, Case, ContradictionError, Steps, UndecidedError
+from checking.history.propagation import Arrivals, ContradictionError, KeyConstraints, Steps, UndecidedError
 from checking.history.timeline import FOREVER
 
 
-def solve(case: Case, most_states: int) -> None:
-    """Do what `explain` does for a case, without the reasons of a contradiction. Raises ContradictionError, Undecided."""
-    crossed = case.crossed()
-    if crossed is not None:
-        raise ContradictionError(*crossed)
-    ups = case.ups
-    for version in sorted(case.log.needs):
-        needs = case.log.needs[version]
-        arrivals = case.spread(version, needs, ups)
-        if arrivals.missing is not None and ups is not case.ups:
-            arrivals = case.spread(version, needs, case.ups)
+def solve(constraints: KeyConstraints, max_states: int) -> None:
+    """Check that some gossip schedule satisfies the constraints. Raises ContradictionError, UndecidedError."""
+    conflict = constraints.conflict()
+    if conflict is not None:
+        raise ContradictionError(*conflict)
+    upper = constraints.upper
+    for version in sorted(constraints.log.observations):
+        observations = constraints.log.observations[version]
+        arrivals = constraints.spread(version, observations, upper)
+        if arrivals.missing is not None and upper is not constraints.upper:
+            arrivals = constraints.spread(version, observations, constraints.upper)
             if arrivals.missing is None:
-                search(case, most_states)
+                search(constraints, max_states)
                 return
         if arrivals.missing is not None:
             raise ContradictionError(*arrivals.missing, version)
-        ups = _with_path(case, arrivals, needs, ups)
+        upper = _with_path(constraints, arrivals, observations, upper)
 
 
-def _with_path(case: Case, arrivals: Arrivals, needs: list[tuple[int, int]], ups: dict[int, Steps]) -> dict[int, Steps]:
-    """Return the ups together with those of the servers that pass a version on."""
+def _with_path(
+    constraints: KeyConstraints, arrivals: Arrivals, observations: list[tuple[int, int]], upper: dict[int, Steps]
+) -> dict[int, Steps]:
+    """Return the upper bounds, tightened for the servers that forward a version."""
     done: set[int] = set()
-    for server, _ in needs:
+    for server, _ in observations:
         while server not in done and arrivals.parents[server] != -1:
             done.add(server)
             parent, time = arrivals.parents[server], arrivals.sent[server]
-            if ups is case.ups:
-                ups = {one: (list(times), list(versions)) for one, (times, versions) in ups.items()}
-            case.add_up(ups, parent, time, arrivals.version)
+            if upper is constraints.upper:
+                upper = {one: (list(times), list(versions)) for one, (times, versions) in upper.items()}
+            constraints.tighten_upper(upper, parent, time, arrivals.version)
             server = parent
-    return ups
+    return upper
 
 
-# -- every schedule -----------------------------------------------------------------------------------------
+# -- exhaustive search -----------------------------------------------------------------------------------
 
 Held = tuple[int, ...]
-"""The version that each server holds; servers are numbered in the order of their ids."""
+"""Each server's version, indexed by the server's position in id order."""
 
-Way = tuple[int, int]
-"""The numbers of two servers, the second of which may learn from the first."""
+Channel = tuple[int, int]
+"""One direction of a link: the positions of the sender and the receiver."""
 
 
-class State(NamedTuple):
-    """What servers hold, and what else may arrive: (source, target, version), which the source holds no more."""
+class GossipState(NamedTuple):
+    """The servers' versions, and the superseded versions still in flight as (source, target, version)."""
 
     held: Held
     sent: frozenset[tuple[int, int, int]]
 
 
-def search(case: Case, most_states: int) -> None:
-    """Try every way in which gossip can have moved the versions that were seen. Raises ContradictionError, Undecided.
-
-    *most_states*: how many states of the servers to look at; with more of them, Undecided is raised.
-    """
-    place = {server: index for index, server in enumerate(sorted(case.timeline.births))}
-    needs = sorted((time, server, version) for version, found in case.log.needs.items() for server, time in found)
-    events, moves = _Events(case, place), _Moves(case, place)
-    states = {State((0,) * len(place), frozenset())}
-    left = most_states
+def search(constraints: KeyConstraints, max_states: int) -> None:
+    """Try every gossip schedule. Raises ContradictionError, or UndecidedError after *max_states* states."""
+    position = {server: index for index, server in enumerate(sorted(constraints.timeline.first_starts))}
+    observations = sorted(
+        (time, server, version) for version, found in constraints.log.observations.items() for server, time in found
+    )
+    events, moves = _Events(constraints, position), _Moves(constraints, position)
+    states = {GossipState((0,) * len(position), frozenset())}
+    left = max_states
     worst = (0, 0, 0)
-    ways: list[Way] = []
-    for now, following in pairwise([*events.moments, events.moments[-1] + 2]):
-        states = {moves.kept(before, state, ways) for before in states for state in events.happen(before.held, now)}
-        ways = moves.ways(now, following)
-        states = {State(state.held, frozenset(sent for sent in state.sent if sent[:2] in ways)) for state in states}
-        left = moves.add_reachable(states, now, ways, left)
+    channels: list[Channel] = []
+    for now, following in pairwise([*events.ticks, events.ticks[-1] + 2]):
+        states = {
+            moves.successor(before, state, channels) for before in states for state in events.apply(before.held, now)
+        }
+        channels = moves.channels(now, following)
+        states = {
+            GossipState(state.held, frozenset(sent for sent in state.sent if sent[:2] in channels)) for state in states
+        }
+        left = moves.add_reachable(states, now, channels, left)
         if not states:
             raise ContradictionError(*worst)
-        coming = bisect_left(needs, (following,))
-        if coming < len(needs):
-            time, server, version = needs[coming]
+        coming = bisect_left(observations, (following,))
+        if coming < len(observations):
+            time, server, version = observations[coming]
             worst = server, time, version
 
 
 class _Moves:
-    """What can change a state between two moments: gossip, and puts that may or may not have been carried out."""
+    """The optional transitions between two ticks: gossip and uncertain puts."""
 
-    def __init__(self, case: Case, place: dict[int, int]) -> None:
-        self._case = case
-        self._place = place
+    def __init__(self, constraints: KeyConstraints, position: dict[int, int]) -> None:
+        self._constraints = constraints
+        self._position = position
         self._at_once: dict[int, list[tuple[int, int]]] = {}
         self._later: list[tuple[int, int, int]] = []
-        for version in case.log.needs:
-            for server, time, later in case.sources(version):
+        for version in constraints.log.observations:
+            for server, time, later in constraints.sources(version):
                 if later:
-                    self._later.append((place[server], version, time))
+                    self._later.append((position[server], version, time))
                 else:
-                    self._at_once.setdefault(time, []).append((place[server], version))
+                    self._at_once.setdefault(time, []).append((position[server], version))
 
-    def add_reachable(self, states: set[State], now: int, ways: list[Way], left: int) -> int:
-        """Add all states that these states can become before the next moment, over these *ways*.
+    def add_reachable(self, states: set[GossipState], now: int, channels: list[Channel], left: int) -> int:
+        """Extend *states* with every state reachable over *channels* before the next tick.
 
-        *left*: how many states may be looked at. Returns how many of them are left; raises UndecidedError if there are too
-        few.
+        *left* is the search budget in states. Return the remaining budget, or raise UndecidedError if it runs out.
         """
-        caps = [cap(self._case.ups[server], now + 1) for server in self._place]
+        caps = [cap(self._constraints.upper[server], now + 1) for server in self._position]
         puts = self._at_once.get(now, []) + [(at, version) for at, version, time in self._later if time <= now]
-        border = list(states)
-        while border:
-            state = border.pop()
+        frontier = list(states)
+        while frontier:
+            state = frontier.pop()
             left -= 1
             if left < 0:
                 raise UndecidedError
             held = state.held
-            moves = [(other, held[one]) for one, other in ways if held[one] in self._case.log.needs] + puts
+            moves = [
+                (other, held[one]) for one, other in channels if held[one] in self._constraints.log.observations
+            ] + puts
             moves += [(other, version) for _, other, version in state.sent]
             for other, version in moves:
                 if held[other] < version <= caps[other]:
-                    raised = self.kept(state, (*held[:other], version, *held[other + 1 :]), ways)
+                    raised = self.successor(state, (*held[:other], version, *held[other + 1 :]), channels)
                     if raised not in states:
                         states.add(raised)
-                        border.append(raised)
+                        frontier.append(raised)
         return left
 
-    def kept(self, before: State, held: Held, ways: list[Way]) -> State:
-        """The state in which servers hold this. What they held before may still arrive over the ways there were."""
+    def successor(self, before: GossipState, held: Held, channels: list[Channel]) -> GossipState:
+        """Return the state with the versions *held*, in which the versions that they replace may be in flight."""
         sent = before.sent
         if held != before.held:
             sent |= {
                 (one, other, before.held[one])
-                for one, other in ways
-                if before.held[one] != held[one] and before.held[one] in self._case.log.needs
+                for one, other in channels
+                if before.held[one] != held[one] and before.held[one] in self._constraints.log.observations
             }
-        return State(held, frozenset(one for one in sent if one[2] > held[one[1]]))
+        return GossipState(held, frozenset(one for one in sent if one[2] > held[one[1]]))
 
-    def ways(self, now: int, following: int) -> list[Way]:
-        """Between which servers gossip can run after a moment and before *following*."""
+    def channels(self, now: int, following: int) -> list[Channel]:
+        """Return the channels that are up between *now* and *following*."""
         return [
-            (self._place[one], self._place[other])
-            for one, others in self._case.neighbours.items()
+            (self._position[one], self._position[other])
+            for one, others in self._constraints.neighbours.items()
             for other, links in others.items()
             if links.first(now + 1) < following
         ]
 
 
 class _Events:
-    """What happens to a key at each moment."""
+    """The transitions that the history records for a key."""
 
-    def __init__(self, case: Case, place: dict[int, int]) -> None:
-        self.moments = sorted({0, *_moments(case)})
-        self._case = case
-        self._place = place
-        self._puts = {time: (place[server], version) for version, (server, time) in case.log.puts.items()}
-        self._stabilizes = {stabilize.time: stabilize.components for stabilize in case.stabilizes}
+    def __init__(self, constraints: KeyConstraints, position: dict[int, int]) -> None:
+        self.ticks = sorted({0, *_ticks(constraints)})
+        self._constraints = constraints
+        self._position = position
+        self._puts = {time: (position[server], version) for version, (server, time) in constraints.log.puts.items()}
+        self._stabilizes = {stabilize.time: stabilize.partitions for stabilize in constraints.stabilizes}
 
-    def happen(self, before: Held, now: int) -> Iterator[Held]:
-        """Yield what servers hold after a moment of the history, or nothing if that is impossible."""
+    def apply(self, before: Held, now: int) -> Iterator[Held]:
+        """Yield the versions after the events at *now*, or nothing if they would violate a bound."""
         state = list(before)
-        case, place = self._case, self._place
-        if now == case.log.base_time:
-            for server in place:
-                state[place[server]] = case.log.base_at(server, case.timeline)
+        constraints, position = self._constraints, self._position
+        if now == constraints.log.base_time:
+            for server in position:
+                state[position[server]] = constraints.log.base_at(server, constraints.timeline)
         if now in self._puts:
             at, version = self._puts[now]
             if state[at] > version:
                 return
             state[at] = version
-        for component in self._stabilizes.get(now, ()):
-            largest = max(state[place[server]] for server in component)
-            for server in component:
-                state[place[server]] = largest
-        for server, (times, versions) in case.lows.items():
+        for partition in self._stabilizes.get(now, ()):
+            largest = max(state[position[server]] for server in partition)
+            for server in partition:
+                state[position[server]] = largest
+        for server, (times, versions) in constraints.lower.items():
             held = bisect_right(times, now)
-            if held and state[place[server]] < versions[held - 1]:
+            if held and state[position[server]] < versions[held - 1]:
                 return
-        if all(state[place[server]] <= cap(case.ups[server], now) for server in place):
+        if all(state[position[server]] <= cap(constraints.upper[server], now) for server in position):
             yield tuple(state)
 
 
-def _moments(case: Case) -> Iterator[int]:
-    """When anything happened to the key or to a link."""
-    for steps in (*case.lows.values(), *case.ups.values()):
+def _ticks(constraints: KeyConstraints) -> Iterator[int]:
+    """Yield every time at which something happened to the key or to a link."""
+    for steps in (*constraints.lower.values(), *constraints.upper.values()):
         yield from steps[0]
-    yield from (stabilize.time for stabilize in case.stabilizes)
-    yield from case.timeline.births.values()
-    for others in case.neighbours.values():
+    yield from (stabilize.time for stabilize in constraints.stabilizes)
+    yield from constraints.timeline.first_starts.values()
+    for others in constraints.neighbours.values():
         for links in others.values():
             yield from links.starts
             yield from (end for end in links.ends if end < FOREVER)
-    yield from (time for found in case.log.maybes.values() for _, time, _ in found)
-    yield case.log.base_time
+    yield from (time for found in constraints.log.uncertain_puts.values() for _, time, _ in found)
+    yield constraints.log.base_time
 
 
 def cap(steps: Steps, time: int) -> int:
-    """Return the smallest up from a moment on."""
+    """Return the tightest upper bound that applies at *time*."""
     times, versions = steps
-    place = bisect_left(times, time)
-    return versions[place] if place < len(times) else FOREVER
+    position = bisect_left(times, time)
+    return versions[position] if position < len(times) else FOREVER

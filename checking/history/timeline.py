@@ -1,12 +1,7 @@
-"""Who was running and who was connected to whom in a history, and when.
+"""The topology of a history over time: running servers, links, partitions and stabilizes.
 
-May live here: moments; the lives of servers, their links and components, and when stabilize was called (`Timeline`);
-ids, clients and their connections, and whether a command could be carried out or had to fail because of them
-(`RecordedMembership`). May not: keys and their versions (checking/history/propagation.py), what a line says about them, and the
-guarantees of sessions (checking/history/checker.py).
-
-Each line of a history has LINE moments. What the line reports happens at the first of them, or, if a get
-asks several servers, at one even moment after another. Gossip happens at the odd moments.
+Time is measured in ticks, `TICKS_PER_LINE` to a line of the history. A line takes effect at its first tick, except that
+a get asks its servers at successive even ticks. Gossip happens at odd ticks.
 """
 
 from __future__ import annotations
@@ -14,15 +9,15 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import NamedTuple
 
-LINE = 1 << 16
-"""How many moments a line has: enough for a client with 30,000 connections."""
+TICKS_PER_LINE = 1 << 16
+"""Enough for a get by a client with 30,000 connections."""
 
 FOREVER = 1 << 62
-"""Later than every moment, and larger than every version."""
+"""Larger than every tick and every version."""
 
 
-class Links:
-    """When two servers have been linked: open intervals, in order."""
+class LinkIntervals:
+    """The open intervals during which two servers were linked, in order."""
 
     __slots__ = ("ends", "starts")
 
@@ -31,56 +26,55 @@ class Links:
         self.ends: list[int] = []
 
     def first(self, time: int) -> int:
-        """The first odd moment from *time* on at which they are linked."""
+        """Return the first odd tick at or after *time* at which the link is up."""
         time |= 1
-        place = bisect_right(self.ends, time)
-        return max(time, self.starts[place] + 1) if place < len(self.starts) else FOREVER
+        position = bisect_right(self.ends, time)
+        return max(time, self.starts[position] + 1) if position < len(self.starts) else FOREVER
 
-    def first_late(self, sent: int, until: int, time: int) -> tuple[int, int] | None:
-        """The first odd moment from *time* on at which something can arrive, and the first at which it can be sent.
+    def first_delivery(self, sent: int, until: int, time: int) -> tuple[int, int] | None:
+        """Return the earliest (send, arrival) ticks for a message, or None if it can't be delivered.
 
-        It is sent at *sent* or later, and before *until*, over a link that then stands until it arrives. Returns
-        (sent, arrived), or None if there is no such moment.
+        The message must be sent in [*sent*, *until*) and arrive at or after *time*, with the link up throughout.
         """
         sent |= 1
-        for place in range(bisect_right(self.ends, sent), len(self.starts)):
-            begun = max(sent, self.starts[place] + 1)
+        for position in range(bisect_right(self.ends, sent), len(self.starts)):
+            begun = max(sent, self.starts[position] + 1)
             if begun >= until:
                 break
             arrived = max(begun, time | 1)
-            if arrived < self.ends[place]:
+            if arrived < self.ends[position]:
                 return begun, arrived
         return None
 
 
-class Stabilize(NamedTuple):
-    """A call of stabilize: when it took place, and the components of more than one server then."""
+class StabilizeEvent(NamedTuple):
+    """A completed stabilize, with the partitions of two or more servers at that time."""
 
     time: int
     topology: int
-    """The number of the topology; equal topologies that follow each other have equal numbers."""
-    components: list[frozenset[int]]
+    """A counter that increases whenever the topology changes."""
+    partitions: list[frozenset[int]]
 
 
 class Timeline:
-    """What happened to servers and links, noted in the order of time."""
+    """The changes to servers and links. They must be recorded in chronological order."""
 
     def __init__(self, gossips: bool) -> None:
-        """*gossips*: whether links carry updates without stabilize."""
-        self.births: dict[int, int] = {}
+        """Start with no servers. *gossips* says whether links carry updates outside stabilize."""
+        self.first_starts: dict[int, int] = {}
         self.running: set[int] = set()
-        self.stabilizes: list[Stabilize] = []
-        self.neighbours: dict[int, dict[int, Links]] = {}
-        """The links that may carry updates outside of stabilize. Without gossip these are only the ones of `burst`."""
+        self.stabilizes: list[StabilizeEvent] = []
+        self.neighbours: dict[int, dict[int, LinkIntervals]] = {}
+        """The links that may carry updates outside stabilize. With gossip off, only `burst` adds any."""
         self.gossips = gossips
         self._links: dict[int, set[int]] = {}
-        self._lingering: list[tuple[Links, int]] = []
+        self._lingering: list[tuple[LinkIntervals, int]] = []
         self._topology = 0
-        self._components: list[frozenset[int]] | None = None
+        self._partitions: list[frozenset[int]] | None = None
 
     def start(self, server: int, time: int) -> None:
-        """A server starts, with links to all servers that are running."""
-        self.births.setdefault(server, time)
+        """Start a server and link it to all running servers."""
+        self.first_starts.setdefault(server, time)
         self.neighbours.setdefault(server, {})
         self._links[server] = set()
         for other in list(self.running):
@@ -89,17 +83,14 @@ class Timeline:
         self._changed()
 
     def stop(self, server: int, time: int) -> None:
-        """A server is killed."""
+        """Stop a server and remove its links."""
         for other in list(self._links[server]):
             self.unlink(server, other, time)
         self.running.discard(server)
         self._changed()
 
     def die(self, server: int, time: int) -> None:
-        """A server was found dead.
-
-        Nobody knows when it died; so gossip may have crossed its links until `settle`.
-        """
+        """Stop a server that was found dead. The time of death is unknown, so its links stay up for now."""
         neighbours = self.neighbours[server]
         lingering = [
             (neighbours[other], len(neighbours[other].ends) - 1) for other in self._links[server] if self.gossips
@@ -109,14 +100,14 @@ class Timeline:
             links.ends[last] = FOREVER
         self._lingering += lingering
 
-    def settle(self, time: int) -> None:
-        """The command that found servers dead is done: from now on nothing crosses their links."""
+    def close_dead_links(self, time: int) -> None:
+        """Close the links left up by `die`, at the end of the command that noticed the deaths."""
         for links, last in self._lingering:
             links.ends[last] = time
         self._lingering.clear()
 
     def link(self, one: int, other: int, time: int) -> None:
-        """Two servers are linked."""
+        """Link two servers."""
         if other not in self._links[one]:
             self._links[one].add(other)
             self._links[other].add(one)
@@ -125,7 +116,7 @@ class Timeline:
                 self._open(one, other, time)
 
     def unlink(self, one: int, other: int, time: int) -> None:
-        """Two servers are cut from each other."""
+        """Break the link between two servers."""
         if other in self._links.get(one, ()):
             self._links[one].discard(other)
             self._links[other].discard(one)
@@ -134,7 +125,7 @@ class Timeline:
                 self.neighbours[one][other].ends[-1] = time
 
     def burst(self, time: int) -> None:
-        """Links may have carried updates just before this moment, even if gossip is off."""
+        """Let all links carry updates just before *time* even with gossip off, as a partial stabilize does."""
         if not self.gossips:
             for one, others in self._links.items():
                 for other in others:
@@ -142,37 +133,37 @@ class Timeline:
                         self._open(one, other, time - 2).ends[-1] = time
 
     def stabilize(self, time: int) -> None:
-        """stabilize is done: within each component, all servers hold the same at this moment."""
-        self.stabilizes.append(Stabilize(time, self._topology, self.components()))
+        """Record a completed stabilize."""
+        self.stabilizes.append(StabilizeEvent(time, self._topology, self.partitions()))
 
-    def is_whole(self) -> bool:
-        """Whether all servers that were ever started are running and can reach each other."""
-        servers = len(self.births)
-        return len(self.running) == servers and (servers == 1 or [servers] == [len(part) for part in self.components()])
+    def is_connected(self) -> bool:
+        """Return whether all servers ever started are running and form one partition."""
+        servers = len(self.first_starts)
+        return len(self.running) == servers and (servers == 1 or [servers] == [len(part) for part in self.partitions()])
 
-    def components(self) -> list[frozenset[int]]:
-        """The sets of two or more servers that can reach each other."""
-        if self._components is None:
-            left, self._components = set(self.running), []
+    def partitions(self) -> list[frozenset[int]]:
+        """Return the partitions with two or more servers."""
+        if self._partitions is None:
+            left, self._partitions = set(self.running), []
             while left:
-                part, border = set(), [left.pop()]
-                while border:
-                    server = border.pop()
+                part, frontier = set(), [left.pop()]
+                while frontier:
+                    server = frontier.pop()
                     part.add(server)
-                    border += self._links[server] & left
+                    frontier += self._links[server] & left
                     left -= self._links[server]
                 if len(part) > 1:
-                    self._components.append(frozenset(part))
-        return self._components
+                    self._partitions.append(frozenset(part))
+        return self._partitions
 
     def _changed(self) -> None:
         self._topology += 1
-        self._components = None
+        self._partitions = None
 
-    def _open(self, one: int, other: int, time: int) -> Links:
+    def _open(self, one: int, other: int, time: int) -> LinkIntervals:
         links = self.neighbours[one].get(other)
         if links is None:
-            links = self.neighbours[one][other] = self.neighbours[other][one] = Links()
+            links = self.neighbours[one][other] = self.neighbours[other][one] = LinkIntervals()
         links.starts.append(time)
         links.ends.append(FOREVER)
         return links

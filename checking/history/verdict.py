@@ -1,80 +1,106 @@
-"""The verdict on a history, and how scripts/check.py prints it.
-
-May live here: reading a history, the names, types and numbers of the fields in its lines, as docs/history.md describes
-them, and wording what the checker has found. May not: what makes a history valid
-(checking/history/checker.py).
-"""
+"""Reads a history file, runs the checker on it and formats the verdict."""
 
 from __future__ import annotations
 
+import errno
 import json
 import re
+import tempfile
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, BinaryIO, NamedTuple
 
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
 from checking.history.membership import InvalidHistoryError
-from checking.history.schema import (
-    wrong_with,
-)
-from formats.text import NotTextError, lines_of
+from checking.history.schema import find_defect
+from formats.text import NotTextError, lines_of, printable
 
 FORMAT = 1
-"""The only format of histories that can be read."""
+"""The supported version of the history format."""
+
+MAX_REASONS = 6
+"""How many conflicting lines, and how many broken links, a message spells out."""
+
+_NO_HEADER = "line 1 is not the header of a history"
+
+Excerpt = dict[int, bytes]
+"""Some lines of a history, by line number."""
 
 
 class Verdict(NamedTuple):
-    """The verdict on a history."""
+    """The result of checking a history, with the fields of `check --json`."""
 
     verdict: str
     why: str
     lines: list[int]
     operations: int
     broken: dict[str, list[str]]
-    """Guarantee that is not promised -> how often it did not hold, and the first few cases."""
+    """Property that Daadkvs doesn't guarantee -> the number of violations, followed by the first few."""
 
 
 def check(path: Path) -> Verdict:
-    """Read a history and judge it. Raises OSError."""
-    checker: Checker | None = None
-    undecided: str | None = None
-    invalid: InvalidHistoryError | None = None
+    """Check a history file. Raises OSError."""
+    return check_with_excerpt(path)[0]
+
+
+def check_with_excerpt(path: Path) -> tuple[Verdict, Excerpt]:
+    """Check a history file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
     try:
         with path.open("rb") as file:
-            for line, raw in enumerate(lines_of(file), 1):
-                if not raw.strip():
-                    continue
-                if not raw.endswith(b"\n") and not _is_json(raw):
-                    undecided = (
-                        f"line {line} is torn: the history ends in the middle of it; all lines before it are valid"
-                    )
-                    break
-                if checker is None:
-                    checker = _begin(raw)
-                else:
-                    _take(checker, line, raw)
+            if file.seekable():
+                return _check_lines(lines_of(file), file)
+            with tempfile.TemporaryFile() as copy:
+                return _check_lines(_tee(lines_of(file), copy), copy)
+    except MemoryError:
+        raise OSError(errno.ENOMEM, "not enough memory to check this history", str(path)) from None
+
+
+def _tee(lines: Iterable[bytes], copy: BinaryIO) -> Iterator[bytes]:
+    for line in lines:
+        copy.write(line)
+        yield line
+
+
+def _check_lines(lines: Iterable[bytes], file: BinaryIO) -> tuple[Verdict, Excerpt]:
+    """Check the lines of a history. The evidence for a violation is read again from *file*."""
+    checker: Checker | None = None
+    undecided = ""
+    try:
+        for line, raw in enumerate(lines, 1):
+            if raw.isspace():
+                continue
+            if not raw.endswith(b"\n") and not _is_json(raw):  # an editor may have removed the final newline
+                undecided = f"line {line} is truncated; the lines before it are valid"
+                break
+            if checker is None:
+                checker = _read_header(raw)
+            else:
+                _add_line(checker, line, raw)
         if checker is None:
-            raise UnknownVerdictError("there is no header: line 1 must be the header of a history")
+            raise UnknownVerdictError(_NO_HEADER)
         checker.finish()
-    except (UnknownVerdictError, NotTextError) as unknown:
-        undecided = str(unknown)
-    except InvalidHistoryError as found:
-        invalid = found
-    operations = checker.operations if checker else 0
-    broken = _broken(checker) if checker else {}
-    if invalid is not None:
-        doubt = checker.doubt if checker else None
-        text = _sentence(path, invalid) if isinstance(invalid, ImpossibleHistoryError) else str(invalid)
-        if doubt is None or max(invalid.lines) < doubt[0]:
-            return Verdict("invalid", text, invalid.lines, operations, broken)
-        undecided = f"line {doubt[0]}: {doubt[1]}; this may explain the following: {text}"
-    if undecided is None and checker is not None and checker.undecided:
-        undecided = f"{checker.undecided} keys have too many ways in which gossip can have run"
-    return Verdict("unknown" if undecided else "valid", undecided or "", [], operations, broken)
+        if checker.undecided and not undecided:
+            undecided = f"too many gossip schedules to search for {_counted(checker.undecided, 'key')}"
+    except (UnknownVerdictError, NotTextError) as error:
+        undecided = str(error)
+    except InvalidHistoryError as error:
+        assert checker is not None
+        excerpt = _read_excerpt(file, set(error.lines))
+        why = _explain(error, excerpt) if isinstance(error, ImpossibleHistoryError) else str(error)
+        if checker.gap is None or max(error.lines) < checker.gap.line:
+            return _verdict("invalid", why, error.lines, checker), excerpt
+        undecided = f"line {checker.gap.line}: {checker.gap.reason}; this may explain the following: {why}"
+    return _verdict("unknown" if undecided else "valid", undecided, [], checker), {}
+
+
+def _verdict(result: str, why: str, lines: list[int], checker: Checker | None) -> Verdict:
+    if checker is None:
+        return Verdict(result, why, lines, 0, {})
+    broken = {name: [str(checker.broken_count[name]), *cases] for name, cases in checker.broken.items()}
+    return Verdict(result, why, lines, checker.operations, broken)
 
 
 def _is_json(raw: bytes) -> bool:
-    """Whether a last line without a line end is whole all the same: an editor may have taken that away."""
     try:
         json.loads(raw)
     except (ValueError, RecursionError):
@@ -82,72 +108,75 @@ def _is_json(raw: bytes) -> bool:
     return True
 
 
-def _begin(raw: bytes) -> Checker:
+def _read_header(raw: bytes) -> Checker:
     try:
         header = json.loads(raw)
-        found = header["history"]
-        if found == FORMAT:
+        if header["history"] == FORMAT:
             return Checker(header)
+        version = show(repr(header["history"]))
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise UnknownVerdictError("there is no header: line 1 must be the header of a history") from None
-    raise UnknownVerdictError(f"line 1: the history's format is {found!r}; this program reads format {FORMAT}")
+        raise UnknownVerdictError(_NO_HEADER) from None
+    raise UnknownVerdictError(f"line 1: the history's format is {version}; this program reads format {FORMAT}")
 
 
-def _take(checker: Checker, line: int, raw: bytes) -> None:
+def _add_line(checker: Checker, line: int, raw: bytes) -> None:
     try:
         entry = json.loads(raw)
-    except (ValueError, RecursionError):
+    except RecursionError:
+        raise UnknownVerdictError(f"line {line} is nested too deeply") from None
+    except ValueError:
         raise UnknownVerdictError(f"line {line} is not JSON") from None
-    wrong = wrong_with(entry)
-    if wrong:
-        raise UnknownVerdictError(f"line {line}: not a line of a history: {wrong}")
+    if defect := find_defect(entry):
+        raise UnknownVerdictError(f"line {line}: malformed entry: {defect}")
     try:
-        checker.take(line, entry)
+        checker.add(line, entry)
     except UnicodeEncodeError:
-        raise UnknownVerdictError(
-            f"line {line}: not a line of a history: a key that does not stand for bytes"
-        ) from None
+        raise UnknownVerdictError(f"line {line}: malformed entry: a key has an invalid surrogate") from None
 
 
-def _broken(checker: Checker) -> dict[str, list[str]]:
-    return {name: [str(checker.broken_count[name]), *cases] for name, cases in checker.broken.items()}
+def _read_excerpt(file: BinaryIO, wanted: Collection[int]) -> Excerpt:
+    file.seek(0)
+    numbered = zip(range(1, max(wanted) + 1), lines_of(file), strict=False)
+    return {line: raw for line, raw in numbered if line in wanted}
 
 
-def _sentence(path: Path, found: ImpossibleHistoryError) -> str:
-    """Say why something is impossible, in the words of the lines that show it."""
-    because, cuts = found.because[:6], found.cuts[:6]
-    wanted = {found.line, found.written, *(line for line, _ in because), *cuts}
-    with path.open("rb") as file:
-        entry = {line: json.loads(raw) for line, raw in enumerate(lines_of(file), 1) if line in wanted}
-    text = f"line {found.line}: {_described(entry[found.line], found.name, found.server)}"
-    if found.written and found.written != found.line:
-        text += f" (put in line {found.written} at server {entry[found.written].get('server', '?')})"
-    reasons = [f"line {line}: {_described(entry[line], found.name, server)}" for line, server in because]
-    reasons += [f"line {line}: {_described(entry[line], found.name, None)}" for line in cuts]
-    left = len(found.because) + len(found.cuts) - len(reasons)
-    listed = "; ".join([*reasons, f"and {left} more lines"] if left else reasons)
-    if found.because:
-        return f"{text}, which is impossible, because of {listed}"
-    return f"{text}, {found.otherwise}{f', because of {listed}' if listed else ''}"
+# -- messages ----------------------------------------------------------------------------------------------
 
 
-def _described(entry: dict[str, Any], name: str, server: int | None) -> str:
-    """Say what a line says about a key.
+def _explain(error: ImpossibleHistoryError, excerpt: Excerpt) -> str:
+    """Explain why an answer is impossible by paraphrasing the lines involved."""
 
-    *server*: the server whose state it speaks about; None for any.
-    """
+    def cite(line: int, server: int | None) -> str:
+        return f"line {line}: {_describe(json.loads(excerpt[line]), error.name, server)}"
+
+    text = cite(error.line, error.server)
+    if error.written and error.written != error.line:
+        server = json.loads(excerpt[error.written]).get("server", "?")
+        text += f" (written in line {error.written} at server {server})"
+    reasons = [cite(line, server) for line, server in error.because[:MAX_REASONS]]
+    reasons += [cite(line, None) for line in error.cuts[:MAX_REASONS]]
+    if omitted := len(error.because) + len(error.cuts) - len(reasons):
+        reasons.append(f"and {_counted(omitted, 'more line')}")
+    listed = "; ".join(reasons)
+    if error.because:
+        return f"{text}, which contradicts {listed}"
+    return f"{text}, {error.otherwise}" + (f" ({listed})" if listed else "")
+
+
+def _describe(entry: dict[str, Any], name: str, server: int | None) -> str:
+    """Describe what a line reveals about the key *name* at *server* (None for any server)."""
     f, process, value, at = entry["f"], entry["process"], entry["value"], entry.get("server")
     if f == "put":
         return f"client {process} put {show(name)}={show(value[1])} at server {at}"
     if f == "get" and entry.get("answer") == "ERR_DEP":
-        behind = "" if server is None else f", as if server {server} were behind"
+        behind = "" if server is None else f" (implying that server {server} was behind)"
         return f"client {process} got ERR_DEP for {show(name)}{behind}"
     if f == "get" and entry.get("answer") == "ERR_KEY" and server in (None, at):
         return f"client {process} got ERR_KEY for {show(name)} from server {at}"
     if f == "get" and server in (None, at):
         return f"client {process} read {show(name)}={show(value[1])} from server {at}"
     if f == "get":
-        return f"client {process} was answered for {show(name)} by server {at}, as if server {server} were behind"
+        return f"client {process} read {show(name)} from server {at} (implying that server {server} was behind)"
     if f == "printStore":
         shown = dict(value)
         what = f"{show(name)}={show(shown[name])}" if name in shown else f"no {show(name)}"
@@ -155,23 +184,18 @@ def _described(entry: dict[str, Any], name: str, server: int | None) -> str:
     return f"{f} {' '.join(map(str, value))}".rstrip()
 
 
-def report(path: Path, verdict: Verdict) -> list[str]:
-    """Return the lines to print."""
-    if verdict.verdict == "valid":
-        lines = [f"valid: {verdict.operations} operations"]
-    else:
-        lines = [f"{verdict.verdict}: {verdict.why}"]
-    if verdict.lines:
-        with path.open("rb") as file:
-            for line, raw in enumerate(lines_of(file), 1):
-                if line in verdict.lines:
-                    text = raw.decode("ascii", "replace").rstrip("\n")
-                    lines.append(f"  {line}: {text if len(text) <= 300 else text[:297] + '...'}")
+def format_verdict(path: Path, verdict: Verdict, excerpt: Excerpt) -> str:
+    """Format a verdict for the terminal."""
+    lines = [f"{verdict.verdict}: {verdict.why or _counted(verdict.operations, 'operation')}"]
+    lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]
     for name, (count, *cases) in verdict.broken.items():
         if cases:
-            lines.append(
-                f"(not a fault) {name} across keys, which is not promised, did not hold {count} times; {cases[0]}"
-            )
+            violations = _counted(int(count), "violation")
+            lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {cases[0]}")
     if any(re.search(r"\bline [0-9]", text) for text in lines):
-        lines.append(f"(lines are those of {path})")
-    return lines
+        lines.append(f"(line numbers refer to {path})")
+    return "\n".join(lines)
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"

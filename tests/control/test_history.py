@@ -1,4 +1,4 @@
-"""--history: every line is as docs/history.md describes it, complete, in time, and loses no bytes."""
+"""Tests of the file that --history writes: its fields, its timing and its error handling."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from checking.history.verdict import check
+from daadkvs import Run
 from tools.dev.driver import MasterProcess, run, wait_until
 from tools.dev.oracle import random_script
 
@@ -19,7 +20,7 @@ PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
 
 def read(path: Path) -> list[dict[str, Any]]:
-    """The lines after the header."""
+    """Return the entries after the header, checking their indexes and times."""
     header, *lines = map(json.loads, path.read_bytes().splitlines())
     assert header["history"] == 1
     assert [line["index"] for line in lines] == list(range(len(lines)))
@@ -29,7 +30,7 @@ def read(path: Path) -> list[dict[str, Any]]:
 
 
 def brief(lines: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
-    """Type, process, f, value, and all other fields except times."""
+    """Reduce entries to (type, process, f, value, other fields), without times."""
     known = {"index", "type", "process", "f", "value", "time", "timestamp"}
     return [
         (*[line[name] for name in ("type", "process", "f", "value")], {k: line[k] for k in line.keys() - known})
@@ -41,7 +42,7 @@ def completions(lines: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
     return [line for line in brief(lines) if line[0] != "invoke"]
 
 
-def test_the_lines_of_each_command(tmp_path: Path) -> None:
+def test_fields(tmp_path: Path) -> None:
     path = tmp_path / "history"
     script = f"""{PAIR}put 5 colour red
 get 5 colour
@@ -84,7 +85,7 @@ put 5 colour blue
     assert stamps[2] == [stamps[0]]
 
 
-def test_the_header_says_how_the_run_was_started(tmp_path: Path) -> None:
+def test_header(tmp_path: Path) -> None:
     path = tmp_path / "history"
     options = ("--gossip-interval", "0.5", "--no-pipeline", "--data-dir", str(tmp_path / "data"), "--seed", "5")
     run("", *options, "--history", str(path))
@@ -101,7 +102,7 @@ def test_the_header_says_how_the_run_was_started(tmp_path: Path) -> None:
     }
 
 
-def test_bytes_of_every_kind_come_back(tmp_path: Path) -> None:
+def test_binary_keys_and_values(tmp_path: Path) -> None:
     path = tmp_path / "history"
     any_byte = bytes(set(range(256)) - {9, 10, 13, 32})
     value = any_byte + "größe 😀".encode() + b"\xed\xb0\x80\xf0\x9f."
@@ -115,9 +116,25 @@ def test_bytes_of_every_kind_come_back(tmp_path: Path) -> None:
     assert pairs == sorted([(any_byte, value), (b"a", b"b:c"), (b"a:b", b"c")])
 
 
+def test_arbitrary_bytes_round_trip(tmp_path: Path) -> None:
+    rng = Random(0)
+    samples = [b"", b"\n", b"\r\n", b" a ", b"\0", b"ERR_KEY", *(rng.randbytes(rng.randrange(80)) for _ in range(40))]
+    store = dict(zip(samples, rng.sample(samples, len(samples)), strict=True)) | {b"": b""}
+    path = tmp_path / "history"
+    with Run(f"--history={path}") as cluster:
+        cluster.script(PAIR)
+        for key, value in store.items():
+            cluster.put(5, key, value)
+            cluster.get(5, key)
+        cluster.script("stabilize\nprintStore 1\n")
+    recorded = [tuple(text.encode("utf-8", "surrogateescape") for text in pair) for pair in read(path)[-1]["value"]]
+    assert recorded == sorted(store.items())
+    assert check(path).verdict == "valid"
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
-def test_a_history_changes_nothing_else_and_is_the_same_with_and_without_pipeline(seed: int, tmp_path: Path) -> None:
+def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
     script = b"".join(random_script(Random(seed), 250))
     plain = run(script, "--gossip-interval", "0")
     found = []
@@ -128,16 +145,16 @@ def test_a_history_changes_nothing_else_and_is_the_same_with_and_without_pipelin
     assert found[0] == found[1]
 
 
-def test_an_invocation_is_there_before_the_command_is_under_way(tmp_path: Path) -> None:
+def test_invoke_is_written_before_execution(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path)) as conversation:
-        conversation.do(PAIR)
-        conversation.signal("server 0", signal.SIGSTOP)
-        conversation.send("put 5 k v\nput 5 l w\nget 5 k\n")
+    with MasterProcess("--history", str(path)) as master:
+        master.do(PAIR)
+        master.signal("server 0", signal.SIGSTOP)
+        master.send("put 5 k v\nput 5 l w\nget 5 k\n")
         wait_until(lambda: path.read_bytes().count(b'"invoke"') > 3, "the invocations")
         assert not any(line[0] != "invoke" for line in brief(read(path))[6:])
-        conversation.signal("server 0", signal.SIGCONT)
-        conversation.do()
+        master.signal("server 0", signal.SIGCONT)
+        master.do()
         assert [line[:4] for line in completions(read(path))[3:]] == [
             ("ok", 5, "put", ["k", "v"]),
             ("ok", 5, "put", ["l", "w"]),
@@ -145,39 +162,39 @@ def test_an_invocation_is_there_before_the_command_is_under_way(tmp_path: Path) 
         ]
 
 
-def test_what_is_printed_stands_in_the_history(tmp_path: Path) -> None:
+def test_completion_is_written_before_output(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path)) as conversation:
-        conversation.do(f"{PAIR}put 5 k v")
-        conversation.send("get 5 k\nget 5 k\n")
+    with MasterProcess("--history", str(path)) as master:
+        master.do(f"{PAIR}put 5 k v")
+        master.send("get 5 k\nget 5 k\n")
         printed = b""
         while len(printed) < len(b"k:v\nk:v\n"):
-            assert conversation.process.stdout is not None
-            printed += os.read(conversation.process.stdout.fileno(), 100)
+            assert master.process.stdout is not None
+            printed += os.read(master.process.stdout.fileno(), 100)
         assert [line[:4] for line in completions(read(path))[4:]] == 2 * [("ok", 5, "get", ["k", "v"])]
 
 
-def test_a_killed_master_leaves_all_but_the_end_of_its_history(tmp_path: Path) -> None:
+def test_killed_master(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path)) as conversation:
-        conversation.do(PAIR)
+    with MasterProcess("--history", str(path)) as master:
+        master.do(PAIR)
         data = "".join(f"put 5 k{number % 9} v{number}\nget 5 k{number % 7}\n" for number in range(3000))
-        conversation.send(data)
+        master.send(data)
         wait_until(lambda: path.stat().st_size > 100_000, "some of the history")
-        conversation.pids()
-        conversation.process.kill()
-        conversation.process.wait()
+        master.pids()
+        master.process.kill()
+        master.process.wait()
         *whole, _ = path.read_bytes().split(b"\n")
         assert [json.loads(line)["index"] for line in whole[1:]] == list(range(len(whole) - 1))
     assert check(path).verdict != "invalid"
 
 
-def test_a_server_that_died_and_a_put_that_went_elsewhere(tmp_path: Path) -> None:
+def test_failover(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path), "--gossip-interval", "0") as conversation:
-        conversation.do(f"{PAIR}createConnection 5 1\nput 5 k v")
-        conversation.signal("server 0", signal.SIGKILL)
-        conversation.do("put 5 k w\nget 5 k\njoinServer 0\nget 5 k\nstabilize\nget 5 k")
+    with MasterProcess("--history", str(path), "--gossip-interval", "0") as master:
+        master.do(f"{PAIR}createConnection 5 1\nput 5 k v")
+        master.signal("server 0", signal.SIGKILL)
+        master.do("put 5 k w\nget 5 k\njoinServer 0\nget 5 k\nstabilize\nget 5 k")
     lines = completions(read(path))[5:]
     assert lines[0] == ("info", "master", "died", [0], {"error": "server 0 died"})
     assert lines[1:3] == [
@@ -187,14 +204,13 @@ def test_a_server_that_died_and_a_put_that_went_elsewhere(tmp_path: Path) -> Non
     assert check(path).verdict == "valid"
 
 
-def test_a_put_cut_short_is_info_with_its_timestamp(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_uncertain_put(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess(
-        "--history", str(path), "--gossip-interval", "0", "--timeout", "1", "--no-pipeline"
-    ) as conversation:
-        conversation.do(f"{PAIR}put 5 k v")
-        conversation.signal("server 0", signal.SIGSTOP)
-        conversation.do("put 5 k w\njoinServer 0\nget 5 k\nput 5 k x\nget 5 k")
+    with MasterProcess("--history", str(path), "--gossip-interval", "0", "--timeout", "1", "--no-pipeline") as master:
+        master.do(f"{PAIR}put 5 k v")
+        master.signal("server 0", signal.SIGSTOP)
+        master.do("put 5 k w\njoinServer 0\nget 5 k\nput 5 k x\nget 5 k")
     lines = read(path)
     (uncertain,) = [line for line in lines if line["f"] == "put" and line["type"] == "info"]
     assert uncertain["value"] == ["k", "w"]
@@ -202,12 +218,12 @@ def test_a_put_cut_short_is_info_with_its_timestamp(tmp_path: Path) -> None:
     assert check(path).verdict == "valid"
 
 
-def test_a_client_that_died_in_a_put(tmp_path: Path) -> None:
+def test_client_death(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path), "--gossip-interval", "0") as conversation:
-        conversation.do(f"{PAIR}put 5 k v")
-        conversation.signal("client 5", signal.SIGKILL)
-        conversation.do("put 5 k w\nget 5 k\njoinClient 5 1\nget 5 k\nprintStore 0")
+    with MasterProcess("--history", str(path), "--gossip-interval", "0") as master:
+        master.do(f"{PAIR}put 5 k v")
+        master.signal("client 5", signal.SIGKILL)
+        master.do("put 5 k w\nget 5 k\njoinClient 5 1\nget 5 k\nprintStore 0")
     assert ("info", "master", "died", [5], {"error": "client 5 died"}) in completions(read(path))
     assert check(path).verdict == "valid"
 
@@ -215,11 +231,11 @@ def test_a_client_that_died_in_a_put(tmp_path: Path) -> None:
 # -- the file ----------------------------------------------------------------------------------------------
 
 
-def test_an_older_history_is_overwritten_once_the_run_begins(tmp_path: Path) -> None:
+def test_overwritten_only_if_run_starts(tmp_path: Path) -> None:
     path, data = tmp_path / "history", str(tmp_path / "data")
     path.write_text("x" * 100_000)
-    with MasterProcess("--data-dir", data) as conversation:
-        conversation.do("joinServer 0")
+    with MasterProcess("--data-dir", data) as master:
+        master.do("joinServer 0")
         assert run("joinServer 0\n", "--data-dir", data, "--history", str(path)).status == 2
         assert path.read_text() == "x" * 100_000
     run(PAIR, "--history", str(path))
@@ -227,7 +243,7 @@ def test_an_older_history_is_overwritten_once_the_run_begins(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("name", ["missing/history", ".", ""])
-def test_a_file_that_cannot_be_written(name: str, tmp_path: Path) -> None:
+def test_unwritable_file(name: str, tmp_path: Path) -> None:
     result = run("joinServer 0\nnonsense\n", "--history", name and str(tmp_path / name))
     assert (result.stdout, result.status) == (b"", 2)
     assert "error" in result.stderr
@@ -235,7 +251,7 @@ def test_a_file_that_cannot_be_written(name: str, tmp_path: Path) -> None:
     assert "Traceback" not in result.stderr
 
 
-def test_a_script_is_not_overwritten_by_its_own_history(tmp_path: Path) -> None:
+def test_script_is_not_overwritten(tmp_path: Path) -> None:
     script = tmp_path / "script"
     script.write_text(PAIR)
     result = run("", str(script), "--history", str(script))
@@ -243,7 +259,7 @@ def test_a_script_is_not_overwritten_by_its_own_history(tmp_path: Path) -> None:
     assert script.read_text() == PAIR
 
 
-def test_a_full_disk_is_one_warning_and_the_run_goes_on() -> None:
+def test_full_disk() -> None:
     result = run(f"{PAIR}put 5 k v\nget 5 k\n", "--history", "/dev/full")
     assert (result.stdout, result.status) == (b"k:v\n", 0)
     assert result.errors == ["warning: /dev/full: No space left on device; the history ends here"]

@@ -1,0 +1,143 @@
+"""Tests of the verdict on malformed and incomplete histories."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.histories import (
+    HEADER,
+    SETUP,
+    HistoryWriter,
+    history,
+    put_and_get,
+    to_jsonl,
+    verdict_of,
+)
+
+
+def torn(text: str) -> str:
+    return text[:-20]
+
+
+def dropped(text: str) -> str:
+    lines = text.splitlines(keepends=True)
+    return "".join(lines[:3] + lines[4:])
+
+
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        (torn, "line 9 is truncated"),
+        (lambda text: "", "not the header"),
+        (lambda text: "nonsense\n" + text, "not the header"),
+        (lambda text: "".join(text.splitlines(keepends=True)[1:]), "not the header"),
+        (lambda text: text.replace('"history": 1', '"history": 2'), "the history's format is 2"),
+        (lambda text: text + "nonsense\n", "line 10 is not JSON"),
+        (lambda text: text + "[" * 100_000 + "\n", "line 10 is nested too deeply"),
+        (lambda text: text.replace('"timestamp": 1', f'"timestamp": {1 << 70}'), "invalid server or timestamp"),
+        (lambda text: "[" * 100_000 + "\n", "not the header"),
+        (lambda text: text + "{}\n", "line 10: malformed entry"),
+        (
+            lambda text: text.replace('"process": 10', '"process": "10"'),
+            "line 6: malformed entry: put cannot have the process",
+        ),
+        (
+            lambda text: text.replace('"process": "master"', '"process": 1'),
+            "line 2: malformed entry: joinServer",
+        ),
+        (
+            lambda text: text.replace('"joinClient", "value": [10, 0]', '"joinClient", "value": [10, "0"]'),
+            "line 4: malformed",
+        ),
+        (lambda text: text.replace("joinServer", "frobnicate"), 'unknown command "frobnicate"'),
+        (
+            lambda text: text.replace('"timestamp": 1', '"timestamp": NaN'),
+            "line 7: malformed entry: invalid server",
+        ),
+        (
+            lambda text: text.replace('"timestamp": 1', '"answer": "ERR_KEY"'),
+            "line 7: malformed entry: put cannot have the answer",
+        ),
+        (
+            lambda text: text[:-20] + text[-20:].replace('"timestamp": 1', '"answer": "ERR_KEY"'),
+            'get cannot have the value ["k", "red"] with the answer ERR_KEY',
+        ),
+        (
+            lambda text: text[:-20] + text[-20:].replace('"timestamp": 1', '"answer": "ERR_DEP"'),
+            'get cannot have the value ["k", "red"] with the answer ERR_DEP',
+        ),
+        (lambda text: text.replace('"server": 0', '"server": "0"'), "invalid server or timestamp"),
+        (
+            lambda text: text.replace('"ok", "process": "master"', '"fail", "process": "master"'),
+            "line 3: malformed entry: the error is missing",
+        ),
+        (lambda text: text.replace('"time": 0', '"time": 5', 1), "line 3: its time is earlier"),
+        (lambda text: text.replace('"time": 0', '"time": -1'), "invalid index or time"),
+        (lambda text: text + "[1, 2]\n", "line 10: malformed entry"),
+        (dropped, "line 4: its index is 3, not 2"),
+        (
+            lambda text: text.replace(
+                '"invoke", "process": 10, "f": "get"', '"fail", "error": "", "process": 10, "f": "get"'
+            ),
+            "line 8: this command has no invoke line",
+        ),
+        (
+            lambda text: text.replace('"value": ["k", null]', '"value": ["l", null]'),
+            "line 9: it does not match its invoke line (8)",
+        ),
+    ],
+    ids=lambda part: part if isinstance(part, str) else "",
+)
+def test_malformed_history(change: Callable[[str], str], why: str, tmp_path: Path) -> None:
+    text = to_jsonl(HEADER, put_and_get())
+    assert verdict_of(text, tmp_path).verdict == "valid"
+    verdict = verdict_of(change(text), tmp_path)
+    assert verdict.verdict == "unknown"
+    assert why in verdict.why
+
+
+def test_invalid_surrogate(tmp_path: Path) -> None:
+    lines = history(*SETUP, ("printStore", [["\ud800", "v"]], "master", {"server": 0, "timestamp": [1]}))
+    lines[-2]["value"] = [0]
+    verdict = verdict_of(to_jsonl(HEADER, lines), tmp_path)
+    assert (verdict.verdict, verdict.why[:8]) == ("unknown", "line 15:")
+
+
+def test_violation_before_truncation(tmp_path: Path) -> None:
+    text = to_jsonl(HEADER, [*put_and_get()[:-1], put_and_get()[-1] | {"value": ["k", "blue"]}])
+    assert verdict_of(text + '{"index"', tmp_path).verdict == "invalid"
+
+
+@pytest.mark.parametrize(
+    "gap",
+    [
+        {"type": "info", "process": "master", "f": "warning", "value": [], "error": "corruption"},
+        {"type": "info", "process": "master", "f": "stabilize", "value": [], "error": "gave up waiting"},
+    ],
+    ids=["corruption", "an interrupted command"],
+)
+def test_violation_after_gap_is_unknown(gap: dict[str, Any], tmp_path: Path) -> None:
+    writer = HistoryWriter()
+    writer.lines = put_and_get()
+    if gap["f"] != "warning":
+        writer.begin(gap["f"], [])
+    writer.lines.append(gap | {"index": len(writer.lines), "time": 0})
+    good = to_jsonl(HEADER, writer.lines)
+    writer.begin("printStore", [0])
+    writer.end("printStore", [], server=0, timestamp=[])
+    bad = to_jsonl(HEADER, writer.lines)
+    assert verdict_of(good, tmp_path).verdict == "valid"
+    verdict = verdict_of(bad, tmp_path)
+    assert verdict.verdict == "unknown"
+    assert gap["error"] in verdict.why or "may or may not" in verdict.why
+
+
+def test_nesting_near_the_recursion_limit(tmp_path: Path) -> None:
+    """A value may be shallow enough to parse but too deep to quote in the message."""
+    text = to_jsonl(HEADER, put_and_get())
+    for depth in range(sys.getrecursionlimit() - 150, sys.getrecursionlimit()):
+        assert verdict_of(text.replace("[0]", "[" * depth + "]" * depth), tmp_path).verdict == "unknown"
