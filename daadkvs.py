@@ -115,7 +115,9 @@ class Answer(NamedTuple):
     """The master's complete reply."""
 
     def __repr__(self) -> str:
-        fields = [f"{name}={value!r}" for name, value in self._asdict().items() if name != "json" and value]
+        fields = [
+            f"{name}={value!r}" for name, value in self._asdict().items() if name != "json" and value not in (None, ())
+        ]
         return f"Answer({', '.join(fields)})"
 
     @property

@@ -22,8 +22,6 @@ from control.hosts import load_roles
 
 def get_ready() -> None:
     """Preload the modules that a master and its child processes need."""
-    import control.cluster  # noqa: F401
-
     load_roles()
 
 

@@ -116,7 +116,7 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
         return [(line, line.removesuffix(b"\r")) for line in whole] + [(end, end)]
     last = last.removesuffix(b"\x1a").removesuffix(b"\r")
     parts = last.split(b"\r")
-    texts = [part.removeprefix(_MARK).decode("utf-8", "surrogateescape") for part in parts]
+    texts = [part.removeprefix(_BOM).decode("utf-8", "surrogateescape") for part in parts]
     if not any(map(_BEGINNING.match, texts[1:])):
         return [(last, last)]
     are_all = all(_BEGINNING.match(text) or _NOTHING.fullmatch(text) for text in texts)
@@ -144,7 +144,7 @@ def understood(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> list[
 
 def disagreement(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> str:
     """Describe the first difference between the two parsers, or return an empty string."""
-    if _OTHER_FILES.match(stream.lstrip(_MARK)):
+    if _OTHER_FILES.match(stream.lstrip(_BOM)):
         return ""
     try:
         got = understood(stream, read_bytes)
