@@ -1,12 +1,8 @@
-"""The watchdog process: it starts its one server, guards it, and kills it when the master asks for that.
+"""The watchdog process: it starts one server, watches it, and kills it when the master says so.
 
-May live here: starting, guarding and killing one server process. May not: when it is to be killed
-(control/supervisor.py), and anything that the server does.
-
-The watchdog is the server's parent. Therefore it can kill the server reliably, and wait until it is gone. The two
-processes hold the ends of a socket pair, the *tether*. When one end is closed, its process is dead. A server ends when
-its watchdog is gone. A watchdog whose master is gone kills its server, even a frozen one, and ends. Nothing is sent
-over the tether.
+As the server's parent, the watchdog can kill it reliably and wait until it is gone. The two processes share a *liveness
+socket*, which carries no data: when one end closes, its process has died. A server exits when its watchdog dies. When
+the master dies, the watchdog kills its server, even a frozen one, and exits.
 """
 
 from __future__ import annotations
@@ -18,32 +14,32 @@ import socket
 
 import server
 from rpc import transport
-from rpc.spawner import Options, fork_listening
+from rpc.forking import fork_listening
+from rpc.spawner import Options
 
 
-class _Watchdog(transport.Service):
+class Watchdog(transport.Service):
     """The calls that the master makes to a watchdog. There is one thread, and no call blocks for long."""
 
-    def __init__(self, ident: int, run_directory: str) -> None:
-        self._ident = ident
+    def __init__(self, server_id: int, run_directory: str) -> None:
+        self._server_id = server_id
         self._run_directory = run_directory
         self._pid = 0
         self._address = ""
-        self.tether: socket.socket | None = None
-        """Readable when the server has ended; None while there is none."""
+        self.liveness_socket: socket.socket | None = None
+        """Becomes readable when the server dies. None while there is no server."""
 
     def exposed_start(self, address: str, options: bytes) -> tuple[int, str] | str:
-        """Start the server, listening at *address*.
+        """Start the server at *address*, and return its process id and actual address, or an error message.
 
-        Returns its process id and where it listens, or the reason why it could not be started. The server then recovers
-        by itself. *options*: see `rpc.spawner.Options.from_bytes`.
+        *options* are packed `Options`. This doesn't wait for the server to recover its store.
         """
-        if self.tether is not None:
+        if self.liveness_socket is not None:
             raise RuntimeError("the server is already running")
         unpacked = Options.from_bytes(options)
         ours, theirs = socket.socketpair()
         started = fork_listening(
-            f"daadkvs server {self._ident} ({self._run_directory})",
+            f"daadkvs server {self._server_id} ({self._run_directory})",
             address,
             (theirs.fileno(),),
             lambda listener: server.main(listener, theirs, unpacked),
@@ -52,38 +48,38 @@ class _Watchdog(transport.Service):
         if isinstance(started, str):
             ours.close()
         else:
-            self.tether = ours
+            self.liveness_socket = ours
             self._pid, self._address = started
         return started
 
     def exposed_kill(self) -> None:
-        """Kill the server, and return when it is gone. Does nothing if it has already ended."""
-        if self.tether is not None:
+        """Kill the server, if there is one, and return when it is gone."""
+        if self.liveness_socket is not None:
             os.kill(self._pid, signal.SIGKILL)
-            self.server_ended()
+            self.reap_server()
 
-    def server_ended(self) -> None:
-        """Reap the server, which is dead or dying, and remove its address. Blocks until it is gone."""
-        assert self.tether is not None
+    def reap_server(self) -> None:
+        """Wait for the dying server to exit, and remove its address."""
+        assert self.liveness_socket is not None
         os.waitpid(self._pid, 0)
-        self.tether.close()
-        self.tether = None
+        self.liveness_socket.close()
+        self.liveness_socket = None
         transport.discard(self._address)
 
 
-def main(listener: transport.Listener, ident: int, run_directory: str) -> None:
-    """Guard the server *ident* until the master's connection, the first one, ends."""
-    watchdog = _Watchdog(ident, run_directory)
+def main(listener: transport.Listener, server_id: int, run_directory: str) -> None:
+    """Serve the master and watch the server until the master's connection closes."""
+    watchdog = Watchdog(server_id, run_directory)
     fd, on_readable = transport.serve_polled(transport.accept_only(listener), watchdog)
     try:
         while True:
             poller = select.poll()
             poller.register(fd, select.POLLIN)
-            if watchdog.tether is not None:
-                poller.register(watchdog.tether, select.POLLIN)
+            if watchdog.liveness_socket is not None:
+                poller.register(watchdog.liveness_socket, select.POLLIN)
             ready = {readable for readable, _ in poller.poll()}
-            if watchdog.tether is not None and watchdog.tether.fileno() in ready:
-                watchdog.server_ended()
+            if watchdog.liveness_socket is not None and watchdog.liveness_socket.fileno() in ready:
+                watchdog.reap_server()
             if fd in ready:
                 on_readable()
     except EOFError:

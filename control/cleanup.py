@@ -1,22 +1,18 @@
-"""What `cleanup` does: it finds the processes and temporary files of this user's runs, and ends and removes them.
+"""The `cleanup` command: kill the processes of this user's runs, and remove their temporary files.
 
-May live here: finding what is left, ending and removing it. May not: how runs name and mark what belongs to them
-(control/run_directory.py), and anything that is not part of Python itself: this must work where nothing is installed.
+This module must work without any installed packages.
 
-A master is recognized by its command line: Python running the master.py of this checkout, or its `daadkvs`. A run is
-recognized by its directory, /tmp/daadkvs-UID-HASH-…, where HASH is a hash of the path of this checkout. The directory
-counts only if it belongs to this user, nobody else can enter it, and it is not a link. Its file `owner` names the
-master and the session of the other processes, whose current directory it is.
+A master is recognized by its command line: Python running this checkout's master.py or `daadkvs`. A run is recognized
+by its directory (control/run_directory.py), whose file `owner` names the master and the session of the other processes.
+It is also their working directory. macOS doesn't expose working directories, so there the session alone decides, and a
+master without a run directory is found only if its command line has an absolute path.
 
-With an engine, the processes on other hosts end by themselves when their master has ended. A host that can't be reached
-is named, since nobody can tell what is left there.
+Remote processes exit by themselves when their master is gone. An unreachable host is reported, because its state is
+unknown.
 
-Other users may make folders with such names, and replace what is at a path at any moment. So a folder is opened first
-and examined then, and everything is removed below the descriptor that was examined; in the end, only an empty folder
-is removed by its name. A process is examined once more at the moment when it is killed.
-
-Where the system does not tell which folder is the current one of a process (on macOS), a run's processes are those of
-the session that its spawner leads, and masters without a run are found if their command lines have a whole path.
+Other users can create similar directories, and swap paths at any moment. So each directory is opened before it is
+checked, and emptied through that descriptor. Only the empty directory is removed by name. Likewise, a process is
+checked again just before it is killed.
 """
 
 from __future__ import annotations
@@ -38,15 +34,15 @@ from rpc import process_table
 
 MASTER = Path(__file__).resolve().parent.parent / "master.py"
 
-BEGINNING_SECONDS = 60.0
-"""How old a run directory without a note must be for its run to count as one that will never begin."""
+STARTUP_SECONDS = 60.0
+"""The age at which a run directory without an `owner` file is considered abandoned."""
 
 KILL_TIMEOUT_SECONDS = 10.0
-"""How long a killed process may take to end; one that waits for a broken disk may never end."""
+"""How long to wait for a killed process. One that is blocked on a broken disk may never exit."""
 
 
 def _write(fd: int, text: str) -> None:
-    """Write a text; if nobody reads it, cleaning up goes on all the same."""
+    """Write text, ignoring errors: the cleanup continues even if nobody reads its output."""
     try:
         os.write(fd, text.encode("utf-8", "surrogateescape"))
     except OSError:
@@ -54,15 +50,12 @@ def _write(fd: int, text: str) -> None:
 
 
 def _line(text: str) -> str:
-    """Return the text as one line, whatever a file name in it may hold."""
+    """Format text as one line, escaping the control characters that a file name may contain."""
     return "".join(f"\\x{ord(c):02x}" if c < " " else c for c in text) + "\n"
 
 
-class _Run(NamedTuple):
-    """A run directory that has been examined.
-
-    If it was removed already, *parent* is None and *name* is empty.
-    """
+class _OpenRunDirectory(NamedTuple):
+    """A verified run directory. If it is already deleted, *parent* is None and *name* is empty."""
 
     folder: int
     parent: int | None
@@ -71,35 +64,37 @@ class _Run(NamedTuple):
 
 
 class Cleanup:
-    """One call of `cleanup`."""
+    """One invocation of `cleanup`."""
 
-    def __init__(self, orphans_only: bool, commands: Collection[str] = (), others: Collection[str] = ()) -> None:
-        """*commands*: the files that are `daadkvs`. *others*: those of its subcommands that are not masters."""
+    def __init__(self, orphans_only: bool, commands: Collection[str] = (), tool_names: Collection[str] = ()) -> None:
+        """Treat the scripts in *commands* as masters too, unless their subcommand is in *tool_names*."""
         self._orphans_only = orphans_only
         self._commands = commands
-        self._others = others
+        self._tool_names = tool_names
         self.failed = False
 
     def run(self) -> None:
-        """End and remove what is left of runs."""
-        agents = _agents(self._orphans_only)  # first, since the directory of a run goes with its master
+        """Kill the processes and remove the directories."""
+        agents = _agents(self._orphans_only)  # first, because a run's directory disappears with its master
         if not self._orphans_only:
             spawners = _spawners()
-            self._end("master", lambda pid, words: _is_master(pid, words, spawners, self._commands, self._others))
+            self._kill_matching(
+                "master", lambda pid, argv: _is_master(pid, argv, spawners, self._commands, self._tool_names)
+            )
         for run in _runs():
             try:
-                self._end_run(run)
+                self._clean_run(run)
             except OSError as error:
                 self._fail(f"{error.filename or run.path}: {error.strerror}")
         for agent in agents:
-            self._ask_after(agent)
+            self._check_reachable(agent)
 
-    def _ask_after(self, agent: Agent) -> None:
-        """Say so if the host of an agent can't be reached."""
+    def _check_reachable(self, agent: Agent) -> None:
+        """Report an error if an agent's host is unreachable."""
         try:
             socket.create_connection((agent.ip, agent.port), agent.host_timeout).close()
         except ConnectionRefusedError:
-            pass  # by the host itself
+            pass  # so the host is up
         except OSError:
             ends = f"what is left there ends by itself {agent.host_timeout:g} s after it was cut off"
             self._fail(f"host {agent.host} can't be reached; {ends}")
@@ -108,39 +103,39 @@ class Cleanup:
         self.failed = True
         _write(2, _line(f"error: {text}"))
 
-    def _end_run(self, run: _Run) -> None:
+    def _clean_run(self, run: _OpenRunDirectory) -> None:
         owner = run_directory.read_owner(run.folder)
         if self._orphans_only:
             if _has_master(run, owner):
                 return
         elif owner is not None:
-            self._end("master", lambda pid, _: _is(pid, owner.master))
-        if not _is_left(run):
+            self._kill_matching("master", lambda pid, _: _is_process(pid, owner.master))
+        if not _wait_for_unlock(run):
             self._fail(f"{run.path}: its master cannot be ended from here; perhaps it runs in another container")
             return
-        while self._end("process", lambda pid, words: _is_of(pid, words, run, owner)):
+        while self._kill_matching("process", lambda pid, argv: _belongs_to_run(pid, argv, run, owner)):
             pass  # again, since they may have started others meanwhile
         if run.parent is not None:
             self._remove(run, run.parent, owner)
 
-    def _end(self, what: str, is_meant: Callable[[int, list[str]], bool]) -> int:
-        """Kill those processes of this user that are meant, by id and command line; returns how many have ended."""
+    def _kill_matching(self, label: str, is_target: Callable[[int, list[str]], bool]) -> int:
+        """Kill this user's processes for which `is_target(pid, argv)` holds, and return how many were killed."""
 
-        def is_still_meant(pid: int) -> bool:
-            return any(is_meant(pid, words) for words in _ours(pid).values())
+        def is_still_target(pid: int) -> bool:
+            return any(is_target(pid, argv) for argv in _own_processes(pid).values())
 
-        ended = 0
-        for pid, words in _ours().items():
-            if not (is_meant(pid, words) and is_still_meant(pid)):
-                continue  # it may have ended with one that was killed before
-            if process_table.kill(pid, KILL_TIMEOUT_SECONDS, is_still_meant):
-                _write(1, _line(f"ended {what} {pid}"))
-                ended += 1
+        killed = 0
+        for pid, argv in _own_processes().items():
+            if not (is_target(pid, argv) and is_still_target(pid)):
+                continue  # it may have exited along with an earlier target
+            if process_table.kill(pid, KILL_TIMEOUT_SECONDS, is_still_target):
+                _write(1, _line(f"ended {label} {pid}"))
+                killed += 1
             else:
-                self._fail(f"{what} {pid} was killed, but does not end")
-        return ended
+                self._fail(f"{label} {pid} was killed, but does not end")
+        return killed
 
-    def _remove(self, run: _Run, parent: int, owner: Owner | None) -> None:
+    def _remove(self, run: _OpenRunDirectory, parent: int, owner: Owner | None) -> None:
         if owner is not None and owner.stores_in is not None:
             self._remove_stores(owner.stores_in, run_directory.stores_prefix(run.name))
         _empty(run.folder)
@@ -154,7 +149,7 @@ class Cleanup:
         try:
             parent = os.open(base, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError:
-            return  # gone as a whole
+            return  # already deleted
         with _closing(parent):
             for name in os.listdir(parent):
                 if not name.startswith(prefix):
@@ -164,7 +159,7 @@ class Cleanup:
                 except OSError:
                     continue  # somebody else's, or gone
                 with _closing(folder):
-                    if "owner" not in os.listdir(folder):  # a run directory, whatever it is called
+                    if "owner" not in os.listdir(folder):  # otherwise it is a run directory, whatever its name
                         _empty(folder)
                         os.rmdir(name, dir_fd=parent)
 
@@ -178,7 +173,7 @@ def _closing(fd: int) -> Iterator[None]:
 
 
 def _empty(folder: int) -> None:
-    """Remove all that is in the folder with this descriptor. Raises OSError, unless somebody else was faster."""
+    """Delete the contents of an open directory. Raises OSError, except for entries that are already gone."""
     for name in os.listdir(folder):
         try:
             if stat.S_ISDIR(os.lstat(name, dir_fd=folder).st_mode):
@@ -192,7 +187,7 @@ def _empty(folder: int) -> None:
 # -- runs ----------------------------------------------------------------------------------------------------------
 
 
-def _runs() -> Iterator[_Run]:
+def _runs() -> Iterator[_OpenRunDirectory]:
     """Find all run directories of this user and this checkout."""
     paths, removed = _paths()
     for path in sorted(paths):
@@ -207,19 +202,19 @@ def _runs() -> Iterator[_Run]:
             except OSError:
                 continue  # somebody else's, or gone
             with _closing(folder):
-                yield _Run(folder, parent, name, path)
-    for pid, current in removed.items():
+                yield _OpenRunDirectory(folder, parent, name, path)
+    for pid, cwd in removed.items():
         try:
-            folder = os.open(current, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            folder = os.open(cwd, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError:
             continue
         with _closing(folder):
             if os.fstat(folder).st_uid == os.geteuid():
-                yield _Run(folder, None, "", f"the directory of process {pid}, which has been removed")
+                yield _OpenRunDirectory(folder, None, "", f"the directory of process {pid}, which has been removed")
 
 
 def _agents(orphans_only: bool) -> list[Agent]:
-    """The agents on other hosts of the runs that are to be ended; of each host the last."""
+    """Return the latest agent on each host, for the runs that will be stopped."""
     found = {}
     for run in _runs():
         owner = run_directory.read_owner(run.folder)
@@ -229,45 +224,45 @@ def _agents(orphans_only: bool) -> list[Agent]:
 
 
 def _spawners() -> set[int]:
-    """The processes that lead the sessions of runs: what is in there is no master."""
+    """Return the ids of the fork servers. Members of their sessions are not masters."""
     owners = (run_directory.read_owner(run.folder) for run in _runs())
     found = [owner.spawner for owner in owners if owner is not None and owner.spawner is not None]
-    return {spawner.pid for spawner in found if _is(spawner.pid, spawner)}
+    return {spawner.pid for spawner in found if _is_process(spawner.pid, spawner)}
 
 
 def _paths() -> tuple[set[str], dict[int, str]]:
-    """Return where run directories may be, and what leads to those that were removed, by a process that is in there."""
+    """Return the candidate run directories, and by process id, /proc paths to deleted ones that are still in use."""
     paths = set()
-    for base in run_directory.places():
+    for base in run_directory.search_paths():
         try:
-            paths |= {os.path.join(base, name) for name in os.listdir(base) if run_directory.holds_run(name)}
+            paths |= {os.path.join(base, name) for name in os.listdir(base) if run_directory.is_run_name(name)}
         except OSError:
             pass
     removed = {}
-    for pid in _ours():
-        current = process_table.working_directory(pid)
+    for pid in _own_processes():
+        cwd = process_table.working_directory(pid)
         try:
-            path = os.readlink(current) if current else ""
+            path = os.readlink(cwd) if cwd else ""
         except OSError:
             continue
-        if run_directory.holds_run(os.path.basename(path)):
+        if run_directory.is_run_name(os.path.basename(path)):
             paths.add(path)
-        elif run_directory.holds_run(os.path.basename(path.removesuffix(" (deleted)"))):
-            removed[pid] = current or ""
+        elif run_directory.is_run_name(os.path.basename(path.removesuffix(" (deleted)"))):
+            removed[pid] = cwd or ""
     return paths, removed
 
 
-def _has_master(run: _Run, owner: Owner | None) -> bool:
-    """Whether a run has a master, or may be about to begin."""
+def _has_master(run: _OpenRunDirectory, owner: Owner | None) -> bool:
+    """Check whether a run has a live master, or may still be starting."""
     if run_directory.is_in_use(run.folder):
         return True
     if owner is not None:
-        return any(_is(pid, owner.master) for pid in _ours(owner.master.pid))
-    return run.parent is not None and time.time() - os.fstat(run.folder).st_mtime < BEGINNING_SECONDS
+        return any(_is_process(pid, owner.master) for pid in _own_processes(owner.master.pid))
+    return run.parent is not None and time.time() - os.fstat(run.folder).st_mtime < STARTUP_SECONDS
 
 
-def _is_left(run: _Run) -> bool:
-    """Whether the master has ended. A process that was just being forked may hold its lock a moment longer."""
+def _wait_for_unlock(run: _OpenRunDirectory) -> bool:
+    """Return whether the run's lock is released soon. A child that was being forked may briefly hold it."""
     for _ in range(50):
         if not run_directory.is_in_use(run.folder):
             return True
@@ -278,65 +273,62 @@ def _is_left(run: _Run) -> bool:
 # -- processes -----------------------------------------------------------------------------------------------------
 
 
-def _ours(*pids: int) -> dict[int, list[str]]:
-    """This user's processes, or those of *pids* among them, with the words of their command lines."""
+def _own_processes(*pids: int) -> dict[int, list[str]]:
+    """Return the argv of this user's processes by id, optionally only for *pids*."""
     return process_table.commands(*pids, user=os.geteuid())
 
 
-def _is(pid: int, meant: Process) -> bool:
-    return pid == meant.pid and run_directory.process(pid) == meant
+def _is_process(pid: int, expected: Process) -> bool:
+    return pid == expected.pid and run_directory.process(pid) == expected
 
 
-def _is_of(pid: int, words: list[str], run: _Run, owner: Owner | None) -> bool:
-    """Whether a process belongs to a run, but is not its master."""
+def _belongs_to_run(pid: int, argv: list[str], run: _OpenRunDirectory, owner: Owner | None) -> bool:
+    """Check whether a process belongs to a run, other than as its master."""
     spawner = owner and owner.spawner
-    if spawner and _is(pid, spawner):
+    if spawner and _is_process(pid, spawner):
         return True
-    current = process_table.working_directory(pid)
+    cwd = process_table.working_directory(pid)
     try:
-        is_led = spawner is not None and os.getsid(pid) == spawner.pid
-        if current is None:
-            return is_led and run_directory.process(os.getsid(pid)) in (spawner, None)
-        if not os.path.samestat(os.stat(current), os.fstat(run.folder)):
+        in_session = spawner is not None and os.getsid(pid) == spawner.pid
+        if cwd is None:
+            return in_session and run_directory.process(os.getsid(pid)) in (spawner, None)
+        if not os.path.samestat(os.stat(cwd), os.fstat(run.folder)):
             return False
-        return is_led or words[0].startswith("daadkvs ")  # the note is gone
+        return in_session or argv[0].startswith("daadkvs ")  # the title decides if `owner` is gone
     except OSError:
         return False
 
 
 def _is_master(
-    pid: int, words: list[str], spawners: set[int], commands: Collection[str], others: Collection[str]
+    pid: int, argv: list[str], spawners: set[int], commands: Collection[str], tool_names: Collection[str]
 ) -> bool:
-    """Whether a process is a master of this checkout, even if it has no run directory yet, or none any more.
-
-    *commands*, *others*: as in `Cleanup`.
-    """
-    script = _script(words)
+    """Check by its command line whether a process is a master of this checkout. See `Cleanup` for the arguments."""
+    script = _script(argv)
     try:
         if script is None or os.getsid(pid) in spawners:
             return False
         found = os.stat(os.path.join(process_table.working_directory(pid) or "/nowhere", script))
         if any(os.path.samestat(found, os.stat(command)) for command in commands):
-            return words[words.index(script) + 1 :][:1] not in ([name] for name in others)
+            return argv[argv.index(script) + 1 :][:1] not in ([name] for name in tool_names)
         return os.path.samestat(found, os.stat(MASTER))
     except (OSError, ValueError):
         return False
 
 
-def _script(words: list[str]) -> str | None:
-    """Return the file that a Python with this command line runs; None if it is not Python, or runs no file."""
-    if not words or not os.path.basename(words[0]).lower().startswith("python"):  # macOS has .../MacOS/Python
+def _script(argv: list[str]) -> str | None:
+    """Return the script that a Python command line runs, or None if it isn't Python or runs no script."""
+    if not argv or not os.path.basename(argv[0]).lower().startswith("python"):  # macOS has .../MacOS/Python
         return None
-    rest = iter(words[1:])
-    for word in rest:
-        if not word.startswith("-"):
-            return word or None
-        if word == "--check-hash-based-pycs":
+    rest = iter(argv[1:])
+    for argument in rest:
+        if not argument.startswith("-"):
+            return argument or None
+        if argument == "--check-hash-based-pycs":
             next(rest, None)
-        elif not word.startswith("--"):
-            option = re.search("[cmXW]", word)  # options with an argument, which may be the next word
+        elif not argument.startswith("--"):
+            option = re.search("[cmXW]", argument)  # options with an argument, which may be the next word
             if option and option[0] in "cm":
                 return None
-            if option and option.end() == len(word):
+            if option and option.end() == len(argument):
                 next(rest, None)
     return None

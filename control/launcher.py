@@ -1,9 +1,4 @@
-"""Starting servers and clients, reviving servers, and undoing a start that has failed.
-
-May live here: starting the processes of one id, until they can be called; the errors of a start, and the warnings about
-a store that was lost or damaged. May not: links, connections, and who learns of them (control/cluster.py); how a store
-is read (storage.py).
-"""
+"""Starting and restarting the processes of servers and clients, and rolling back a failed start."""
 
 from __future__ import annotations
 
@@ -35,7 +30,7 @@ class Launcher:
         clock: HybridClock,
         warn: Callable[[str], None],
     ) -> None:
-        """*warn* is called with a description of damage, or of the loss of a folder, that a server has survived."""
+        """Create a launcher. *warn* is called when a server starts despite a corrupt or missing store."""
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
@@ -44,28 +39,27 @@ class Launcher:
         self._warn = warn
 
     def start_server(self, server: ServerEntry) -> None:
-        """Start or revive a server, and wait until it is ready. Raises CommandError; then the start is undone."""
-        ident = server.id
+        """Start or restart a server, and wait until it is ready. Raises CommandError, after rolling back."""
+        server_id = server.id
         try:
-            server.host = self._hosts.of_server(ident)
-            lost = ident in self._members.servers and not server.host.has_store(ident)
+            server.host = self._hosts.of_server(server_id)
+            store_is_lost = server_id in self._members.servers and not server.host.has_store(server_id)
             self._clock.observe(self._start_on_host(server))
-            self._hosts.keep_place(ident)
+            self._hosts.keep_place(server_id)
         except (transport.CallError, StorageError, OSError, MemoryError, CommandError) as error:
             self._discard(server)
-            raise CommandError(f"server {ident} could not be started: {transport.why(error)}") from error
+            raise CommandError(f"server {server_id} could not be started: {transport.why(error)}") from error
         except transport.CallInterruptedError:
             self._discard(server)
-            raise CommandError(f"gave up waiting; server {ident} was not started") from None
-        if lost:
-            folder = server.host.folder(ident)
-            self._warn(f"{folder}: missing or empty; what server {ident} had will be fetched from servers that have it")
+            raise CommandError(f"gave up waiting; server {server_id} was not started") from None
+        if store_is_lost:
+            folder = server.host.folder(server_id)
+            self._warn(
+                f"{folder}: missing or empty; what server {server_id} had will be fetched from servers that have it"
+            )
 
     def _start_on_host(self, server: ServerEntry) -> int:
-        """Start a server on its host, and wait until it is ready; returns the largest timestamp in its store.
-
-        Raises Failure, StorageError, OSError, CommandError, MemoryError or Interrupted; then call `_discard`.
-        """
+        """Start a server, wait for its recovery, and return its largest timestamp. On any error, call `_discard`."""
         host = server.host
         assert host is not None
         if server.uncut is not None and host.has_store(server.id):
@@ -85,12 +79,12 @@ class Launcher:
         self._supervisor.watch(server.remote, server)
         return self._await_recovery(server.remote)
 
-    def _options(self, ident: int, host: Host, incarnation: int) -> bytes:
-        """What a server is started with, packed."""
+    def _options(self, server_id: int, host: Host, incarnation: int) -> bytes:
+        """Pack the configuration of a server."""
         options = Options(
-            server=ident,
+            server=server_id,
             incarnation=incarnation,
-            folder=host.folder(ident),
+            folder=host.folder(server_id),
             gossip_interval=self._settings.gossip_interval,
             fsync=self._settings.fsync,
             timeout=self._settings.timeout,
@@ -103,19 +97,20 @@ class Launcher:
         return packed
 
     def _await_recovery(self, remote: transport.Remote) -> int:
-        """Wait until a server has recovered, as long as it makes progress; returns the largest timestamp found."""
+        """Wait for a server's recovery as long as it makes progress, and return its largest timestamp."""
         interval = min(1.0, self._settings.timeout / 2)
         progress = 0
         stalled = 0.0  # counted in intervals, so that a pause of the whole run adds nothing
         while stalled <= RECOVERY_TIMEOUTS * self._settings.timeout:
             state, *details = remote.call("state", interval)
             if state == "failed":
-                raise CommandError(details[0])
+                (reason,) = details
+                raise CommandError(reason)
             if state == "ready":
-                largest, damages = details
-                for damage in damages:
+                largest, corruptions = details
+                for problem in corruptions:
                     self._warn(
-                        f"{damage}; the file is set aside, and what is lost will be fetched from servers that have it"
+                        f"{problem}; the file is set aside, and what is lost will be fetched from servers that have it"
                     )
                 return int(largest)
             (bytes_done,) = details
@@ -124,23 +119,23 @@ class Launcher:
         raise CommandError("no progress in reading its store")
 
     def _discard(self, server: ServerEntry) -> None:
-        """Undo a start that has failed. A server that is known from before keeps its watchdog."""
+        """Roll back a failed start. A server that has run before keeps its watchdog."""
         self._supervisor.kill([server])
         self._supervisor.forget_process(server)
         if server.id not in self._members.servers:
             self._supervisor.drop_watchdog(server)
 
-    def start_client(self, ident: int) -> ClientEntry:
-        """Start a client. Raises CommandError; then no process of it remains."""
-        client = ClientEntry(ident)
+    def start_client(self, client_id: int) -> ClientEntry:
+        """Start a client. Raises CommandError, leaving no process behind."""
+        client = ClientEntry(client_id)
         try:
-            client.host = host = self._hosts.of_client(ident)
-            client.pid, address = host.start("client", ident, f"client-{ident}-{self._clock.next()}")
+            client.host = host = self._hosts.of_client(client_id)
+            client.pid, address = host.start("client", client_id, f"client-{client_id}-{self._clock.next()}")
             client.remote = host.connect(address, self._settings.timeout)
             self._supervisor.watch(client.remote, client)
         except (transport.CallError, StorageError, MemoryError, CommandError) as error:
             self._supervisor.kill_client(client)
-            raise CommandError(f"client {ident} could not be started: {transport.why(error)}") from error
+            raise CommandError(f"client {client_id} could not be started: {transport.why(error)}") from error
         except transport.CallInterruptedError:
-            raise CommandError(f"gave up waiting; client {ident} was not started") from None
+            raise CommandError(f"gave up waiting; client {client_id} was not started") from None
         return client

@@ -1,29 +1,24 @@
-"""The folders that a run makes for itself: their names, and how to recognize the folders of this user's own runs.
+"""A run's temporary directories: creating them, and recognizing those of this user's own runs.
 
-May live here: these names, the file `owner`, and the conditions under which a folder is trusted. May not: anything
-that needs more than Python itself, since control/cleanup.py uses this file and must work without any packages.
+This module needs no installed packages, because control/cleanup.py must work without them.
 
-    /tmp/daadkvs-UID-HASH-RANDOM                   the *run directory*: sockets, and temporary stores; UID is
-                                                   the user's, HASH is of this checkout's path. If /tmp can't be
-                                                   written to, it is made where temporary files go (TMPDIR).
-    /tmp/daadkvs-UID-HASH-RANDOM/owner             to which run it belongs, see below
-    TMPDIR/daadkvs-UID-HASH-RANDOM-stores-RANDOM   temporary stores, if TMPDIR is not the folder above
+    /tmp/daadkvs-UID-HASH-RANDOM                   the *run directory*, with sockets and temporary stores. HASH
+                                                   identifies the checkout. If /tmp isn't writable, it is in TMPDIR.
+    /tmp/daadkvs-UID-HASH-RANDOM/owner             identifies the run; see below
+    TMPDIR/daadkvs-UID-HASH-RANDOM-stores-RANDOM   temporary stores, if TMPDIR is a different directory
 
-The file `owner` has one line for each fact, written as soon as the fact is known:
+Each line of `owner` is written as soon as its content is known:
 
-    master PID START    START says when the process began, as the system has it; PID and START identify a process
-    stores-in "FOLDER"  the folder that contains the stores' folder, or soon will; a JSON string
-    spawner PID START   the process that leads the session of all other processes of the run; their current folder is
-                        the run directory
-    agent [...]         with an engine, an agent on another host: the fields of `Agent` as JSON; a line for each
+    master PID START    the master's process id and start time
+    stores-in "FOLDER"  the parent of the stores' directory, as a JSON string
+    spawner PID START   the fork server, which leads the session of all other processes
+    agent [...]         one line per remote agent, with its fields as JSON
 
-As long as the master lives, it holds a lock (flock) on the run directory itself. The lock shows reliably that the
-master is alive, also across containers. Besides, systemd-tmpfiles does not remove a locked folder, however old its
-files are.
+The master holds an flock on the run directory. The lock proves that it is alive, even across containers, and keeps
+systemd-tmpfiles from removing the directory.
 
-Other users can also make folders in /tmp, with any name and any content, and exchange them at any moment. Therefore a
-folder is trusted only after it has been opened and turned out to be no link, to belong to this user, and to be closed
-to everybody else.
+Other users can create and swap entries in /tmp at any moment. So a directory is trusted only after it has been opened
+without following links, and found to belong to this user and be closed to everyone else.
 """
 
 from __future__ import annotations
@@ -46,18 +41,18 @@ LONGEST_NAME = f"server-{'9' * 18}/snapshot.{'9' * 20}.damaged-{'9' * 20}"
 """The longest path of a file, relative to a folder of stores."""
 
 OWNER_BYTES = 1 << 20
-"""A size in bytes that the file `owner` never reaches."""
+"""An upper bound on the size of the file `owner`."""
 
 
 class Process(NamedTuple):
-    """A process. Its id may be used again for another process later, but not together with the same start time."""
+    """The identity of a process. Ids are reused, but not with the same start time."""
 
     pid: int
     started: str
 
 
 class Agent(NamedTuple):
-    """An agent of the run: its host's name, where it listens, and after how many seconds the host is lost."""
+    """A remote agent: its host, its address and the host timeout in seconds."""
 
     host: str
     ip: str
@@ -75,31 +70,30 @@ class Owner(NamedTuple):
 
 
 def process(pid: int) -> Process | None:
-    """The process that has this id now; None if there is none, or the system does not show it."""
+    """Identify the process that has this id now, or return None if there is no such visible process."""
     started = process_table.started(pid)
     return Process(pid, started) if started else None
 
 
 class RunDirectory:
-    """The run directory of this process, which is a master, or an agent of one. Only this user can enter it."""
+    """The private run directory of a master or an agent."""
 
     def __init__(self, path: str | None = None) -> None:
-        """Make the run directory, or take over the one at *path*. Raises OSError; then it does not exist."""
-        self.path = path or tempfile.mkdtemp(prefix=_stem(), dir=_base())
+        """Create the run directory, or adopt the one at *path*. Raises OSError, leaving no directory."""
+        self.path = path or tempfile.mkdtemp(prefix=_name_prefix(), dir=_base())
         """The absolute path."""
         self._folder = open_private(self.path)
         self.temporary = [self.path]
-        """All folders that are removed at the end of the run, in the order of their removal. The run directory comes
-        last, since its file `owner` names the others."""
+        """The directories to remove at the end, in order. The run directory is last, because it names the others."""
         try:
             fcntl.flock(self._folder, fcntl.LOCK_EX)
-            self._note("master", process(os.getpid()))
+            self._record_process("master", process(os.getpid()))
         except BaseException:
             self.remove()
             raise
 
     def make_stores(self) -> Path:
-        """Make or choose the folder for stores that are removed at the end of the run. Raises OSError."""
+        """Return the directory for temporary stores, creating it if it is separate. Raises OSError."""
         base = tempfile.gettempdir()
         if base == os.path.dirname(self.path):
             return Path(self.path, "stores")
@@ -110,17 +104,17 @@ class RunDirectory:
         return Path(stores)
 
     def note_spawner(self, pid: int) -> None:
-        """Record which process leads the session of all others. Raises OSError."""
-        self._note("spawner", process(pid))
+        """Record the fork server in `owner`. Raises OSError."""
+        self._record_process("spawner", process(pid))
 
     def note_agent(self, agent: Agent) -> None:
-        """Record an agent, which may have taken the place of a former one on its host. Raises OSError."""
+        """Record an agent in `owner`. It replaces any earlier agent on its host. Raises OSError."""
         self._append(f"agent {json.dumps(agent)}\n")
 
-    def _note(self, what: str, named: Process | None) -> None:
-        if named is None:
+    def _record_process(self, label: str, identity: Process | None) -> None:
+        if identity is None:
             raise FileNotFoundError(errno.ENOENT, "shows no processes, and neither does ps", "/proc")
-        self._append(f"{what} {named.pid} {named.started}\n")
+        self._append(f"{label} {identity.pid} {identity.started}\n")
 
     def _append(self, line: str) -> None:
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -136,56 +130,52 @@ class RunDirectory:
         os.close(self._folder)
 
     def remove_folders(self) -> None:
-        """Remove all folders in `temporary`, as far as they are still there. Raises nothing."""
+        """Remove all folders in `temporary`, ignoring errors."""
         for folder in self.temporary:
             shutil.rmtree(folder, ignore_errors=True)
 
 
 def checkout_hash() -> str:
-    """What the names of all run directories of this checkout have in common, whichever user and machine they are of."""
+    """Return the hash of this checkout's path that appears in the names of its run directories."""
     checkout = os.fsencode(Path(__file__).resolve().parent.parent)
     return f"{binascii.crc32(checkout):08x}{binascii.crc_hqx(checkout, 0):04x}"
 
 
-def _stem() -> str:
-    """The beginning of the name of each run directory that this user has made from this checkout."""
+def _name_prefix() -> str:
+    """Return the name prefix of this user's run directories for this checkout."""
     return f"daadkvs-{os.geteuid()}-{checkout_hash()}-"
 
 
-def holds_run(name: str) -> bool:
-    """Whether a folder with this name may be a run directory that this user has made from this checkout."""
-    return re.fullmatch(re.escape(_stem()) + "[a-z0-9_]+", name) is not None
+def is_run_name(name: str) -> bool:
+    """Check whether *name* could be one of this user's run directories for this checkout."""
+    return re.fullmatch(re.escape(_name_prefix()) + "[a-z0-9_]+", name) is not None
 
 
 def stores_prefix(run: str) -> str:
-    """The beginning of the name of a run's folder of stores; *run* is the name of its run directory."""
+    """Return the name prefix of the stores' directory, given the name of the run directory."""
     return f"{run}-stores-"
 
 
 def _base() -> str:
-    """The folder in which run directories are made: /tmp, if possible, since sockets need short paths.
-
-    Raises OSError if no folder can be written to.
-    """
+    """Return the parent for run directories: /tmp if writable, because sockets need short paths. Raises OSError."""
     return "/tmp" if os.access("/tmp", os.W_OK | os.X_OK) else tempfile.gettempdir()
 
 
-def places() -> list[str]:
-    """The folders that may contain this user's run directories, as far as they are known without any process."""
+def search_paths() -> list[str]:
+    """Return the usual parents of this user's run directories."""
     try:
         return sorted({"/tmp", tempfile.gettempdir()})
     except OSError:  # nothing can be written anywhere
         return ["/tmp"]
 
 
-def open_private(path: str, below: int | None = None) -> int:
-    """A descriptor of a folder that belongs to this user and that nobody else can enter.
+def open_private(path: str, dir_fd: int | None = None) -> int:
+    """Open a directory that only this user can enter, optionally relative to *dir_fd*, and return its descriptor.
 
-    *path* is relative to the folder with the descriptor *below*, if that is given. Raises PermissionError if this is no
-    such folder, or a link to one, and OSError if it can't be opened.
+    Raises PermissionError for anything else, including a symlink, and OSError if it can't be opened.
     """
     try:
-        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=below)
+        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=dir_fd)
     except OSError as error:
         if error.errno in (errno.ENOTDIR, errno.ELOOP):
             raise _not_private(path) from error
@@ -197,8 +187,8 @@ def open_private(path: str, below: int | None = None) -> int:
 
 
 def _is_private(folder: int) -> bool:
-    found = os.fstat(folder)
-    return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and found.st_mode & 0o777 == 0o700
+    info = os.fstat(folder)
+    return stat.S_ISDIR(info.st_mode) and info.st_uid == os.geteuid() and info.st_mode & 0o777 == 0o700
 
 
 def _not_private(path: str) -> PermissionError:
@@ -206,7 +196,7 @@ def _not_private(path: str) -> PermissionError:
 
 
 def check_length(stores: Path) -> None:
-    """Raise OSError if the path of a folder is too long for the files of stores in it."""
+    """Raise OSError if the path *stores* is too long to hold the files of stores."""
     try:
         os.lstat(stores / LONGEST_NAME)
     except OSError as error:
@@ -215,7 +205,7 @@ def check_length(stores: Path) -> None:
 
 
 def is_in_use(folder: int) -> bool:
-    """Whether the master of the run directory with this descriptor is alive; False if the system has no locks."""
+    """Check whether a master holds the lock on this open run directory. Without lock support, return False."""
     try:
         fcntl.flock(folder, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -227,54 +217,54 @@ def is_in_use(folder: int) -> bool:
 
 
 def read_owner(folder: int) -> Owner | None:
-    """The content of the file `owner` in the run directory with this descriptor; None if there is no valid one."""
+    """Parse the file `owner` in this open run directory. Return None if it is missing, foreign or invalid."""
     try:
         fd = os.open("owner", os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC, dir_fd=folder)
     except OSError:
         return None
     try:
-        found = os.fstat(fd)
-        if not stat.S_ISREG(found.st_mode) or found.st_uid != os.geteuid():
+        info = os.fstat(fd)
+        if not stat.S_ISREG(info.st_mode) or info.st_uid != os.geteuid():
             return None
         text = os.read(fd, OWNER_BYTES).decode("ascii", "replace")
     except OSError:
         return None
     finally:
         os.close(fd)
-    return _parsed(text)
+    return _parse_owner(text)
 
 
-def _parsed(text: str) -> Owner | None:
+def _parse_owner(text: str) -> Owner | None:
     lines = [line.split(" ", 1) for line in text.split("\n") if " " in line]
-    facts = {what: fact for what, fact in lines if what != "agent"}
-    master = _named(facts.get("master", ""))
+    entries = {label: value for label, value in lines if label != "agent"}
+    master = _parse_process(entries.get("master", ""))
     if master is None:
         return None
-    agents = (_agent(fact) for what, fact in lines if what == "agent")
+    agents = (_parse_agent(value) for label, value in lines if label == "agent")
     return Owner(
         master,
-        _named(facts.get("spawner", "")),
-        _folder_of(facts.get("stores-in", "")),
+        _parse_process(entries.get("spawner", "")),
+        _parse_folder(entries.get("stores-in", "")),
         tuple(agent for agent in agents if agent is not None),
     )
 
 
-def _named(fact: str) -> Process | None:
-    match = re.fullmatch(r"([0-9]{1,18}) (\S{1,40})", fact)
+def _parse_process(value: str) -> Process | None:
+    match = re.fullmatch(r"([0-9]{1,18}) (\S{1,40})", value)
     return match and Process(int(match[1]), match[2])
 
 
-def _folder_of(fact: str) -> str | None:
+def _parse_folder(value: str) -> str | None:
     try:
-        folder = json.loads(fact)
+        folder = json.loads(value)
     except ValueError:
         return None
     return folder if isinstance(folder, str) and os.path.isabs(folder) and "\0" not in folder else None
 
 
-def _agent(fact: str) -> Agent | None:
+def _parse_agent(value: str) -> Agent | None:
     try:
-        host, ip, port, host_timeout = json.loads(fact)
+        host, ip, port, host_timeout = json.loads(value)
         return Agent(str(host), str(ip), int(port), float(host_timeout))
     except (ValueError, TypeError):
         return None

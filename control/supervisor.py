@@ -1,10 +1,8 @@
-"""Calls to the servers and clients of a run, and what follows if one does not answer.
+"""Failure detection: the master's calls to servers and clients, and what happens when one doesn't answer.
 
-May live here: which of them are called, how long they may be silent, which have died, and killing. May not: what a
-command calls for, and why (control/cluster.py).
-
-No process is waited for without limit. A server that has been silent for the time-out is probed. If it is busy, waiting
-goes on. Otherwise its watchdog kills it, and it counts as killed from then on, like a server that died by itself.
+Every wait has a timeout, which excludes time during which the master was paused (rpc/deadline.py). A server that times
+out is probed on a new connection. If it is only busy, it gets more time. Otherwise its watchdog kills it, and from then
+on it is treated like a server that crashed. Clients also probe a server before they report it (rpc/probe.py).
 """
 
 from __future__ import annotations
@@ -25,97 +23,92 @@ from rpc import tracing, transport
 from rpc.deadline import Deadline
 
 FEW_SERVERS = 20
-"""How many servers answer a probe in time if nothing is wrong with them, however few processors they share."""
+"""Up to this many healthy servers answer a probe in time, however few cores they share."""
 
 
-# -- many calls at the same time ---------------------------------------------------------------------------
+# -- concurrent calls --------------------------------------------------------------------------------------
 
 
 Call = tuple[transport.Remote, str, *tuple[Any, ...]]
-"""A call that is to be made: the process, the name of its method, and the arguments."""
+"""A connection, a method name and the arguments."""
 
-Sent = Mapping[int, transport.Pending | transport.CallError]
-"""Server id -> its call, which is under way, or the reason why it could not be sent."""
+PendingCalls = Mapping[int, transport.Pending | transport.CallError]
+"""By server id: the call in flight, or the reason why it couldn't be sent."""
 
 
-class Gathered(NamedTuple):
+class CallResults(NamedTuple):
     """The results of calls, by server id. Each id is in exactly one of these collections."""
 
     answers: dict[int, Any]
-    silent: set[int]
-    """Servers that have not answered by the deadline. Their calls may be gathered again."""
+    unresponsive: set[int]
+    """Servers that missed the deadline. Their calls can be gathered again."""
     failures: dict[int, transport.CallError]
     interrupted: set[int]
-    """Servers for which waiting was interrupted (`transport.CallInterruptedError`). The calls have been sent."""
+    """Servers whose calls were sent, but not waited for because of Ctrl-C."""
 
 
-def send(calls: Mapping[int, Call]) -> Sent:
+def send(calls: Mapping[int, Call]) -> PendingCalls:
     """Send all these calls, without waiting for answers."""
     sent: dict[int, transport.Pending | transport.CallError] = {}
-    for ident, (remote, name, *args) in calls.items():
+    for server_id, (remote, name, *args) in calls.items():
         try:
-            sent[ident] = remote.send(name, *args)
+            sent[server_id] = remote.send(name, *args)
         except transport.CallError as failure:
-            sent[ident] = failure
+            sent[server_id] = failure
     return sent
 
 
-def gather(calls: Sent, deadline: Deadline) -> Gathered:
-    """Wait for all these calls until *deadline* (in seconds of `time.monotonic`). Raises nothing."""
-    gathered = Gathered({}, set(), {}, set())
-    for ident, call in calls.items():
+def gather(calls: PendingCalls, deadline: Deadline) -> CallResults:
+    """Wait for all these calls until the deadline. Failures are returned, not raised."""
+    results = CallResults({}, set(), {}, set())
+    for server_id, call in calls.items():
         if isinstance(call, transport.CallError):
-            gathered.failures[ident] = call
+            results.failures[server_id] = call
             continue
         try:
-            gathered.answers[ident] = call.wait(deadline)
+            results.answers[server_id] = call.wait(deadline)
         except transport.UnresponsiveError:
-            gathered.silent.add(ident)
+            results.unresponsive.add(server_id)
         except transport.CallError as failure:
-            gathered.failures[ident] = failure
+            results.failures[server_id] = failure
         except transport.CallInterruptedError:
-            gathered.interrupted.add(ident)
-    return gathered
+            results.interrupted.add(server_id)
+    return results
 
 
-# -- servers and clients that may fail in a call -----------------------------------------------------------
+# -- the supervisor ----------------------------------------------------------------------------------------
 
 
 class Supervisor:
-    """Calls members, and makes sure that those that fail in a call are dead."""
+    """Calls servers and clients, and makes sure that those that fail are dead."""
 
     def __init__(self, members: Membership, timeout: float, report: Callable[[int, str], None]) -> None:
-        """*timeout*: how long a member may be silent, in seconds.
-
-        *report* is called with the id of each member that has died, and a description.
-        """
+        """Supervise *members* with a *timeout* in seconds. *report* receives the id and a description of each death."""
         self.limit = timeout
-        """How long a server may be silent at present, in seconds; `patience` changes it."""
+        """The current server timeout in seconds."""
         self._members = members
         self._timeout = timeout
         self._report = report
-        self._open = selectors.DefaultSelector()  # it needs no more time for a thousand connections than for ten
-        self._closed: dict[
-            transport.Remote, ServerEntry | ClientEntry
-        ] = {}  # those that a failed call has closed at this end
+        self._open = selectors.DefaultSelector()  # unlike poll, its cost doesn't grow with the cluster
+        self._closed: dict[transport.Remote, ServerEntry | ClientEntry] = {}  # closed locally by a failed call
 
     @contextmanager
     def patience(self, seconds: float) -> Iterator[None]:
-        """Within this block, a server may be silent for *seconds* only."""
-        usual, self.limit = self.limit, min(seconds, self.limit)
+        """Lower the server timeout to *seconds* within a block."""
+        previous, self.limit = self.limit, min(seconds, self.limit)
         try:
             yield
         finally:
-            self.limit = usual
+            self.limit = previous
 
     # -- servers -------------------------------------------------------------------------------------------
 
     def ask_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> dict[int, Any]:
-        """Call running servers, all at the same time; returns the answers of those that gave one.
+        """Call running servers concurrently, and return the answers by server id.
 
-        *calls*: server id -> the method's name and its arguments. When this returns, servers that can't be reached, are
-        silent, or fail in the call have been reported and killed (`lose`). Raises Interrupted, but only after all calls
-        have been sent; then only servers that are known to be dead have been reported.
+        *calls* maps a server id to a method name and its arguments. Servers that are unreachable, time out or fail are
+        reported and killed. Raises CallInterruptedError only after all calls have been sent, and then reports only the
+        servers that are known to be dead.
         """
         answers: dict[int, Any] = {}
         lost: dict[int, transport.CallError] = {}
@@ -123,97 +116,99 @@ class Supervisor:
         waited = 0.0
         try:
             while sent:
-                gathered = gather(sent, Deadline(self.limit))
-                answers |= gathered.answers
-                lost |= gathered.failures
-                if gathered.interrupted:
+                results = gather(sent, Deadline(self.limit))
+                answers |= results.answers
+                lost |= results.failures
+                if results.interrupted:
                     raise transport.CallInterruptedError
                 waited += self.limit
-                busy = self.probe(gathered.silent) if gathered.silent and waited <= self._timeout else set()
-                lost |= dict.fromkeys(gathered.silent - busy, transport.UnresponsiveError())
-                sent = {ident: sent[ident] for ident in busy}
+                busy = self.probe(results.unresponsive) if results.unresponsive and waited <= self._timeout else set()
+                lost |= dict.fromkeys(results.unresponsive - busy, transport.UnresponsiveError())
+                sent = {server_id: sent[server_id] for server_id in busy}
         finally:
             self.lose(lost)
         return answers
 
-    def ask_without_killing(self, *asked: tuple[Any, ...] | Mapping[int, tuple[Any, ...]]) -> list[dict[int, Any]]:
-        """Call these methods, each with its arguments, of all running servers, or of those in a mapping.
+    def ask_without_killing(self, *requests: tuple[Any, ...] | Mapping[int, tuple[Any, ...]]) -> list[dict[int, Any]]:
+        """Query servers for up to `PROBE_SECONDS` or until Ctrl-C, and return each request's answers by server id.
 
-        Returns, for each method, the answers by server id.
-
-        Blocks for `PROBE_SECONDS` at most, or until Ctrl-C. A server that has not answered by then is not killed. When
-        this returns, servers that failed in another way have been reported and killed.
+        A request is one call for all running servers, or a mapping as in `ask_servers`. A slow server is left out but
+        not killed. A server that fails in any other way is reported and killed.
         """
         deadline = Deadline(PROBE_SECONDS)
-        calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in asked]
+        calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in requests]
         sent = [send(self._to_running(each)) for each in calls]
-        gathered = [gather(calls, deadline) for calls in sent]
-        self.lose({ident: failure for results in gathered for ident, failure in results.failures.items()})
-        return [results.answers for results in gathered]
+        all_results = [gather(calls, deadline) for calls in sent]
+        self.lose({server_id: failure for results in all_results for server_id, failure in results.failures.items()})
+        return [results.answers for results in all_results]
 
     def _to_running(self, calls: Mapping[int, tuple[Any, ...]]) -> dict[int, Call]:
-        found = {ident: self._members.servers[ident].remote for ident in calls}
-        return {ident: (remote, *calls[ident]) for ident, remote in found.items() if remote is not None}
+        found = {server_id: self._members.servers[server_id].remote for server_id in calls}
+        return {server_id: (remote, *calls[server_id]) for server_id, remote in found.items() if remote is not None}
 
-    def probe(self, idents: Collection[int]) -> set[int]:
-        """Those of these servers that are alive, though they may be busy. Raises Interrupted.
+    def probe(self, server_ids: Collection[int]) -> set[int]:
+        """Return those of the servers that are alive, though perhaps busy. Raises CallInterruptedError.
 
-        A server is alive if it answers an empty call over a connection of its own (or answers that it has no room for
-        the connection), and if no write to its log has taken as long as a server may be silent. If a write to a log is
-        under way, this blocks until it has ended or has taken that long. A server that does not answer, but has had
-        processor time meanwhile, or waits for it, is alive as well if there are more than `FEW_SERVERS`.
+        A server is alive if it answers a ping on a new connection (even with a ResourceLimitError) and no write to its
+        log exceeds the timeout. If a write is in progress, this waits to find out. With more than `FEW_SERVERS`, a
+        server that doesn't answer is also considered alive if it is using or waiting for a CPU.
         """
-        activities = {ident: self._activity(ident) for ident in idents} if self._has_many_servers() else {}
+        activities = (
+            {server_id: self._activity(server_id) for server_id in server_ids} if self._has_many_servers() else {}
+        )
         limit = min(PROBE_SECONDS, self.limit / 2)
         remotes: dict[int, transport.Remote] = {}
         alive: set[int] = set()
-        for ident in idents:
+        for server_id in server_ids:
             try:
-                server = self._members.servers[ident]
+                server = self._members.servers[server_id]
                 assert server.host is not None
-                remotes[ident] = server.host.connect(server.address, limit)
+                remotes[server_id] = server.host.connect(server.address, limit)
             except transport.ResourceLimitError:
-                alive.add(ident)
+                alive.add(server_id)
             except transport.CallError:
                 pass
         try:
             answers = self._ask_probes(remotes, limit, "ping")
-            answering = {ident: remotes[ident] for ident in answers}
+            answering = {server_id: remotes[server_id] for server_id in answers}
             answers |= self._ask_probes(answering, self.limit + limit, "is_hung", self.limit)
         finally:
             for remote in remotes.values():
                 remote.close()
-        alive |= {ident for ident, is_hung in answers.items() if not is_hung}
-        return alive | {ident for ident in activities.keys() - answers.keys() if self._is_active(ident, activities)}
+        alive |= {server_id for server_id, is_hung in answers.items() if not is_hung}
+        return alive | {
+            server_id for server_id in activities.keys() - answers.keys() if self._is_active(server_id, activities)
+        }
 
     def _has_many_servers(self) -> bool:
         return len(self._members.links) > FEW_SERVERS
 
-    def _is_active(self, ident: int, before: Mapping[int, tuple[int, bool]]) -> bool:
-        """Whether a server does anything, or would if it had a processor. *before*: what it did a moment ago."""
-        (earlier, _), (time, wants) = before[ident], self._activity(ident)
-        return wants or time > earlier
+    def _is_active(self, server_id: int, before: Mapping[int, tuple[int, bool]]) -> bool:
+        """Check whether a server is runnable or has used CPU time since the sample in *before*."""
+        (earlier, _), (cpu_time, is_runnable) = before[server_id], self._activity(server_id)
+        return is_runnable or cpu_time > earlier
 
-    def _activity(self, ident: int) -> tuple[int, bool]:
-        server = self._members.servers[ident]
+    def _activity(self, server_id: int) -> tuple[int, bool]:
+        server = self._members.servers[server_id]
         return server.host.activity(server.pid) if server.host is not None and server.pid else (0, False)
 
     def _ask_probes(
         self, remotes: Mapping[int, transport.Remote], limit: float, name: str, *args: Any
     ) -> dict[int, Any]:
-        """Call these servers, all at the same time; returns the answers of those that gave one.
+        """Make one call on each probe connection, and return the answers by server id.
 
-        The answer of a server without room for the call counts as None. When this returns, servers that failed in the
-        call have been reported and killed.
+        A ResourceLimitError counts as the answer None. Servers that raise another error are reported and killed.
         """
-        sent = send({ident: (remote, name, *args) for ident, remote in remotes.items()})
-        gathered = gather(sent, Deadline(limit))
-        if gathered.interrupted:
+        sent = send({server_id: (remote, name, *args) for server_id, remote in remotes.items()})
+        results = gather(sent, Deadline(limit))
+        if results.interrupted:
             raise transport.CallInterruptedError
-        failures = gathered.failures
-        full = {ident for ident, failure in failures.items() if isinstance(failure, transport.ResourceLimitError)}
-        self.lose({ident: how for ident, how in failures.items() if isinstance(how, transport.RemoteError)})
-        return gathered.answers | dict.fromkeys(full)
+        failures = results.failures
+        exhausted = {
+            server_id for server_id, failure in failures.items() if isinstance(failure, transport.ResourceLimitError)
+        }
+        self.lose({server_id: how for server_id, how in failures.items() if isinstance(how, transport.RemoteError)})
+        return results.answers | dict.fromkeys(exhausted)
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -226,10 +221,7 @@ class Supervisor:
                 self.lose_client(client, failure)
 
     def tell_clients(self, server: int, name: str, *args: Any) -> None:
-        """Call all clients that have a connection to *server*, without waiting for answers.
-
-        The clients carry this call out before any later one, since it comes over the same connection.
-        """
+        """Call all clients of *server* without waiting. Each client runs this call before any later one."""
         for client in self._members.clients.values():
             if server in client.connections and client.remote is not None:
                 try:
@@ -237,16 +229,16 @@ class Supervisor:
                 except transport.CallError as failure:
                     self.lose_client(client, failure)
 
-    # -- connections that end ------------------------------------------------------------------------------
+    # -- closed connections --------------------------------------------------------------------------------
 
-    def watch(self, remote: transport.Remote, end: ServerEntry | ClientEntry) -> None:
-        """Have `notice_deaths` report *end* once this connection to it, or to its watchdog, has ended."""
+    def watch(self, remote: transport.Remote, member: ServerEntry | ClientEntry) -> None:
+        """Make `notice_deaths` report *member* when this connection to it or to its watchdog closes."""
 
-        def closing() -> None:  # a selector says nothing of a descriptor that is closed
+        def closing() -> None:  # a selector doesn't report a closed descriptor
             self._open.unregister(remote.descriptor)
-            self._closed[remote] = end
+            self._closed[remote] = member
 
-        self._open.register(remote.descriptor, selectors.EVENT_READ, (remote, end))
+        self._open.register(remote.descriptor, selectors.EVENT_READ, (remote, member))
         remote.on_close = closing
 
     def _unwatch(self, remote: transport.Remote) -> None:
@@ -254,14 +246,14 @@ class Supervisor:
         remote.close()
         self._closed.pop(remote, None)
 
-    def _ended(self) -> list[ServerEntry | ClientEntry]:
-        """The members to which a connection has ended, by id. Never blocks."""
+    def _disconnected(self) -> list[ServerEntry | ClientEntry]:
+        """Return the members with a closed connection, sorted by id, without blocking."""
         readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
-        ended = [end for remote, end in readable if not remote.alive]
-        return sorted([*ended, *self._closed.values()], key=lambda end: end.id)
+        disconnected = [member for remote, member in readable if not remote.alive]
+        return sorted([*disconnected, *self._closed.values()], key=lambda member: member.id)
 
     def close(self) -> None:
-        """Close all connections, which makes their processes end."""
+        """Close all connections, which makes their processes exit."""
         remotes = [remote for server in self._members.servers.values() for remote in (server.watchdog, server.remote)]
         for remote in (*remotes, *(client.remote for client in self._members.clients.values())):
             if remote is not None:
@@ -271,30 +263,30 @@ class Supervisor:
     # -- deaths --------------------------------------------------------------------------------------------
 
     def notice_deaths(self) -> None:
-        """Report the servers and clients that have died by themselves. From then on they count as killed."""
-        for end in self._ended():
-            if isinstance(end, ClientEntry):
-                self.lose_client(end, _ending(end))
+        """Report the servers and clients that have crashed, and treat them as killed from now on."""
+        for member in self._disconnected():
+            if isinstance(member, ClientEntry):
+                self.lose_client(member, _disconnect_reason(member))
             else:
-                self.lose({end.id: _ending(end)})
-                end.loss = None
-                if end.watchdog is not None and not end.watchdog.alive:
-                    self.drop_watchdog(end)
+                self.lose({member.id: _disconnect_reason(member)})
+                member.loss = None
+                if member.watchdog is not None and not member.watchdog.alive:
+                    self.drop_watchdog(member)
 
     def lose(self, failures: Mapping[int, transport.CallError]) -> None:
-        """Report servers that have died, are silent or have failed in a call, and make sure that they are dead."""
-        lost = [ident for ident in failures if self._members.servers[ident].running]
-        for ident in lost:
-            self._report(ident, _how_lost(self._members.servers[ident], failures[ident], self.limit))
+        """Report failed servers, and make sure that they are dead."""
+        lost = [server_id for server_id in failures if self._members.servers[server_id].running]
+        for server_id in lost:
+            self._report(server_id, _describe_loss(self._members.servers[server_id], failures[server_id], self.limit))
         if lost:  # it is empty for nearly every command
             self.take_down(lost)
 
     def lose_as_told(self, losses: Mapping[int, str]) -> None:
-        """`lose` servers, as another process has told of each loss: "died", "silent" or any other text."""
-        self.lose({ident: self.diagnose(ident, how) for ident, how in losses.items()})
+        """Report and kill the servers that another process has lost: "died", "silent", or an error message."""
+        self.lose({server_id: self.diagnose(server_id, how) for server_id, how in losses.items()})
 
     def diagnose(self, server_id: int, loss: str) -> transport.CallError:
-        """Turn another process's report of a lost server into an error, which names a network fault if there is one."""
+        """Turn another process's report of a lost server into an error, naming any network fault behind it."""
         if loss not in ("died", "silent"):
             return transport.RemoteError(loss)
         server = self._members.servers[server_id]
@@ -302,11 +294,10 @@ class Supervisor:
             return transport.RemoteError(fault)
         return transport.CallError() if loss == "died" else transport.UnresponsiveError()
 
-    def take_down(self, idents: Iterable[int]) -> None:
-        """Kill servers. When this returns, they are gone, their neighbours have removed the links to them, and each
-        client learns of it before any later call."""
+    def take_down(self, server_ids: Iterable[int]) -> None:
+        """Kill servers, remove their neighbours' links to them, and notify their clients."""
         servers, links = self._members.servers, self._members.links
-        gone = [servers[ident] for ident in idents]
+        gone = [servers[server_id] for server_id in server_ids]
         self.kill(gone)
         lost: dict[int, list[int]] = {}  # server -> those of its neighbours that are gone
         for server in gone:
@@ -318,10 +309,13 @@ class Supervisor:
                 lost.setdefault(other, []).append(server.id)
             if server.id in links:
                 links.kill(server.id)
-        told = sorted(ident for ident in lost if servers[ident].running)
+        neighbours = sorted(server_id for server_id in lost if servers[server_id].running)
         try:
             self.ask_servers(
-                {ident: ("unlink", tuple(lost[ident]), self._members.news_of_links(ident)) for ident in told}
+                {
+                    server_id: ("unlink", tuple(lost[server_id]), self._members.news_of_links(server_id))
+                    for server_id in neighbours
+                }
             )
         except transport.CallInterruptedError:
             pass  # all of them have been called
@@ -329,22 +323,24 @@ class Supervisor:
             self.tell_clients(server.id, "server_down", server.id)
 
     def kill(self, servers: Iterable[ServerEntry]) -> None:
-        """Have the watchdogs kill their servers, all at the same time.
+        """Ask the watchdogs to kill their servers, concurrently.
 
-        A watchdog that does not do so is killed together with its server. If waiting is interrupted, the servers are
-        killed from here, and their watchdogs reap them later.
+        A watchdog that doesn't answer is killed along with its server. After Ctrl-C, the master kills the servers
+        itself, and their watchdogs reap them later.
         """
-        by_ident = {server.id: server for server in servers}
-        watchdogs = {ident: server.watchdog for ident, server in by_ident.items()}
-        sent = send({ident: (watchdog, "kill") for ident, watchdog in watchdogs.items() if watchdog is not None})
-        gathered = gather(sent, Deadline(self.limit / 2))
-        for ident in sent:
-            server = by_ident[ident]
-            by_force = ident in gathered.interrupted and server.pid
+        by_id = {server.id: server for server in servers}
+        watchdogs = {server_id: server.watchdog for server_id, server in by_id.items()}
+        sent = send(
+            {server_id: (watchdog, "kill") for server_id, watchdog in watchdogs.items() if watchdog is not None}
+        )
+        results = gather(sent, Deadline(self.limit / 2))
+        for server_id in sent:
+            server = by_id[server_id]
+            by_force = server_id in results.interrupted and server.pid
             if by_force and _kill(server, server.pid):
                 continue
-            if ident not in gathered.answers:
-                self.drop_watchdog(server)  # the call that it may still be carrying out ends as well
+            if server_id not in results.answers:
+                self.drop_watchdog(server)  # also stops any call that it is still running
 
     def drop_watchdog(self, server: ServerEntry) -> None:
         """Kill a watchdog, together with its server. The next joinServer starts another watchdog."""
@@ -357,20 +353,17 @@ class Supervisor:
         _kill(server, server.watchdog_pid)
 
     def forget_process(self, server: ServerEntry) -> None:
-        """Note that a server's process has ended."""
+        """Record that a server's process is gone."""
         server.pid = 0
         if server.remote is not None:
             self._unwatch(server.remote)
             server.remote = None
 
     def lose_client(self, client: ClientEntry, failure: transport.CallError, limit: float | None = None) -> None:
-        """Report a client that has died, is silent or has failed in a call, and make sure that it is dead.
-
-        *limit*: how long it was allowed to be silent, in seconds (default: the time-out).
-        """
+        """Report a failed client, and make sure that it is dead. *limit* is the timeout that applied, if unusual."""
         if client.remote is None:
             return
-        self._report(client.id, _how_lost(client, client.loss or failure, limit or self._timeout))
+        self._report(client.id, _describe_loss(client, client.loss or failure, limit or self._timeout))
         self._unwatch(client.remote)
         client.remote = None
         client.connections = []
@@ -378,45 +371,42 @@ class Supervisor:
 
     def kill_client(self, client: ClientEntry) -> None:
         """Kill a client's process, if there is one."""
-        pid, client.pid = client.pid, 0  # only once, since the system may soon give the id to another process
+        pid, client.pid = client.pid, 0  # kill only once, because the id may be reused
         if pid:
             _kill(client, pid)
 
 
-def _kill(end: ServerEntry | ClientEntry, pid: int) -> bool:
-    """Kill a process of a member; returns whether it is gone, as far as it can be known."""
-    assert end.host is not None
-    return end.host.kill(pid, EXIT_TIMEOUT_SECONDS)
+def _kill(member: ServerEntry | ClientEntry, pid: int) -> bool:
+    """Kill one of a member's processes, and return whether it is gone or its host is unreachable."""
+    assert member.host is not None
+    return member.host.kill(pid, EXIT_TIMEOUT_SECONDS)
 
 
-def _ending(end: ServerEntry | ClientEntry) -> transport.CallError:
-    """How a member whose connection has ended was lost."""
-    if end.loss is not None:
-        return end.loss
-    return transport.CallError() if end.remote is None or end.remote.alive else end.remote.ended()
+def _disconnect_reason(member: ServerEntry | ClientEntry) -> transport.CallError:
+    """Return the error that explains why a member's connection closed."""
+    if member.loss is not None:
+        return member.loss
+    return transport.CallError() if member.remote is None or member.remote.alive else member.remote.close_after_hangup()
 
 
-def _how_lost(end: ServerEntry | ClientEntry, failure: transport.CallError, limit: float) -> str:
-    """The description of a loss, for the user. *limit*: how long the member was allowed to be silent, in seconds."""
-    if end.host is not None and end.host.is_lost:
-        return f"{end.kind} {end.id} died with its host, {end.host.name}"
+def _describe_loss(member: ServerEntry | ClientEntry, failure: transport.CallError, limit: float) -> str:
+    """Describe a loss for the user. *limit* is the timeout that applied, in seconds."""
+    if member.host is not None and member.host.is_lost:
+        return f"{member.kind} {member.id} died with its host, {member.host.name}"
     if isinstance(failure, transport.UnresponsiveError):
-        return f"{end.kind} {end.id} made no progress for {limit:g} s, and was killed"
+        return f"{member.kind} {member.id} made no progress for {limit:g} s, and was killed"
     if isinstance(failure, transport.RemoteError):
-        return f"{end.kind} {end.id} failed, and was killed: {failure}"
-    return f"{end.kind} {end.id} died"
-
-
-# -- calls for a group -------------------------------------------------------------------------------------
+        return f"{member.kind} {member.id} failed, and was killed: {failure}"
+    return f"{member.kind} {member.id} died"
 
 
 class BatchCalls:
-    """The calls to other processes that one group needs (`protocol.batch.Calls`)."""
+    """The master's calls for one batch. `protocol.batch` documents each method."""
 
     def __init__(
         self, settings: Settings, members: Membership, supervisor: Supervisor, warn: Callable[[str], None]
     ) -> None:
-        """*warn* is called if a group can't be cut off a server's log."""
+        """Prepare for one batch. *warn* is called if the batch can't be removed from a dead server's log."""
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
@@ -424,46 +414,47 @@ class BatchCalls:
         self._pending: dict[int, transport.Pending] = {}
         self._deadline = Deadline(BATCH_TIMEOUTS * settings.timeout)
 
-    def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
-        remote = self._members.clients[client].remote
+    def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
+        remote = self._members.clients[client_id].remote
         assert remote is not None
         try:
-            self._pending[client] = remote.send("execute_batch", number, members, keys, rest)
+            self._pending[client_id] = remote.send("execute_batch", batch_id, members, keys, payload)
         except transport.CallError:
             pass  # the client has died, and `wait` will return None
 
-    def wait(self, client: int) -> MemberAnswer | None:
-        end = self._members.clients[client]
+    def wait(self, client_id: int) -> MemberAnswer | None:
+        client = self._members.clients[client_id]
         try:
-            answers, losses = self._pending[client].wait(self._deadline)
+            answers, losses = self._pending[client_id].wait(self._deadline)
         except (KeyError, transport.CallError) as failure:
-            end.loss = failure if isinstance(failure, transport.CallError) else None
+            client.loss = failure if isinstance(failure, transport.CallError) else None
             return None
-        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), losses[-1][1] if losses else None)
+        _, latest_loss = losses[-1] if losses else (None, None)
+        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
 
-    def kill_client(self, client: int) -> None:
-        self._supervisor.kill_client(self._members.clients[client])
+    def kill_client(self, client_id: int) -> None:
+        self._supervisor.kill_client(self._members.clients[client_id])
 
-    def answers_of(self, server: int, number: int, client: int) -> list[Any] | None:
-        answers = self._supervisor.ask_servers({server: ("batch_answers", number, client)}).get(server)
+    def answers_of(self, server_id: int, batch_id: int, client_id: int) -> list[Any] | None:
+        answers = self._supervisor.ask_servers({server_id: ("batch_answers", batch_id, client_id)}).get(server_id)
         return None if answers is None else msgpack.unpackb(answers[0])
 
-    def is_running(self, server: int) -> bool:
-        return self._members.servers[server].running
+    def is_running(self, server_id: int) -> bool:
+        return self._members.servers[server_id].running
 
-    def roll_back(self, server: int, loss: str, number: int) -> None:
-        lost = self._members.servers[server]
-        if lost.running:
-            failure = self._supervisor.diagnose(server, loss)
-            lost.loss = None if type(failure) is transport.CallError else failure
-            self._supervisor.kill([lost])
+    def roll_back(self, server_id: int, loss: str, batch_id: int) -> None:
+        server = self._members.servers[server_id]
+        if server.running:
+            failure = self._supervisor.diagnose(server_id, loss)
+            server.loss = None if type(failure) is transport.CallError else failure
+            self._supervisor.kill([server])
         try:
-            assert lost.host is not None
-            lost.host.cut_batch(server, number, self._settings.fsync)
+            assert server.host is not None
+            server.host.cut_batch(server_id, batch_id, self._settings.fsync)
         except transport.CallError:
-            lost.uncut = number  # its host is lost as well; what is there can wait until the server is to be revived
+            server.uncut = batch_id  # its host is lost too, so roll back when the server is restarted
         except StorageError as error:
-            self._warn(f"{error}; server {server} may keep the last puts of its clients")
+            self._warn(f"{error}; server {server_id} may keep the last puts of its clients")
 
-    def undo(self, client: int) -> None:
-        self._supervisor.ask_client(self._members.clients[client], "undo_batch")
+    def undo(self, client_id: int) -> None:
+        self._supervisor.ask_client(self._members.clients[client_id], "undo_batch")

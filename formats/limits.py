@@ -1,8 +1,4 @@
-"""The largest keys, values and lines, and how long a process may be silent until it counts as dead.
-
-May live here: these sizes and times. May not: what follows when one is exceeded (control/grammar.py,
-control/supervisor.py).
-"""
+"""Size limits and timeouts."""
 
 # -- sizes, in bytes ---------------------------------------------------------------------------------------
 
@@ -13,52 +9,53 @@ MAX_VALUE = 64 << 20
 """The largest value."""
 
 MAX_LINE = MAX_VALUE + MAX_KEY + (64 << 10)
-"""The longest line of a script: the largest put and 64 KiB of blanks."""
+"""The longest line of a script: the largest put plus 64 KiB of whitespace."""
 
 # -- times, in seconds -------------------------------------------------------------------------------------
 
 TIMEOUT_SECONDS = 10.0
-"""How long a server or a client may be silent until it is killed, unless --timeout says otherwise."""
+"""The default --timeout: how long a server or client may be unresponsive before it is killed."""
 
 SHORTEST_TIMEOUT_SECONDS = 0.1
 """The smallest --timeout. An ordinary call may take nearly as long on a busy machine."""
 
 STABILIZE_TIMEOUT_SECONDS = (2.0, 0.8, 0.5)
-"""How long a server may be silent within stabilize, unless it answers a probe: before any server has been lost, after
-one has been lost, and after several. With these limits stabilize ends within 5 s even if five servers freeze, one after
-another."""
+"""The server timeout during stabilize, after no, one, and several servers have been lost.
+
+These values keep stabilize within 5 s even if five servers freeze one after another. A server that answers a probe gets
+more time.
+"""
 
 PROBE_SECONDS = 0.5
-"""How long a probe may take at most. (It never takes more than half of the limit of silence.)"""
+"""The timeout of a probe. It is also limited to half the current server timeout."""
 
 HOST_TIMEOUT_SECONDS = 5.0
-"""After how long without a sign of it another machine counts as lost, unless --host-timeout says otherwise."""
+"""The default --host-timeout: how long another machine may be unreachable before it is considered lost."""
 
 SHORTEST_HOST_TIMEOUT_SECONDS = 1.0
-"""The smallest --host-timeout: the system looks for signs of another machine once a second."""
+"""The smallest --host-timeout, because TCP keepalive probes are sent once a second."""
 
 END_TIMEOUT_SECONDS = 1.0
-"""How long clients, servers and watchdogs may take to end at the end of a run, before they are killed."""
+"""How long clients, servers and watchdogs get to exit at the end of a run before they are killed."""
 
 EXIT_TIMEOUT_SECONDS = 2.0
-"""How long the process that sees to that may take itself."""
+"""How long the master waits for the fork server, an agent or a killed process to exit."""
 
 
-# -- times that follow from the time-out -------------------------------------------------------------------
+# -- multiples of --timeout --------------------------------------------------------------------------------
 
 RECOVERY_TIMEOUTS = 2
-"""For how many time-outs a server that starts may make no progress in reading its store. It waits for up to one if
-another process still holds its folder."""
+"""How long recovery may make no progress. Up to one timeout may be spent waiting for the folder's lock."""
 
 BATCH_TIMEOUTS = 2
-"""For how many time-outs a client may be silent while several puts and gets are under way at once."""
+"""How long a client may take to answer its part of a batch."""
 
 SLOWEST_BYTES_PER_SECOND = 8 << 20
-"""How fast a client receives a large value and sends it on, at least, on a busy machine."""
+"""The lowest expected rate at which a client forwards a large value on a busy machine."""
 
 
 def client_silent_seconds(timeout: float, servers: int, value_bytes: int) -> float:
-    """How long a client may be silent in a put or get: a time-out for each of its servers, and one for itself."""
+    """Return the seconds that a client may take for a put or get: one timeout per server, plus its own."""
     return timeout * (servers + 1) + value_bytes / SLOWEST_BYTES_PER_SECOND
 
 

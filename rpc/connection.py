@@ -1,22 +1,16 @@
-"""A connection of RPyC, made safe: how its bytes travel, which requests are answered, and how a call can fail.
+"""A hardened RPyC connection. This is the only module that uses RPyC directly, including its private names.
 
-May live here: what Daadkvs changes in RPyC's streams and connections, and accepting a connection at all. May not: who
-may connect, threads (both in rpc/transport.py), and the meaning of what is sent.
+It differs from a stock connection in these ways:
 
-RPyC's own stream waits without limit in the middle of a message, and copying makes its time quadratic in a message's
-length. On this one, a peer that neither takes nor sends a byte of a message it has begun loses the connection once the
-*stall_timeout* of the other side has run out. A message of absurd length is refused, and so is a compressed one, of which a
-few bytes could swell to gigabytes.
-
-Between messages, waiting can be interrupted by a byte on a descriptor (`interrupt_by`).
-
-Only bytes, numbers, strings, None and tuples of these cross a connection, since they travel by value. Everything of
-variable shape is packed with msgpack by the caller.
-
-A method is called by its name, in one round trip from the first call on. (RPyC would first fetch the service, ask which
-methods it has, and fetch one.) No other request has an effect. References to objects are refused, since using one would
-mean calling back a peer that may never answer, perhaps while a lock is held. A method is carried out only if its
-arguments match its annotations.
+- RPyC's stream waits forever in the middle of a message, and takes time quadratic in the message's length. Ours is
+  linear, and drops a peer that stalls. It also refuses oversized messages, and compressed ones, which could expand to
+  gigabytes. A wait between messages can be interrupted (`interrupt_by`).
+- A method is called by name, in one round trip. (RPyC would first fetch the service, its method list and the method.)
+  It runs only if the arguments match its annotations. No other request has any effect.
+- Only values cross the connection: bytes, numbers, strings, None and tuples of these. Callers pack anything else with
+  msgpack. Object references are refused, because using one calls back a peer that may never answer, perhaps while a
+  lock is held.
+- A connection belongs to one thread.
 """
 
 from __future__ import annotations
@@ -41,48 +35,48 @@ from rpc import tracing
 from rpc.deadline import Deadline
 
 MAX_MESSAGE = 80 << 20
-"""The longest message in bytes: the largest value, and room to spare."""
+"""The maximum size of a message in bytes: the largest value plus a margin."""
 
 ENDED = getattr(select, "POLLRDHUP", select.POLLHUP)
-"""By this event, poll reports that the other end of a connection is closed. (macOS has POLLHUP alone, which is enough
-for Unix sockets. It must not be waited for there, since the system forgets it when data arrives.)"""
+"""The poll event for a connection that the peer has closed.
+
+macOS has only POLLHUP, which suffices for Unix sockets. Don't block on it alone there: the kernel forgets the
+registration when data arrives.
+"""
 
 RECEIVE_BYTES = 64 << 10
-"""How much is received at once. A larger buffer is handed out page by page, which takes 40 µs for each message."""
+"""The usual size of a read. A larger buffer would cost 40 µs of page faults per message."""
 
-_NO_ROOM = (errno.ECONNABORTED, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
-NO_ROOM_SECONDS = 0.1
-"""How long to wait before accepting again if no descriptor was left. The system does not report when there is one."""
+_RETRY_ACCEPT = (errno.ECONNABORTED, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+ACCEPT_RETRY_SECONDS = 0.1
+"""The delay before retrying accept when out of descriptors. No event says that one is free again."""
 
 
 # -- how a call can fail -----------------------------------------------------------------------------------
 
 
 class CallError(Exception):
-    """A call that has no answer: the connection ended while it was under way, so it may have been carried out."""
+    """A call got no answer. Unless a subclass says otherwise, the connection broke and the call may have run."""
 
 
 class UnreachableError(CallError):
-    """No connection could be made, so the call was not carried out."""
+    """No connection could be made, so the call didn't run."""
 
 
 class UnresponsiveError(CallError):
-    """There was no answer in time, or the peer did not take the whole call; it may still carry the call out."""
+    """Sending the call or waiting for its answer timed out. It may still run."""
 
 
 class ResourceLimitError(UnreachableError):
-    """No thread, process or descriptor was left for the call. It was not carried out; it may succeed later.
-
-    The text says what there was no room for, and on which side.
-    """
+    """The call didn't run for lack of a thread, process or descriptor. It may succeed later."""
 
 
 class RemoteError(CallError):
-    """The other side failed as it never should, or its answer was not an answer to the call; the text says how."""
+    """The peer raised an unexpected exception or sent a malformed answer."""
 
 
 def why(error: BaseException) -> str:
-    """A description of an error, in one line without its type."""
+    """Describe an error in one line, without its type."""
     if isinstance(error, MemoryError):
         return "no memory is left"
     text = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
@@ -93,31 +87,30 @@ def why(error: BaseException) -> str:
 
 
 class CallInterruptedError(Exception):
-    """Waiting was given up, by a byte on the descriptor given to `interrupt_by`."""
+    """A wait was interrupted through the descriptor given to `interrupt_by`."""
 
 
 _interrupt_fd: int | None = None
 
 
 def interrupt_by(fd: int | None) -> None:
-    """Have all connections made from now on raise Interrupted while *fd* is readable, instead of waiting.
+    """Make new connections raise CallInterruptedError instead of waiting while *fd* is readable (None: never).
 
-    With None, waiting is not interrupted. What is waited for is an answer, so the call itself has been sent by then,
-    and the other side carries it out before anything that it is asked later. An answer that has already arrived is
-    returned in any case.
+    Only the wait for an answer is interrupted. The call has been sent by then, and the peer runs it before any later
+    one. An answer that has already arrived is still returned.
     """
     global _interrupt_fd
     _interrupt_fd = fd
 
 
 def check_interrupt() -> None:
-    """Raise Interrupted if waiting is to be given up, for whoever waits for something else than an answer."""
+    """Raise CallInterruptedError if an interrupt is pending. This is for waits other than calls."""
     if _interrupt_fd is not None and select.select([_interrupt_fd], [], [], 0)[0]:
         raise CallInterruptedError
 
 
 def interrupt_taken() -> None:
-    """Let waiting go on after Interrupted."""
+    """Clear a pending interrupt, so that waits block again."""
     if _interrupt_fd is not None:
         os.read(_interrupt_fd, 4096)
 
@@ -126,24 +119,24 @@ def interrupt_taken() -> None:
 
 
 class StalledError(EOFError):
-    """The peer has been silent for too long in the middle of a message; the connection is closed."""
+    """The peer stalled in the middle of a message, and the connection was closed."""
 
 
 class SocketStream(Stream):  # type: ignore[misc]
-    """What RPyC sees of a socket: it is buffered, and never stuck in the middle of a message."""
+    """A buffered RPyC stream that never blocks forever in the middle of a message."""
 
     MAX_IO_CHUNK = 64 << 10
-    """Larger messages are written in pieces."""
+    """Larger messages are sent in several writes."""
 
     def __init__(self, sock: socket.socket, stall_timeout: float) -> None:
-        """*stall_timeout*: how long the peer may neither take nor send a byte in the middle of a message, in seconds."""
+        """Wrap a socket. The peer may pause for *stall_timeout* seconds in the middle of a message."""
         sock.setblocking(False)
         self.stall_timeout = stall_timeout
         self._sock: socket.socket | None = sock
         self._buffer, self._start = b"", 0
-        """What has arrived, and up to where it has been read."""
-        self._ended, self._readable = select.poll(), select.poll()
-        self._ended.register(sock, ENDED)
+        """The received bytes, and the offset of the first unread one."""
+        self._hangup, self._readable = select.poll(), select.poll()
+        self._hangup.register(sock, ENDED)
         self._readable.register(sock, select.POLLIN)
         self._interrupt_fd = _interrupt_fd
         if _interrupt_fd is not None:
@@ -160,13 +153,13 @@ class SocketStream(Stream):  # type: ignore[misc]
             self._sock = None
 
     def shutdown(self) -> None:
-        """End the connection, even while another thread waits on it. May be called from any thread."""
+        """Shut the socket down, which wakes a thread that is waiting on it. Thread-safe."""
         sock = self._sock
         if sock is not None:
             try:
                 sock.shutdown(socket.SHUT_RDWR)
             except OSError:
-                pass  # the peer has already ended it
+                pass  # already disconnected
 
     def fileno(self) -> int:
         return self._open().fileno()
@@ -177,8 +170,8 @@ class SocketStream(Stream):  # type: ignore[misc]
         return self._sock
 
     def has_ended(self) -> bool:
-        """Whether the connection is closed, at either end, as far as the system knows. Never blocks."""
-        return self._sock is None or bool(self._ended.poll(0))
+        """Check without blocking whether either end has closed the connection."""
+        return self._sock is None or bool(self._hangup.poll(0))
 
     def poll(self, timeout: float | None) -> bool:
         """Wait up to *timeout* seconds for data, and return whether there is any.
@@ -211,7 +204,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         return data
 
     def _gather(self, count: int) -> bytes:
-        """The next *count* bytes, of which not all have arrived."""
+        """Read *count* bytes, of which only some are buffered."""
         gathered = bytearray(self._buffer[self._start :])
         self._buffer, self._start = b"", 0
         while len(gathered) < count:
@@ -221,7 +214,7 @@ class SocketStream(Stream):  # type: ignore[misc]
             return bytes(view[:count])
 
     def _receive(self, count: int) -> bytes:
-        """Wait until something has arrived, and return it; *count*: how many bytes are awaited."""
+        """Wait for data and return it. *count* is the number of bytes still needed."""
         while True:
             try:
                 data = self._open().recv(max(RECEIVE_BYTES, min(count, 4 << 20)))
@@ -242,13 +235,13 @@ class SocketStream(Stream):  # type: ignore[misc]
                     done += self._send(view[done:])
 
     def _send(self, data: bytes | memoryview) -> int:
-        """Send as much as there is room for, and return how much that was; if there is no room, wait for some."""
+        """Send as much as fits, and return the number of bytes. If the socket's buffer is full, wait and return 0."""
         try:
             return self._open().send(data)
         except BlockingIOError:
             self._wait_in_message(select.POLLOUT)
             return 0
-        except OSError as error:  # not closed, since what has arrived before can still be read
+        except OSError as error:  # stay open: data that arrived earlier can still be read
             raise EOFError(str(error)) from error
 
     def _wait_in_message(self, event: int) -> None:
@@ -259,17 +252,17 @@ class SocketStream(Stream):  # type: ignore[misc]
             self.close()
             raise StalledError("silence in the middle of a message")
 
-    def fail(self, why: str) -> NoReturn:
+    def fail(self, reason: str) -> NoReturn:
         """Close, and raise EOFError."""
         self.close()
-        raise EOFError(why)
+        raise EOFError(reason)
 
 
 class Channel(RpycChannel):  # type: ignore[misc]
-    """RPyC's frames, none of them compressed."""
+    """RPyC's framing, without compression."""
 
     def send(self, data: bytes) -> None:
-        """Send a message. Once a byte of it is out, nothing is copied: only the start can fail for lack of memory."""
+        """Send a message. Nothing is copied after the first write, so a MemoryError can't leave half a frame."""
         header = self.FRAME_HEADER.pack(len(data), 0)
         first = SocketStream.MAX_IO_CHUNK
         if len(data) <= first:
@@ -298,21 +291,21 @@ class Listener(socket.socket):
 
     @abstractmethod
     def admit(self) -> socket.socket:
-        """Wait for the next connection from a process of this run. Raises OSError, also after its time-out."""
+        """Accept the next connection from a process of this run. Raises OSError, including on timeout."""
 
     @abstractmethod
     def withdraw(self) -> None:
-        """Have nobody find this address any more, and accept no more connections."""
+        """Remove the address and stop listening."""
 
     def accept_any(self) -> socket.socket:
-        """Wait for the next connection from anybody; also for a descriptor, if none is left. Raises OSError."""
+        """Accept the next connection from anyone, waiting for a free descriptor if necessary. Raises OSError."""
         while True:
             try:
                 return self.accept()[0]
             except OSError as error:
-                if error.errno not in _NO_ROOM:
+                if error.errno not in _RETRY_ACCEPT:
                     raise
-                time.sleep(NO_ROOM_SECONDS)
+                time.sleep(ACCEPT_RETRY_SECONDS)
 
 
 # -- requests --------------------------------------------------------------------------------------------
@@ -321,28 +314,28 @@ MAX_ERROR_TEXT = 1000
 """How much of an error's text is sent, and accepted, in characters."""
 
 SERVICE_ID = ("daadkvs.Service", 1, 1)
-"""The name by which each side of a connection refers to the other's service, without asking for it first."""
+"""The RPyC reference by which a peer can address our service without fetching it first."""
 
 _SERVICE = 0
 """The short form of that reference, which our own calls use because it is faster to serialize."""
 
-_ANSWERED = (consts.HANDLE_CALLATTR, consts.HANDLE_CLOSE, consts.HANDLE_PING)
+_ALLOWED_REQUESTS = (consts.HANDLE_CALLATTR, consts.HANDLE_CLOSE, consts.HANDLE_PING)
 
 
 class Reply:
-    """What the other side answers to a call, once it has."""
+    """The slot that receives the result of a call."""
 
-    __slots__ = ("has_failed", "is_there", "value")
+    __slots__ = ("has_arrived", "has_failed", "value")
 
     def __init__(self) -> None:
-        self.is_there = False
+        self.has_arrived = False
         self.has_failed = False
         self.value: Any = None
-        """What was returned, or the Failure that was raised."""
+        """The return value, or the CallError to raise."""
 
     def __call__(self, has_failed: bool, value: Any) -> None:
-        """Take the answer, as RPyC hands it over."""
-        self.is_there, self.has_failed, self.value = True, has_failed, value
+        """Store the result. This is RPyC's callback."""
+        self.has_arrived, self.has_failed, self.value = True, has_failed, value
 
 
 class Connection(rpyc.Connection):  # type: ignore[misc]
@@ -353,15 +346,15 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         self._closed = True  # RPyC's destructor reads this, even if the next line fails
         self.stream = SocketStream(sock, timeout)
         super().__init__(service, Channel(self.stream, compress=False))
-        self._request_callbacks[_FAREWELL] = _take_farewell
+        self._request_callbacks[_CLOSE_REASON] = _raise_close_reason
 
     @classmethod
     def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
         handlers = super()._request_handlers()
-        return {request: handlers[request] for request in _ANSWERED}
+        return {request: handlers[request] for request in _ALLOWED_REQUESTS}
 
     def call(self, name: str, args: tuple[Any, ...]) -> Reply:
-        """Have the other side carry out its method *name*. Raises EOFError, and TypeError for what can't be sent."""
+        """Send a call of the peer's method *name*. Raises EOFError, or TypeError for an unserializable argument."""
         reply = Reply()
         self._async_request(consts.HANDLE_CALLATTR, (_SERVICE, name, args), reply)
         return reply
@@ -405,7 +398,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         return _boxed_error(error)
 
     def _unbox_exc(self, raw: Any) -> CallError:
-        """The failure for an error of the other side. (RPyC would make a class for each name that a peer sends.)"""
+        """Convert the peer's exception to a CallError. (RPyC would create a class for each name that it receives.)"""
         (_, name), args = raw[:2]
         text = " ".join(map(str, args)).partition("\n")[0][:MAX_ERROR_TEXT]
         if name == ResourceLimitError.__name__:
@@ -418,24 +411,24 @@ def _boxed_error(error: BaseException) -> tuple[Any, ...]:
 
 
 class ClosedByPeerError(EOFError):
-    """The peer has said why it ends the connection."""
+    """The peer closed the connection and gave a reason."""
 
     def __init__(self, reason: CallError) -> None:
         super().__init__(str(reason))
         self.reason = reason
 
 
-_FAREWELL = -1
-"""The number of the request that a farewell answers; no real request has it."""
+_CLOSE_REASON = -1
+"""The sequence number of a close reason. No real request has it."""
 
 
-def farewell_message(error: BaseException) -> bytes:
-    """A whole frame that tells the calling end why it is not served, or no longer."""
-    data: bytes = brine.I1.pack(consts.MSG_EXCEPTION) + brine.dump((_FAREWELL, _boxed_error(error)))
+def close_reason_frame(error: BaseException) -> bytes:
+    """Encode a frame that tells the caller why its connection is being closed."""
+    data: bytes = brine.I1.pack(consts.MSG_EXCEPTION) + brine.dump((_CLOSE_REASON, _boxed_error(error)))
     return Channel.FRAME_HEADER.pack(len(data), 0) + data + Channel.FLUSHER  # type: ignore[no-any-return]
 
 
-def _take_farewell(_: bool, reason: CallError) -> None:
+def _raise_close_reason(_: bool, reason: CallError) -> None:
     raise ClosedByPeerError(reason)
 
 
@@ -443,13 +436,13 @@ _is_stamp = validation.checker(tracing.Stamp)
 
 
 class Service(rpyc.Service):  # type: ignore[misc]
-    """What one side of a connection offers: its methods named exposed_…. This base class has none.
+    """The base class of RPC services. Peers can call the methods whose names start with `exposed_`.
 
-    Their parameters are annotated with hints that `validation.checker` understands, and are checked before each call.
+    Arguments are checked against the method's annotations, which `validation.checker` must understand.
     """
 
     _parameters: dict[str, validation.Check] = {}  # noqa: RUF012 - each class makes its own
-    """The checks of the arguments, by the name of the method."""
+    """The argument check of each method, by name."""
 
     def __init_subclass__(cls) -> None:
         cls._parameters = dict(cls._parameters)
@@ -461,19 +454,19 @@ class Service(rpyc.Service):  # type: ignore[misc]
                 cls._parameters[name.removeprefix("exposed_")] = validation.checker(expected)
 
     def called(self, name: str, args: tuple[Any, ...]) -> Any:
-        """What the method *name* returns. Raises what it raises, and TypeError if it can't be called like this.
+        """Run the exposed method *name* and return its result. Raises TypeError for an invalid call.
 
-        In a traced run, the first argument of each call is its caller's stamp, and the answer is a pair with ours.
+        In a traced run, the first argument is the caller's trace stamp, and the result is paired with ours.
         """
         if not tracing.on:
-            return self._carry_out(name, args)
+            return self._invoke(name, args)
         if not args or not _is_stamp(args[0]):
             raise TypeError("a call without a stamp")
         tracing.called("called", name, args[0])
-        answer = self._carry_out(name, args[1:])
+        answer = self._invoke(name, args[1:])
         return tracing.stamp("answer", name), answer
 
-    def _carry_out(self, name: str, args: tuple[Any, ...]) -> Any:
+    def _invoke(self, name: str, args: tuple[Any, ...]) -> Any:
         check = self._parameters.get(name)
         if check is None:
             raise TypeError("there is no such method")

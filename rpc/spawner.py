@@ -1,38 +1,30 @@
-"""Starting processes: how one is forked, and the spawner, which has everything imported and forks all others.
-
-May live here: what every forked process has in common, the spawner and the master's end of it, and what a server is
-started with. May not: what the processes then do, nor an import of them: they are handed in.
+"""The fork server ("spawner" in `ps`), which starts watchdogs and clients, and the master's handle on it.
 
 Theory of operation
 -------------------
-Starting Python and importing RPyC takes far longer than a fork. So the master forks the spawner first of all, before it
-opens anything. The spawner imports what every role needs, and then forks watchdogs and clients when the master asks for
-them. (A watchdog forks its server itself, in order to be its parent.)
+Starting Python and importing RPyC takes far longer than a fork. So the master forks the fork server before it opens
+anything. The fork server imports the code of every role once, and forks watchdogs and clients on request. (A watchdog
+forks its server itself, in order to be its parent.)
 
-All of them are one process group in a session of their own, so a Ctrl-C at the terminal reaches the master alone.
-Their current folder is the run directory; control/cleanup.py recognizes them by that folder and by the session.
-When the master is gone, for whatever reason, each process sees its connection end: watchdogs kill their servers and
-end, clients end, and the spawner waits for them all, removes the run's folders, and kills what is left of the group,
-since a frozen process can't see anything.
+These processes form one process group in their own session, so Ctrl-C at the terminal reaches only the master. Their
+working directory is the run directory; control/cleanup.py recognizes them by it and by the session.
 
-A forked process keeps no descriptor of its parent's except those that it is given. While it held a copy of a socket,
-nobody would see that connection end.
+When the master exits for any reason, every process sees its connection close. Watchdogs kill their servers and exit.
+Clients exit too. The fork server waits for them, removes the run's directories, and kills the rest of the group,
+because a frozen process notices nothing.
 
-Each process holds the ends of two pipes, over which nothing is sent. The master has the other ends. When it reads the
-end of the first pipe, all others are gone. A process to which the master has not yet connected reads the end of the
-second when the master is gone.
+Two pipes that carry no data serve as *sentinels*. The master reads end of file from one when all other processes are
+gone. A process that the master hasn't connected to yet reads end of file from the other when the master is gone.
 """
 
 from __future__ import annotations
 
 import gc
 import os
-import resource
 import select
 import signal
 import socket
-import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Any, Literal, NamedTuple, NoReturn, get_type_hints
 
@@ -42,174 +34,49 @@ from protocol.batch import ANSWER_BYTES
 from protocol.shaping import NO_SHAPE
 from rpc import process_table, transport
 from rpc.deadline import Deadline
-
-if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
-    from setproctitle import setproctitle
-
-MOST_DESCRIPTORS = 10_240 if sys.platform == "darwin" else 65_536
-"""How many descriptors a process of a run may have where the system would allow more."""
-
-ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
-"""The signals that a terminal sends to every process started from it."""
+from rpc.forking import allow_descriptors, fork, fork_listening, inherit
 
 GC_THRESHOLDS = (100_000, 20, 100)
-"""A store is a great many small tuples, none of which is garbage. Collecting often would take half of the time."""
+"""A store consists of many small, long-lived tuples. The default thresholds would double the run time."""
 
 
-# -- forking -----------------------------------------------------------------------------------------------
-
-
-def allow_descriptors() -> None:
-    """Let this process, and those that are forked from it, have as many descriptors as a large run needs.
-
-    The usual limit of 1,024 is for programs that can't deal with more, and is reached with some 500 servers.
-    """
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = MOST_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, MOST_DESCRIPTORS)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-
-
-_inherited: tuple[int, ...] = ()
-
-
-def inherit(*descriptors: int) -> None:
-    """Have all processes that are forked from here on keep these descriptors, and what these processes fork."""
-    global _inherited
-    _inherited = descriptors
-
-
-def fork(
-    title: str,
-    keep: Iterable[int],
-    main: Callable[[], object],
-    failed: Callable[[BaseException], object],
-    leads: bool = False,
-) -> int:
-    """Fork a process that runs *main* and then ends; returns its id. Raises OSError if no more processes are allowed.
-
-    If the process can't begin, or *main* raises, it calls *failed* with the error, so that somebody is told, and ends.
-
-    *leads*: the process leads a session of its own, and ignores signals that reached its parent's group before that.
-    ps shows it as *title*; it holds the descriptors *keep*, those to `inherit`, and no others. Its standard streams are
-    /dev/null, since everything that it has to say travels by RPyC. (DAADKVS_DEBUG, for work on Daadkvs itself, leaves
-    it the standard error.)
-    """
-    blocked = signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
-    child = -1  # as long as there is none
-    try:
-        child = os.fork()
-    finally:
-        if child:
-            signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
-    if child:
-        return child
-    status = 1
-    try:
-        _forget_parent(title, keep, leads)
-        main()
-        status = 0
-    except (KeyboardInterrupt, SystemExit):
-        pass
-    except BaseException as error:
-        if "DAADKVS_DEBUG" in os.environ:
-            sys.excepthook(*sys.exc_info())
-        failed(error)
-    finally:
-        os._exit(status)
-
-
-def fork_listening(
-    title: str, address: str, keep: Iterable[int], main: Callable[[transport.Listener], object]
-) -> tuple[int, str] | str:
-    """Fork a process that runs *main* with a listener at *address*.
-
-    Returns its id and where it listens, or the reason why it could not be started.
-
-    If the process fails before it has accepted a connection, it tells whoever connects why.
-    """
-    listener = None
-    try:
-        listener = made = transport.listen(address)
-        pid = fork(
-            title,
-            (made.fileno(), *keep),
-            lambda: main(made),
-            lambda error: transport.turn_away(made, error),
-        )
-        return pid, made.address
-    except (OSError, MemoryError) as error:
-        if listener is not None:
-            transport.discard(address)
-        return f"no process can be started: {transport.why(error)}"
-    finally:
-        if listener is not None:
-            listener.close()
-
-
-def _forget_parent(title: str, keep: Iterable[int], leads: bool) -> None:
-    transport.interrupt_by(None)
-    if leads:
-        os.setsid()
-        for signum in ENDING:
-            signal.signal(signum, signal.SIG_IGN)  # which forgets those that came before
-    for signum in ENDING:
-        signal.signal(signum, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_SETMASK, ())
-    null = os.open(os.devnull, os.O_RDWR)
-    for standard in (0, 1) if "DAADKVS_DEBUG" in os.environ else (0, 1, 2):
-        os.dup2(null, standard)
-    for descriptor in set(map(int, os.listdir("/dev/fd"))) - {0, 1, 2, *keep, *_inherited}:
-        try:
-            os.close(descriptor)
-        except OSError:
-            pass  # it was that of the listing
-    if sys.platform != "darwin":  # where a forked process must not do this
-        setproctitle(title)
-
-
-# -- the spawner -------------------------------------------------------------------------------------------
-
-LOOKED_AT = 16
-"""How many of the processes that were started are looked at when another one is."""
+REAP_LIMIT = 16
+"""How many children are checked for having exited at each start."""
 
 Role = Callable[[transport.Listener, int, str], object]
-"""The main function of a forked process: of (listener, id, run directory)."""
+"""The main function of a forked process. It takes a listener, its id and the run directory."""
 
 Roles = Mapping[str, Role]
 """By name: "watchdog" and "client"."""
 
 
 class SpawnerService(transport.Service):
-    """What the master asks the spawner for."""
+    """The calls that the master makes to the fork server."""
 
-    def __init__(self, roles: Roles, run_directory: str, place: str = "") -> None:
-        """*place*: where processes listen, as `transport.new_address` takes it (default: the run directory)."""
+    def __init__(self, roles: Roles, run_directory: str, listen_at: str = "") -> None:
+        """Serve *roles*. Children listen in the run directory, or at *listen_at* (see `transport.new_address`)."""
         self._roles = roles
         self._run_directory = run_directory
-        self._place = place or run_directory
+        self._listen_at = listen_at or run_directory
         self._children: dict[str, tuple[int, str]] = {}
-        """By the name of each child: its process id, and its address."""
+        """The process id and address of each child, by name."""
 
-    def exposed_start(self, role: Literal["watchdog", "client"], ident: int, name: str) -> tuple[int, str] | str:
-        """Start the "watchdog" of a server or a "client". No other process of the run has the same *name*.
-
-        Returns its process id and its address, or the reason why it could not be started.
-        """
+    def exposed_start(self, role: Literal["watchdog", "client"], node_id: int, name: str) -> tuple[int, str] | str:
+        """Start a process under a *name* unique in the run. Return its id and address, or an error message."""
         self._reap()
-        title = f"daadkvs {role} {ident} ({self._run_directory})"
+        title = f"daadkvs {role} {node_id} ({self._run_directory})"
         started = fork_listening(
             title,
-            transport.new_address(self._place, name),
+            transport.new_address(self._listen_at, name),
             (),
-            lambda listener: self._roles[role](listener, ident, self._run_directory),
+            lambda listener: self._roles[role](listener, node_id, self._run_directory),
         )
         if not isinstance(started, str):
             self._children[name] = started
         return started
 
     def exposed_abandon(self, name: str) -> None:
-        """Kill the process with this name, if there is one: the master gave up waiting for it, and never uses it."""
+        """Kill the named process, if it exists, because the master has stopped waiting for it."""
         if name in self._children:
             pid, address = self._children.pop(name)
             os.kill(pid, signal.SIGKILL)
@@ -217,17 +84,15 @@ class SpawnerService(transport.Service):
             transport.discard(address)
 
     def _reap(self) -> None:
-        """Reap processes that the master has killed, so that none of them stays listed for the rest of the run.
+        """Reap killed children. Each call checks only a few, in rotation, so that a start takes constant time."""
+        for name in [*islice(self._children, REAP_LIMIT)]:
+            pid, address = self._children.pop(name)
+            exited, _ = os.waitpid(pid, os.WNOHANG)
+            if not exited:
+                self._children[name] = pid, address  # to the back of the queue
 
-        Each start looks at a few, in turn, so that it takes no longer where there are many.
-        """
-        for name in [*islice(self._children, LOOKED_AT)]:
-            child = self._children.pop(name)
-            if not os.waitpid(child[0], os.WNOHANG)[0]:
-                self._children[name] = child  # behind all others
-
-    def see_off(self, remove_folders: Callable[[], None]) -> NoReturn:
-        """Wait until all children have ended, `END_TIMEOUT_SECONDS` at most, and remove the run's folders."""
+    def shut_down(self, remove_folders: Callable[[], None]) -> NoReturn:
+        """Wait up to `END_TIMEOUT_SECONDS` for the children, remove the run's directories, and kill the group."""
 
         def finish(*_: object) -> NoReturn:
             remove_folders()
@@ -258,7 +123,7 @@ def _main(
             poller.poll()
             on_readable()
     except EOFError:
-        service.see_off(remove_folders)
+        service.shut_down(remove_folders)
     except Exception as error:  # tell the master first
         transport.farewell(sock, error)
         raise
@@ -270,43 +135,42 @@ def _main(
 
 
 def start(
-    remote: transport.Remote, starter: str, role: str, ident: int, name: str, advice: str = ""
+    remote: transport.Remote, service_name: str, role: str, node_id: int, name: str, advice: str = ""
 ) -> tuple[int, str]:
-    """Have a `SpawnerService` start the "watchdog" of a server or a "client"; returns its process id and address.
+    """Ask a `SpawnerService` to start a watchdog or client, and return its process id and address.
 
-    No other process of the run has the same *name*. *starter*: what the service is called in errors; *advice*: what to
-    do where it is gone. Raises Failure, Interrupted. After either, no process remains: if it is started later, it is
-    killed at once.
+    *name* must be unique in the run. Errors mention *service_name*, and add *advice* if the service has failed. Raises
+    CallError or CallInterruptedError; a process that still starts after that is killed at once.
     """
     try:
-        started = remote.call("start", role, ident, name)
+        started = remote.call("start", role, node_id, name)
     except (transport.CallInterruptedError, transport.UnresponsiveError) as error:
         try:
             remote.tell("abandon", name)
         except transport.CallError:
-            pass  # who should start it is gone, and every process with it
+            pass  # the service is gone, and so are its children
         if isinstance(error, transport.UnresponsiveError):
-            raise transport.CallError(f"{starter} does not answer") from error
+            raise transport.CallError(f"{service_name} does not answer") from error
         raise
     except transport.RemoteError as error:
-        raise transport.CallError(f"{starter} has failed: {error}{advice}") from error
+        raise transport.CallError(f"{service_name} has failed: {error}{advice}") from error
     except transport.ResourceLimitError:
         raise
     except transport.CallError as failure:
-        raise transport.CallError(f"{starter} is gone{advice}") from failure
+        raise transport.CallError(f"{service_name} is gone{advice}") from failure
     if isinstance(started, str):
         raise transport.ResourceLimitError(started)
     pid, address = started
     return pid, address
 
 
-def kill_in_session(leader: int, pid: int, patience: float) -> bool:
-    """Kill a process, if the process *leader* leads its session; returns whether it was gone within *patience* s."""
-    return process_table.kill(pid, patience, lambda pid: os.getsid(pid) == leader)
+def kill_in_session(leader: int, pid: int, timeout: float) -> bool:
+    """Kill a process if it is in the session of *leader*. Return whether it is gone within *timeout* seconds."""
+    return process_table.kill(pid, timeout, lambda pid: os.getsid(pid) == leader)
 
 
 class Spawner:
-    """The master's end."""
+    """The master's handle on the fork server."""
 
     def __init__(
         self,
@@ -315,76 +179,69 @@ class Spawner:
         remove_folders: Callable[[], None],
         timeout: float,
     ) -> None:
-        """Fork the spawner. To be called while the process has one thread and little open.
+        """Start the fork server. Call this while the process has one thread and few open files.
 
-        *load_roles* is called in the spawner, and imports what is to be started: the master, which must start fast,
-        doesn't need it. *remove_folders* removes the run's folders at its end; the spawner does so in any case, since
-        the master may be killed. *timeout* of each call, in seconds.
+        The fork server calls *load_roles* to import the code that it runs. It also calls *remove_folders* at the end of
+        the run, because the master may have been killed. *timeout* applies to each call, in seconds.
         """
         allow_descriptors()
         ours, theirs = socket.socketpair()
-        self._gone, alive = os.pipe()
-        master_lives, self._lives = os.pipe()
+        self._children_sentinel, children_alive = os.pipe()
+        master_sentinel, self._master_alive = os.pipe()
         master = os.getpid()
 
         def main() -> None:
             os.chdir(run_directory)
-            inherit(alive, master_lives)
-            transport.let_in(master, master_lives)
+            inherit(children_alive, master_sentinel)
+            transport.let_in(master, master_sentinel)
             _main(theirs, load_roles, run_directory, remove_folders)
 
         self.pid = fork(
             f"daadkvs spawner ({run_directory})",
-            (theirs.fileno(), alive, master_lives),
+            (theirs.fileno(), children_alive, master_sentinel),
             main,
             lambda error: transport.farewell(theirs, error),
-            leads=True,
+            new_session=True,
         )
-        """Its process id, and that of the session that it leads."""
+        """The fork server's process id, which is also its session id."""
         theirs.close()
-        os.close(alive)
-        os.close(master_lives)
+        os.close(children_alive)
+        os.close(master_sentinel)
         self._remote = transport.Remote(ours, timeout)
-        self._asked = False
+        self._was_used = False
 
-    def start(self, role: str, ident: int, name: str) -> tuple[int, str]:
-        """As `start`."""
-        self._asked = True
-        return start(self._remote, "the process that starts all others", role, ident, name, "; start Daadkvs anew")
+    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+        """Start a watchdog or client; see the function `start`."""
+        self._was_used = True
+        return start(self._remote, "the process that starts all others", role, node_id, name, "; start Daadkvs anew")
 
-    def kill(self, pid: int, patience: float) -> bool:
-        """Kill a process of this run, whoever started it; returns whether it was gone within *patience* seconds.
+    def kill(self, pid: int, timeout: float) -> bool:
+        """Kill any process of this run, and return whether it is gone within *timeout* seconds.
 
-        This is for when the process that should do it doesn't. No other process has to answer, not even the spawner.
+        This works even if its parent and the fork server are unresponsive.
         """
-        return kill_in_session(self.pid, pid, patience)
+        return kill_in_session(self.pid, pid, timeout)
 
-    def end(self, patience: float) -> None:
-        """Wait until every process that came from here is gone; their connections to the master are closed.
-
-        Kills what is left after *patience* seconds.
-        """
+    def end(self, timeout: float) -> None:
+        """Wait for all processes to exit now that they are disconnected. Kill those left after *timeout* seconds."""
         self._remote.close()
-        os.close(self._lives)
-        if not self._asked:
-            os.kill(self.pid, signal.SIGKILL)  # it has started nothing, and may still import what it would start
+        os.close(self._master_alive)
+        if not self._was_used:
+            os.kill(self.pid, signal.SIGKILL)  # it has no children, and may still be importing
         poller = select.poll()
-        poller.register(self._gone, select.POLLIN)
-        if not Deadline(patience).wait(lambda seconds: poller.poll(seconds * 1000)):
+        poller.register(self._children_sentinel, select.POLLIN)
+        if not Deadline(timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
             try:
                 os.killpg(self.pid, signal.SIGKILL)
             except ProcessLookupError:
                 pass
-            poller.poll(patience * 1000)
+            poller.poll(timeout * 1000)
         os.waitpid(self.pid, 0)
-        os.close(self._gone)
-
-
-# -- what a server is started with -------------------------------------------------------------------------
+        os.close(self._children_sentinel)
 
 
 class Options(NamedTuple):
-    """What a server process is started with."""
+    """The configuration of a server process."""
 
     server: int
     incarnation: int
@@ -395,15 +252,15 @@ class Options(NamedTuple):
     kept: bool
     """Whether the folder outlives the run."""
     batch_limit: int = ANSWER_BYTES
-    """A group whose answers contain more bytes than this is given up. Only tests set a lower limit."""
+    """A batch whose answers exceed this many bytes is aborted. Only tests lower it."""
     shape: tuple[float, float, float] = NO_SHAPE
-    """The delay, jitter and loss of links that get no other shape (`delay_and_loss.Shape`)."""
+    """The default delay, jitter and loss of links (`protocol.shaping.Shape`)."""
     seed: int = 0
-    """What the delays and losses of all links are drawn from."""
+    """The random seed for delays and losses."""
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> Options:
-        """The options in these bytes: a packed map from names to values. Raises ValueError for anything else."""
+        """Decode a msgpack map of all fields. Raises ValueError for anything else."""
         return cls(**validation.unpack(packed, _are_options, "surrogateescape"))
 
 

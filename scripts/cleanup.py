@@ -1,8 +1,7 @@
-"""Ends every Daadkvs process of this user that was started from this checkout (or installation), even a master that
-hangs, and removes their temporary files. It touches nothing else: neither other runs nor data directories.
+"""Kill this user's Daadkvs processes from this checkout or installation, and remove their temporary files.
 
-    scripts/cleanup.sh             all runs
-    scripts/cleanup.sh --orphans   only runs whose master is gone
+scripts/cleanup.sh             all runs
+scripts/cleanup.sh --orphans   only runs whose master is gone
 """
 
 from __future__ import annotations
@@ -24,23 +23,19 @@ from scripts.shared import parser_of
 from scripts.subcommands import PROGRAMS
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Clean up; returns the exit status: 1 if something could not be ended or removed.
-
-    *program*: how this was called as a subcommand of `daadkvs`, whose file is then that of this process.
-    """
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Clean up, and return the exit status: 1 if anything remains. *program* is the name to show in the help."""
     parser = parser_of(
         program,
-        "Ends every Daadkvs process of this user that was started from here, even a master that hangs, and removes "
-        "their temporary files. It touches nothing else: neither runs of other checkouts and installations nor data "
-        "directories.",
+        "Kill all of your Daadkvs processes that were started from this checkout or installation, including hung "
+        "masters, and remove their temporary files. Other installations and data directories are not affected.",
         "daadkvs cleanup",
-        more="With an engine, the processes on other hosts end by themselves when their master has ended. A host that "
-        "can't be reached is named, since nobody can tell what is left there.",
+        more="With --hosts or --engine, remote processes exit by themselves once their master is gone. Unreachable "
+        "hosts are reported, because their state is unknown.",
     )
-    parser.add_argument("--orphans", action="store_true", help="only end runs whose master is gone")
-    options = parser.parse_args(words)
-    commands = [str(ROOT / "scripts" / "subcommands.py"), *(sys.argv[:1] if program else [])]
+    parser.add_argument("--orphans", action="store_true", help="only clean up runs whose master is gone")
+    options = parser.parse_args(argv)
+    commands = [str(ROOT / "scripts" / "subcommands.py")]
     cleanup = Cleanup(options.orphans, commands, PROGRAMS.keys() - {"run"})
     cleanup.run()
     return 1 if cleanup.failed else 0

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Ends what broken runs of this checkout have left behind: see cleanup.py, which needs nothing but Python itself.
+# Clean up after this checkout's runs. See cleanup.py, which needs no installed packages.
 self=$0
 if [ -L "$self" ]; then self=$(readlink -f -- "$self"); fi
 case $self in

@@ -474,8 +474,8 @@ def test_only_its_own_stores_go_with_a_run(checkout: Path, started: list[Run], s
 @pytest.mark.parametrize("by", ["a link", "another folder"])
 def test_a_folder_that_is_exchanged_meanwhile_stays(shared: Path, monkeypatch: pytest.MonkeyPatch, by: str) -> None:
     """In a folder without the sticky bit, another user may rename its content at any moment."""
-    monkeypatch.setattr(rooms, "places", lambda: [str(shared)])
-    monkeypatch.setattr(rooms, "_stem", lambda: "daadkvs-0-0123456789-")
+    monkeypatch.setattr(rooms, "search_paths", lambda: [str(shared)])
+    monkeypatch.setattr(rooms, "_name_prefix", lambda: "daadkvs-0-0123456789-")
     path, precious, aside = shared / "daadkvs-0-0123456789-abcdefgh", shared / "precious", shared / "aside"
     for folder in (path, precious):
         folder.mkdir(mode=0o700)
@@ -519,6 +519,5 @@ def test_a_wrong_option_is_refused(checkout: Path, options: list[str]) -> None:
 
 def test_the_help_is_complete(checkout: Path) -> None:
     shown = cleanup(checkout, "--help")
-    assert "Ends every Daadkvs process" in shown
     assert "--orphans" in shown
     assert "  ./daadkvs cleanup\n" in shown

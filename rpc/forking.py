@@ -1,0 +1,124 @@
+"""Forking a process that keeps nothing of its parent's except the descriptors that it is given.
+
+While a child held a copy of its parent's socket, nobody would see that connection close.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import sys
+from collections.abc import Callable, Iterable
+
+from rpc import transport
+
+if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
+    from setproctitle import setproctitle
+
+MAX_DESCRIPTORS = 10_240 if sys.platform == "darwin" else 65_536
+"""The highest descriptor limit that a run requests."""
+
+TERMINAL_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
+"""The signals that a terminal sends to every process started from it."""
+
+
+def allow_descriptors() -> None:
+    """Raise the descriptor limit for this process and its children. The usual 1,024 allows about 500 servers."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = MAX_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, MAX_DESCRIPTORS)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+_inherited: tuple[int, ...] = ()
+
+
+def inherit(*descriptors: int) -> None:
+    """Keep these descriptors open in all descendants that are forked from now on."""
+    global _inherited
+    _inherited = descriptors
+
+
+def fork(
+    title: str,
+    keep: Iterable[int],
+    main: Callable[[], object],
+    on_error: Callable[[BaseException], object],
+    new_session: bool = False,
+) -> int:
+    """Fork a process that runs *main* and exits, and return its id. Raises OSError.
+
+    `ps` shows the child as *title*. It keeps only the descriptors in *keep* and those given to `inherit`. Its standard
+    streams are /dev/null, except for stderr if DAADKVS_DEBUG is set, so it reports an exception by calling *on_error*.
+    With *new_session*, it leads its own session, and discards signals that reached its parent's group before that.
+    """
+    blocked = signal.pthread_sigmask(signal.SIG_BLOCK, TERMINAL_SIGNALS)
+    child = -1  # stays -1 if the fork fails
+    try:
+        child = os.fork()
+    finally:
+        if child:
+            signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
+    if child:
+        return child
+    status = 1
+    try:
+        _detach(title, keep, new_session)
+        main()
+        status = 0
+    except (KeyboardInterrupt, SystemExit):
+        pass
+    except BaseException as error:
+        if "DAADKVS_DEBUG" in os.environ:
+            sys.excepthook(*sys.exc_info())
+        on_error(error)
+    finally:
+        os._exit(status)
+
+
+def fork_listening(
+    title: str, address: str, keep: Iterable[int], main: Callable[[transport.Listener], object]
+) -> tuple[int, str] | str:
+    """Fork a process that runs *main* with a listener. Return its id and address, or an error message.
+
+    If the child fails before accepting a connection, it sends the reason to its first caller.
+    """
+    listener = None
+    try:
+        listener = bound = transport.listen(address)
+        pid = fork(
+            title,
+            (bound.fileno(), *keep),
+            lambda: main(bound),
+            lambda error: transport.refuse_first_caller(bound, error),
+        )
+        return pid, bound.address
+    except (OSError, MemoryError) as error:
+        if listener is not None:
+            transport.discard(address)
+        return f"no process can be started: {transport.why(error)}"
+    finally:
+        if listener is not None:
+            listener.close()
+
+
+def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:
+    transport.interrupt_by(None)
+    if new_session:
+        os.setsid()
+        for signum in TERMINAL_SIGNALS:
+            signal.signal(signum, signal.SIG_IGN)  # discards pending signals
+    for signum in TERMINAL_SIGNALS:
+        signal.signal(signum, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    null = os.open(os.devnull, os.O_RDWR)
+    for standard in (0, 1) if "DAADKVS_DEBUG" in os.environ else (0, 1, 2):
+        os.dup2(null, standard)
+    for descriptor in set(map(int, os.listdir("/dev/fd"))) - {0, 1, 2, *keep, *_inherited}:
+        try:
+            os.close(descriptor)
+        except OSError:
+            pass  # the descriptor that listdir used
+    if sys.platform != "darwin":
+        setproctitle(title)
