@@ -1,4 +1,4 @@
-"""scripts/cleanup.sh: ends what was started from its own checkout, and touches nothing else."""
+"""scripts/cleanup.sh removes the runs of its own checkout, and nothing else."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 from support.sources import copy_sources
 
-from control import run_directory as rooms
+from control import run_directory as run_directories
 from control.cleanup import Cleanup, _runs
-from rpc import process_table as system
+from rpc import process_table
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, processes, run_directory, state, wait_until
 
 pytestmark = pytest.mark.long
@@ -26,11 +26,11 @@ NOBODY = 65534
 needs_other_user = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
 
 
-class Run:
-    """A master of a checkout, with a server and a client, which does not end by itself."""
+class IdleRun:
+    """A master with one server and one client, which waits for more input."""
 
     def __init__(self, checkout: Path, environment: dict[str, str] | None = None, *, alone: bool = False) -> None:
-        """*environment* is added to this process's own, unless it stands *alone*."""
+        """Start the run. *environment* extends ours, or with *alone* replaces it."""
         self.process = subprocess.Popen(
             [sys.executable, checkout / "master.py"],
             stdin=subprocess.PIPE,
@@ -50,12 +50,12 @@ class Run:
     def is_gone(self) -> bool:
         return all(state(pid) in "xZ" for pid in self.pids.values()) and not self.directory.exists()
 
-    def is_well(self) -> bool:
+    def is_healthy(self) -> bool:
         return self.process.poll() is None and all(state(pid) not in "xZ" for pid in self.pids.values())
 
     @property
     def stem(self) -> str:
-        """How the names of this checkout's run directories begin."""
+        """The name prefix of this checkout's run directories."""
         return self.directory.name.rpartition("-")[0] + "-"
 
     def end(self) -> None:
@@ -70,7 +70,7 @@ class Run:
 
 
 def members(directory: Path) -> dict[str, int]:
-    """The processes of a run, recognized by their current folder, which is the run directory."""
+    """Find the processes of a run by their working directory."""
     found = {}
     for entry in Path("/proc").iterdir():
         try:
@@ -83,7 +83,7 @@ def members(directory: Path) -> dict[str, int]:
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """A copy of the sources: another checkout."""
+    """Copy the sources to make a second checkout."""
     copy = tmp_path / "a checkout"
     copy.mkdir()
     copy_sources(copy)
@@ -91,14 +91,14 @@ def checkout(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def started() -> Iterator[list[Run]]:
-    runs: list[Run] = []
+def started() -> Iterator[list[IdleRun]]:
+    runs: list[IdleRun] = []
     yield runs
     for run in runs:
         run.end()
 
 
-def orphan(run: Run) -> None:
+def orphan(run: IdleRun) -> None:
     """Kill the master after freezing the other processes, the spawner first, so that these remain."""
     for name in sorted(run.pids, key=lambda name: name != "spawner"):
         os.kill(run.pids[name], signal.SIGSTOP)
@@ -121,24 +121,24 @@ def cleanup(checkout: Path, *options: str, cwd: Path | None = None, environment:
     return done.stdout
 
 
-def test_cleanup_ends_hung_masters_and_orphans_of_its_checkout_alone(checkout: Path, started: list[Run]) -> None:
+def test_only_own_checkout_is_cleaned(checkout: Path, started: list[IdleRun]) -> None:
     with MasterProcess() as other_checkout:
         other_checkout.do("joinServer 0\njoinClient 5 0\nput 5 key value")
         for _ in range(2):
-            started.append(Run(checkout))
+            started.append(IdleRun(checkout))
         hung, orphaned = started
         os.kill(hung.process.pid, signal.SIGSTOP)
         orphan(orphaned)
-        said = cleanup(checkout)
-        assert f"ended master {hung.process.pid}" in said
+        reported = cleanup(checkout)
+        assert f"ended master {hung.process.pid}" in reported
         wait_until(lambda: hung.is_gone() and orphaned.is_gone(), "the end of both runs")
         assert hung.process.wait() == -signal.SIGKILL
         assert other_checkout.do("get 5 key").lines == ["key:value"]
         assert cleanup(checkout) == ""
 
 
-def test_masters_without_a_run_are_ended_and_other_processes_are_not(checkout: Path, tmp_path: Path) -> None:
-    """One waits for a script that nobody writes. Others only have the file in their command lines."""
+def test_master_without_run_directory(checkout: Path, tmp_path: Path) -> None:
+    """The master is blocked on opening its script. The bystanders merely have master.py in their arguments."""
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     with (
@@ -154,9 +154,7 @@ def test_masters_without_a_run_are_ended_and_other_processes_are_not(checkout: P
         reader.kill()
 
 
-def test_masters_that_daadkvs_has_started_are_ended_and_its_other_programs_are_not(
-    checkout: Path, tmp_path: Path
-) -> None:
+def test_other_subcommands_survive(checkout: Path, tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     command = [sys.executable, str(checkout / "scripts" / "subcommands.py")]
@@ -173,20 +171,20 @@ def test_masters_that_daadkvs_has_started_are_ended_and_its_other_programs_are_n
         assert tool.poll() is None
 
 
-def test_orphans_only(checkout: Path, started: list[Run]) -> None:
+def test_orphans_only(checkout: Path, started: list[IdleRun]) -> None:
     for _ in range(2):
-        started.append(Run(checkout))
-    well, orphaned = started
+        started.append(IdleRun(checkout))
+    healthy, orphaned = started
     orphan(orphaned)
     cleanup(checkout, "--orphans")
     wait_until(orphaned.is_gone, "the end of the orphans")
-    assert well.is_well()
+    assert healthy.is_healthy()
 
 
-def test_stores_in_another_temporary_folder_are_removed(checkout: Path, started: list[Run], tmp_path: Path) -> None:
+def test_stores_in_tmpdir_are_removed(checkout: Path, started: list[IdleRun], tmp_path: Path) -> None:
     folder = tmp_path / "temporary files"
     folder.mkdir()
-    started.append(Run(checkout, {"TMPDIR": str(folder)}))
+    started.append(IdleRun(checkout, {"TMPDIR": str(folder)}))
     assert list(folder.iterdir())
     orphan(started[0])
     cleanup(checkout)
@@ -198,9 +196,9 @@ def test_stores_in_another_temporary_folder_are_removed(checkout: Path, started:
 
 
 @pytest.mark.parametrize("options", [[], ["--orphans"]], ids=str)
-def test_orphans_without_titles_are_ended(checkout: Path, started: list[Run], options: list[str]) -> None:
-    """With an empty environment there is no room for a title."""
-    started.append(Run(checkout, alone=True))
+def test_orphans_without_titles(checkout: Path, started: list[IdleRun], options: list[str]) -> None:
+    """An empty environment leaves no space for a process title."""
+    started.append(IdleRun(checkout, alone=True))
     assert not processes(started[0].directory)
     orphan(started[0])
     cleanup(checkout, *options)
@@ -208,37 +206,37 @@ def test_orphans_without_titles_are_ended(checkout: Path, started: list[Run], op
 
 
 @pytest.mark.parametrize("options", [[], ["--orphans"]], ids=str)
-def test_orphans_whose_directory_was_removed_are_ended(checkout: Path, started: list[Run], options: list[str]) -> None:
+def test_orphans_with_deleted_directory(checkout: Path, started: list[IdleRun], options: list[str]) -> None:
     for _ in range(2):
-        started.append(Run(checkout))
-    well, orphaned = started
+        started.append(IdleRun(checkout))
+    healthy, orphaned = started
     orphan(orphaned)
     for run in started:
         shutil.rmtree(run.directory)
     cleanup(checkout, *options)
     wait_until(orphaned.is_gone, "the end of the orphans")
     if options:
-        assert well.is_well()
+        assert healthy.is_healthy()
     else:
-        wait_until(well.is_gone, "the end of the other run")
+        wait_until(healthy.is_gone, "the end of the other run")
 
 
-def test_a_run_without_its_owner_file_lives_as_long_as_its_master(checkout: Path, started: list[Run]) -> None:
+def test_missing_owner_file(checkout: Path, started: list[IdleRun]) -> None:
     """A service may remove old files from /tmp."""
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     (run,) = started
     (run.directory / "owner").unlink()
     os.utime(run.directory, (0, 0))
     assert cleanup(checkout, "--orphans") == ""
-    assert run.is_well()
+    assert run.is_healthy()
     orphan(run)
     assert cleanup(checkout, "--orphans").endswith(f"removed {run.directory}\n")
     assert run.is_gone()
 
 
-def test_an_old_owner_file_does_not_lead_to_newer_processes(checkout: Path, started: list[Run]) -> None:
-    """The ids of processes and sessions are used again, and the directory may be the current folder of others."""
-    started.append(Run(checkout))
+def test_stale_owner_file(checkout: Path, started: list[IdleRun]) -> None:
+    """Process and session ids get reused, and a bystander may have the run directory as its working directory."""
+    started.append(IdleRun(checkout))
     stem, directory = started[0].stem, started[0].directory
     orphan(started[0])
     old = Path(tempfile.mkdtemp(prefix=stem, dir="/tmp"))
@@ -248,8 +246,8 @@ def test_an_old_owner_file_does_not_lead_to_newer_processes(checkout: Path, star
     ):
         (old / "owner").write_text(f"master {other.pid} 1\nspawner {other.pid} 1\n")
         try:
-            said = cleanup(checkout)
-            assert f"removed {old}\n" in said and f"removed {directory}\n" in said
+            reported = cleanup(checkout)
+            assert f"removed {old}\n" in reported and f"removed {directory}\n" in reported
             assert not old.exists() and started[0].is_gone()
             assert other.poll() is None and visitor.poll() is None
         finally:
@@ -257,11 +255,9 @@ def test_an_old_owner_file_does_not_lead_to_newer_processes(checkout: Path, star
             visitor.kill()
 
 
-def test_runs_are_found_without_proc(
-    checkout: Path, started: list[Run], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """`ps` tells less than /proc: not in which folder a process is."""
-    monkeypatch.setattr(system, "HAS_PROC", False)
+def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`ps` doesn't show working directories."""
+    monkeypatch.setattr(process_table, "HAS_PROC", False)
     with (checkout / "rpc" / "process_table.py").open("a") as file:
         file.write("\nHAS_PROC = False\n")
     plain = tmp_path / "checkout"
@@ -269,23 +265,23 @@ def test_runs_are_found_without_proc(
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     for _ in range(3):
-        started.append(Run(plain))
-    well, hung, orphaned = started
+        started.append(IdleRun(plain))
+    healthy, hung, orphaned = started
     orphan(orphaned)
     cleanup(plain, "--orphans")
-    assert orphaned.is_gone() and well.is_well() and hung.is_well()
+    assert orphaned.is_gone() and healthy.is_healthy() and hung.is_healthy()
     os.kill(hung.process.pid, signal.SIGSTOP)
     with (
         subprocess.Popen([sys.executable, plain / "master.py", pipe]) as waiting,
         subprocess.Popen(["tail", "-f", plain / "master.py"], stdout=subprocess.DEVNULL) as other,
     ):
-        masters = {process.pid for process in (well.process, hung.process, waiting)}
-        said = cleanup(plain).splitlines()
-        assert {int(line.split()[-1]) for line in said if line.startswith("ended master ")} == masters
+        masters = {process.pid for process in (healthy.process, hung.process, waiting)}
+        reported = cleanup(plain).splitlines()
+        assert {int(line.split()[-1]) for line in reported if line.startswith("ended master ")} == masters
         assert waiting.wait(60) == -signal.SIGKILL
         assert other.poll() is None
         other.kill()
-    wait_until(lambda: well.is_gone() and hung.is_gone(), "the end of all runs")
+    wait_until(lambda: healthy.is_gone() and hung.is_gone(), "the end of all runs")
 
 
 @pytest.mark.parametrize(
@@ -298,10 +294,8 @@ def test_runs_are_found_without_proc(
     ],
     ids=lambda variables: next(iter(variables)),
 )
-def test_it_needs_nothing_but_python(
-    checkout: Path, started: list[Run], tmp_path: Path, variables: dict[str, str]
-) -> None:
-    """It needs no ps, no coreutils, no working .venv, and does not import modules with the names of Python's."""
+def test_needs_only_python(checkout: Path, started: list[IdleRun], tmp_path: Path, variables: dict[str, str]) -> None:
+    """No ps, coreutils or .venv is needed, and modules that shadow the standard library are ignored."""
     bare = tmp_path / "bare"
     bare.mkdir()
     (bare / "python3").symlink_to(Path(sys.executable).resolve())
@@ -309,25 +303,25 @@ def test_it_needs_nothing_but_python(
         (bare / f"{name}.py").write_text("raise SystemExit('the wrong one')\n")
     (checkout / ".venv" / "bin").mkdir(parents=True)
     (checkout / ".venv" / "bin" / "python").symlink_to("/nonexistent/python")
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     orphan(started[0])
     cleanup(checkout, environment={name: value.format(bare=bare) for name, value in variables.items()})
     assert started[0].is_gone()
 
 
-# -- what others have put there ------------------------------------------------------------------------------------
+# -- other users' files --------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
 def shared() -> Iterator[Path]:
-    """A folder that everybody can write to, like /tmp."""
+    """Create a world-writable directory, like /tmp."""
     folder = Path(tempfile.mkdtemp(prefix="daadkvs-test-", dir="/tmp"))
     folder.chmod(0o1777)
     yield folder
     shutil.rmtree(folder)
 
 
-def given_away(path: Path) -> Path:
+def chown_to_nobody(path: Path) -> Path:
     """Give a file, a link, or a folder with its content to another user."""
     for each in [path, *path.rglob("*")] if path.is_dir() and not path.is_symlink() else [path]:
         os.lchown(each, NOBODY, NOBODY)
@@ -336,7 +330,7 @@ def given_away(path: Path) -> Path:
 
 @contextmanager
 def bystander() -> Iterator[subprocess.Popen[bytes]]:
-    """A process of this user that does not belong to any run."""
+    """Start a process that belongs to no run."""
     with subprocess.Popen(["sleep", "1000"], start_new_session=True) as process:
         try:
             yield process
@@ -344,36 +338,36 @@ def bystander() -> Iterator[subprocess.Popen[bytes]]:
             process.kill()
 
 
-def named(process: subprocess.Popen[bytes]) -> str:
-    """How an owner file names a process."""
-    found = rooms.process(process.pid)
+def identity_of(process: subprocess.Popen[bytes]) -> str:
+    """Format a process as in an `owner` file."""
+    found = run_directories.process(process.pid)
     assert found is not None
     return f"{found.pid} {found.started}"
 
 
-def note(process: subprocess.Popen[bytes], stores: Path) -> str:
-    """A note that names a process as master and as spawner, and a folder as the stores, in every way there has been."""
-    return f'master {named(process)}\nstores {stores}\nstores-in "{stores.parent}"\nspawner {named(process)}\n'
+def owner_text(process: subprocess.Popen[bytes], stores: Path) -> str:
+    """Return an `owner` file that names this process and these stores, in both the old and current formats."""
+    return (
+        f'master {identity_of(process)}\nstores {stores}\nstores-in "{stores.parent}"\nspawner {identity_of(process)}\n'
+    )
 
 
 @needs_other_user
 @pytest.mark.parametrize("mode", [0o700, 0o755, 0o777], ids=oct)
-def test_folders_that_another_user_has_made_do_no_harm(
-    checkout: Path, started: list[Run], shared: Path, mode: int
-) -> None:
+def test_foreign_directories_are_ignored(checkout: Path, started: list[IdleRun], shared: Path, mode: int) -> None:
     """They name a process as the master, or a live run as their stores."""
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     (run,) = started
     folder = shared / f"{run.stem}abcdefgh"
     folder.mkdir()
     folder.chmod(mode)
     there = {"TMPDIR": str(shared)}
     with bystander() as process:
-        text = note(process, run.directory)
-        (folder / "owner").write_text(text.replace(named(process), f"{process.pid} 1"))
-        given_away(folder)
+        text = owner_text(process, run.directory)
+        (folder / "owner").write_text(text.replace(identity_of(process), f"{process.pid} 1"))
+        chown_to_nobody(folder)
         assert cleanup(checkout, "--orphans", environment=there) == ""
-        assert run.is_well()
+        assert run.is_healthy()
         (folder / "owner").write_text(text)
         assert f"removed {folder}" not in cleanup(checkout, environment=there)
         assert process.poll() is None
@@ -383,16 +377,16 @@ def test_folders_that_another_user_has_made_do_no_harm(
 
 @needs_other_user
 @pytest.mark.parametrize("kind", ["a pipe", "a link", "a file"])
-def test_an_owner_file_that_another_user_has_made_is_ignored(
-    checkout: Path, started: list[Run], shared: Path, tmp_path: Path, kind: str
+def test_foreign_owner_file_is_ignored(
+    checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, kind: str
 ) -> None:
     """This holds even in a folder of this user, which may have been open to others before."""
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     (run,) = started
     folder = shared / f"{run.stem}abcdefgh"
     folder.mkdir(mode=0o700)
     with bystander() as process:
-        text = note(process, run.directory)
+        text = owner_text(process, run.directory)
         if kind == "a pipe":
             os.mkfifo(folder / "owner")
         elif kind == "a link":
@@ -400,19 +394,19 @@ def test_an_owner_file_that_another_user_has_made_is_ignored(
             (folder / "owner").symlink_to(tmp_path / "note")
         else:
             (folder / "owner").write_text(text)
-        given_away(folder / "owner")
+        chown_to_nobody(folder / "owner")
         os.utime(folder, (0, 0))
         assert cleanup(checkout, "--orphans", environment={"TMPDIR": str(shared)}) == f"removed {folder}\n"
-        assert process.poll() is None and run.is_well()
+        assert process.poll() is None and run.is_healthy()
         assert not (tmp_path / "note").exists() or (tmp_path / "note").read_text() == text
 
 
 @pytest.mark.parametrize("separator", ["\n", "\n/", "\r\n", " ", "\t"], ids=repr)
-def test_names_with_line_ends_are_not_taken_for_other_folders(
-    checkout: Path, started: list[Run], shared: Path, tmp_path: Path, separator: str
+def test_whitespace_in_names(
+    checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, separator: str
 ) -> None:
     """The second line of such a name must not be taken for a folder of its own."""
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     precious = tmp_path / "precious"
     precious.mkdir(mode=0o700)
     (precious / "file").touch()
@@ -424,15 +418,15 @@ def test_names_with_line_ends_are_not_taken_for_other_folders(
 
 
 @pytest.mark.parametrize("kind", ["open to others", "open to a group", "a link", "a file", "a pipe"])
-def test_what_is_no_private_folder_is_left_alone(
-    checkout: Path, started: list[Run], shared: Path, tmp_path: Path, kind: str
+def test_non_private_paths_are_ignored(
+    checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, kind: str
 ) -> None:
-    started.append(Run(checkout))
+    started.append(IdleRun(checkout))
     path = shared / f"{started[0].stem}abcdefgh"
     target = tmp_path / "target"
     target.mkdir(mode=0o700)
     with bystander() as process:
-        (target / "owner").write_text(note(process, tmp_path))
+        (target / "owner").write_text(owner_text(process, tmp_path))
         if kind == "a link":
             path.symlink_to(target)
         elif kind == "a file":
@@ -449,9 +443,9 @@ def test_what_is_no_private_folder_is_left_alone(
 
 
 @pytest.mark.parametrize("kind", ["a link", "another run", "not private", "another name"])
-def test_only_its_own_stores_go_with_a_run(checkout: Path, started: list[Run], shared: Path, kind: str) -> None:
+def test_only_own_stores_are_removed(checkout: Path, started: list[IdleRun], shared: Path, kind: str) -> None:
     """Other users can make or rename folders beside them."""
-    started.append(Run(checkout, {"TMPDIR": str(shared)}))
+    started.append(IdleRun(checkout, {"TMPDIR": str(shared)}))
     (run,) = started
     (stores,) = shared.iterdir()
     assert stores.name.startswith(f"{run.directory.name}-stores-")
@@ -472,10 +466,10 @@ def test_only_its_own_stores_go_with_a_run(checkout: Path, started: list[Run], s
 
 
 @pytest.mark.parametrize("by", ["a link", "another folder"])
-def test_a_folder_that_is_exchanged_meanwhile_stays(shared: Path, monkeypatch: pytest.MonkeyPatch, by: str) -> None:
+def test_swapped_directory_survives(shared: Path, monkeypatch: pytest.MonkeyPatch, by: str) -> None:
     """In a folder without the sticky bit, another user may rename its content at any moment."""
-    monkeypatch.setattr(rooms, "search_paths", lambda: [str(shared)])
-    monkeypatch.setattr(rooms, "_name_prefix", lambda: "daadkvs-0-0123456789-")
+    monkeypatch.setattr(run_directories, "search_paths", lambda: [str(shared)])
+    monkeypatch.setattr(run_directories, "_name_prefix", lambda: "daadkvs-0-0123456789-")
     path, precious, aside = shared / "daadkvs-0-0123456789-abcdefgh", shared / "precious", shared / "aside"
     for folder in (path, precious):
         folder.mkdir(mode=0o700)
@@ -495,8 +489,8 @@ def test_a_folder_that_is_exchanged_meanwhile_stays(shared: Path, monkeypatch: p
 # -- the command line ----------------------------------------------------------------------------------------------
 
 
-def test_it_works_although_nobody_reads_its_output(checkout: Path, started: list[Run]) -> None:
-    started.append(Run(checkout))
+def test_closed_stdout(checkout: Path, started: list[IdleRun]) -> None:
+    started.append(IdleRun(checkout))
     orphan(started[0])
     reader, writer = os.pipe()
     os.close(reader)
@@ -509,7 +503,7 @@ def test_it_works_although_nobody_reads_its_output(checkout: Path, started: list
 
 
 @pytest.mark.parametrize("options", [["--all"], ["--orphans", "--all"]], ids=" ".join)
-def test_a_wrong_option_is_refused(checkout: Path, options: list[str]) -> None:
+def test_unknown_option(checkout: Path, options: list[str]) -> None:
     command = [str(checkout / "scripts" / "cleanup.sh"), *options]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (2, "")
@@ -517,7 +511,7 @@ def test_a_wrong_option_is_refused(checkout: Path, options: list[str]) -> None:
     assert done.stderr.endswith("error: unrecognized arguments: --all\n")
 
 
-def test_the_help_is_complete(checkout: Path) -> None:
+def test_help(checkout: Path) -> None:
     shown = cleanup(checkout, "--help")
     assert "--orphans" in shown
     assert "  ./daadkvs cleanup\n" in shown

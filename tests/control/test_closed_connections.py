@@ -1,4 +1,4 @@
-"""The master's watch over its connections, with real sockets: each end is noticed, whichever side has closed it."""
+"""The supervisor notices a closed connection, whichever side closed it."""
 
 import os
 import socket
@@ -18,34 +18,34 @@ def deaths():
 
 @pytest.fixture
 def supervisor(deaths):
-    with closing(Supervisor(Membership(), 10, lambda ident, _: deaths.append(ident))) as made:
-        yield made
+    with closing(Supervisor(Membership(), 10, lambda node_id, _: deaths.append(node_id))) as instance:
+        yield instance
 
 
-def connected(supervisor, ident):
-    """Both ends of the connection to a client that is watched."""
+def connected(supervisor, node_id):
+    """Return both ends of a watched client connection."""
     ours, theirs = socket.socketpair()
-    client = ClientEntry(ident)
+    client = ClientEntry(node_id)
     client.remote = transport.Remote(ours, 10)
     supervisor.watch(client.remote, client)
     return client.remote, theirs
 
 
-def test_ends_are_told_once_and_by_id(supervisor, deaths):
-    far = {ident: connected(supervisor, ident)[1] for ident in (7, 5, 6)}
-    far[7].close()
-    far[5].close()
-    with far[6]:
-        far[6].send(b"the beginning of an answer")
+def test_deaths_are_reported_once_in_order(supervisor, deaths):
+    peer = {node_id: connected(supervisor, node_id)[1] for node_id in (7, 5, 6)}
+    peer[7].close()
+    peer[5].close()
+    with peer[6]:
+        peer[6].send(b"the beginning of an answer")
         supervisor.notice_deaths()
         supervisor.notice_deaths()
     assert deaths == [5, 7]
 
 
-def test_silence_in_the_middle_of_an_answer_ends_a_connection_and_frees_its_descriptor(supervisor, deaths):
-    remote, far = connected(supervisor, 5)
-    far.send(b"\0")
-    with far, pytest.raises(transport.UnresponsiveError):
+def test_stalled_answer_closes_connection(supervisor, deaths):
+    remote, peer = connected(supervisor, 5)
+    peer.send(b"\0")
+    with peer, pytest.raises(transport.UnresponsiveError):
         remote.call("ping", timeout=0)
     _, other = connected(supervisor, 6)
     with other:
@@ -55,8 +55,8 @@ def test_silence_in_the_middle_of_an_answer_ends_a_connection_and_frees_its_desc
     assert deaths == [5, 6]
 
 
-def test_members_hold_no_descriptor():
-    """Grading makes them for each of its scripts."""
+def test_membership_holds_no_descriptor():
+    """Grading creates one for each script."""
     before = len(os.listdir("/dev/fd"))
     kept = [Membership() for _ in range(100)]
     assert len(os.listdir("/dev/fd")) < before + len(kept)

@@ -1,4 +1,4 @@
-"""The data directory: its lock, the clock's bound, and the search for one in all stores."""
+"""The data directory's lock and clock, and rebuilding the clock from the stores."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
-from support.lives import OPEN, Life, data_file, flip, run_python
+from support.incarnations import OPEN, Incarnation, data_file, flip, run_python
 
 from control.data_directory import CorruptClockError, DataDirectory
 from formats.wal import StorageError
@@ -14,12 +14,12 @@ from model import Model, largest_number_in
 from vector_clock import Replica
 
 
-def test_the_clock_of_a_new_directory_is_zero(tmp_path: Path) -> None:
+def test_new_clock_is_zero(tmp_path: Path) -> None:
     assert DataDirectory(tmp_path / "new" / "data").read_clock() == 0
 
 
 @pytest.mark.parametrize("bound", [0, 1, 1_700_000_000_000_000, 2**60])
-def test_the_clock_is_read_back_as_it_was_written(tmp_path: Path, bound: int) -> None:
+def test_clock_round_trip(tmp_path: Path, bound: int) -> None:
     directory = DataDirectory(tmp_path)
     directory.write_clock(5)
     directory.write_clock(bound)
@@ -29,7 +29,7 @@ def test_the_clock_is_read_back_as_it_was_written(tmp_path: Path, bound: int) ->
 
 
 @pytest.mark.parametrize("junk", [b"", b"\n", b"soon", b"12 34", b"1.5", b"\xff\xfe", b"\x00" * 8, "٣".encode()])
-def test_an_invalid_clock_file_is_reported_and_does_not_count_as_zero(tmp_path: Path, junk: bytes) -> None:
+def test_corrupt_clock(tmp_path: Path, junk: bytes) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / "clock").write_bytes(junk)
     with pytest.raises(CorruptClockError, match=r"/clock: not a clock.s bound$"):
@@ -40,45 +40,48 @@ def test_an_invalid_clock_file_is_reported_and_does_not_count_as_zero(tmp_path: 
     assert not directory.set_clock_aside(8)
 
 
-def test_an_impossibly_large_clock_is_invalid(tmp_path: Path) -> None:
+def test_oversized_clock(tmp_path: Path) -> None:
     directory = DataDirectory(tmp_path)
     directory.write_clock((1 << 60) + 1)
     with pytest.raises(CorruptClockError):
         directory.read_clock()
 
 
-def test_a_missing_clock_is_noticed_if_there_are_stores(eager: None, tmp_path: Path) -> None:
+def test_missing_clock(eager: None, tmp_path: Path) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / "server-0").mkdir()
     assert directory.read_clock() == 0
-    Life(tmp_path / "server-0").close()
+    Incarnation(tmp_path / "server-0").close()
     with pytest.raises(CorruptClockError, match="/clock: missing, although there are stores"):
         directory.read_clock()
 
 
-@pytest.mark.parametrize("where", ["a log", "a snapshot", "a damaged log", "a context", "a group", "an incarnation"])
-def test_a_bound_is_found_in_whatever_stands_in_the_stores(eager: None, tmp_path: Path, where: str) -> None:
+@pytest.mark.parametrize("where", ["a log", "a snapshot", "a corrupt log", "a context", "a batch", "an incarnation"])
+def test_bound_is_found_in_stores(eager: None, tmp_path: Path, where: str) -> None:
     far = 1 << 50
-    small, large = Life(tmp_path / "server-0", 5), Life(tmp_path / "server-1", far if where == "an incarnation" else 5)
+    small, large = (
+        Incarnation(tmp_path / "server-0", 5),
+        Incarnation(tmp_path / "server-1", far if where == "an incarnation" else 5),
+    )
     small.put((b"k", b"v"))
-    if where in ("a log", "a snapshot", "a damaged log"):
+    if where in ("a log", "a snapshot", "a corrupt log"):
         peer = Model(Replica(7, 1))
         peer.put(b"far", b"v", far)
-        large.learn(peer)
+        large.pull_from(peer)
     elif where == "a context":
         peer = Model(Replica(7, far))
         peer.put(b"k", b"v", 1)
-        peer.apply([Model(Replica(8, 1)).put(b"k", b"w", 2)])  # of the first, just the context is left
-        large.learn(peer)
-    elif where == "a group":
-        large.put((b"k", b"v"), group=far)
+        peer.apply([Model(Replica(8, 1)).put(b"k", b"w", 2)])  # the first write remains only in the context
+        large.pull_from(peer)
+    elif where == "a batch":
+        large.put((b"k", b"v"), batch=far)
     while where == "a snapshot" and (large.folder / "log.0").exists():
         large.put((b"hot", b"v" * 100))
     end = data_file(large.folder, "log").stat().st_size
     large.put((b"k", b"v"))
     small.close()
     large.close()
-    if where == "a damaged log":
+    if where == "a corrupt log":
         flip(large.folder / "log.0", end + 30)
         (large.folder / "log.0").rename(large.folder / "log.0.damaged-9")
     directory = DataDirectory(tmp_path)
@@ -87,7 +90,7 @@ def test_a_bound_is_found_in_whatever_stands_in_the_stores(eager: None, tmp_path
     assert directory.find_bound(largest_number_in) == (far, [f"{tmp_path}/server-0/log.7"])
 
 
-def test_a_clock_that_cannot_be_read_or_written_is_reported(tmp_path: Path) -> None:
+def test_clock_io_errors(tmp_path: Path) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / "clock").mkdir()
     with pytest.raises(StorageError, match="/clock: Is a directory"):
@@ -96,8 +99,8 @@ def test_a_clock_that_cannot_be_read_or_written_is_reported(tmp_path: Path) -> N
         directory.write_clock(7)
 
 
-def test_the_clock_is_written_in_place_and_needs_no_more_room(tmp_path: Path) -> None:
-    """Therefore a full disk refuses only puts, and gets go on."""
+def test_clock_is_overwritten_in_place(tmp_path: Path) -> None:
+    """This keeps gets working on a full disk."""
     directory = DataDirectory(tmp_path)
     directory.write_clock(7)
     before = (tmp_path / "clock").stat()
@@ -107,7 +110,7 @@ def test_the_clock_is_written_in_place_and_needs_no_more_room(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("name", ["clock", "clock.part"])
-def test_a_disk_without_room_for_the_clock_is_reported_and_no_part_of_it_is_left(tmp_path: Path, name: str) -> None:
+def test_clock_on_full_disk(tmp_path: Path, name: str) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / name).symlink_to("/dev/full")
     with pytest.raises(StorageError, match="/clock: No space left on device"):
@@ -118,6 +121,6 @@ def test_a_disk_without_room_for_the_clock_is_reported_and_no_part_of_it_is_left
     assert directory.read_clock() == 8
 
 
-def test_one_directory_serves_one_master_at_a_time(tmp_path: Path) -> None:
+def test_directory_is_exclusive(tmp_path: Path) -> None:
     holder = DataDirectory(tmp_path)
     assert run_python(OPEN, "master", holder.path) == f"{tmp_path}: in use by another master"

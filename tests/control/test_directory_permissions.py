@@ -17,15 +17,15 @@ SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nkill
 
 
 @pytest.mark.parametrize("umask", [0, 0o777, 0o277])
-def test_with_any_umask_only_the_user_can_enter_a_run(umask: int, tmp_path: Path) -> None:
+def test_private_under_any_umask(umask: int, tmp_path: Path) -> None:
     before = os.umask(umask)
     try:
-        conversation = MasterProcess("--data-dir", str(tmp_path / "a" / "b"))
+        master = MasterProcess("--data-dir", str(tmp_path / "a" / "b"))
     finally:
         os.umask(before)
-    with conversation:
-        assert conversation.do(SCRIPT) == (b"k:v\n", [])
-        directory = run_directory(conversation.process.pid)
+    with master:
+        assert master.do(SCRIPT) == (b"k:v\n", [])
+        directory = run_directory(master.process.pid)
         assert directory is not None
         for folder in (directory, tmp_path / "a"):
             for path in (folder, *folder.rglob("*")):
@@ -35,23 +35,23 @@ def test_with_any_umask_only_the_user_can_enter_a_run(umask: int, tmp_path: Path
         assert directory.stat().st_mode & 0o777 == 0o700
 
 
-def plain(folder: Path) -> Path:
+def private(folder: Path) -> Path:
     folder.mkdir(mode=0o700)
     return folder
 
 
 def open_to_all(folder: Path) -> Path:
-    plain(folder).chmod(0o755)
+    private(folder).chmod(0o755)
     return folder
 
 
 def open_to_its_group(folder: Path) -> Path:
-    plain(folder).chmod(0o710)
+    private(folder).chmod(0o710)
     return folder
 
 
 def link_to(folder: Path) -> Path:
-    plain(folder.with_name("target"))
+    private(folder.with_name("target"))
     folder.symlink_to("target")
     return folder
 
@@ -61,24 +61,24 @@ def file(folder: Path) -> Path:
     return folder
 
 
-def somebody_else_s(folder: Path) -> Path:
-    os.chown(plain(folder), 65534, 65534)
+def foreign(folder: Path) -> Path:
+    os.chown(private(folder), 65534, 65534)
     return folder
 
 
-def test_a_private_folder_is_taken(tmp_path: Path) -> None:
-    os.close(open_private(str(plain(tmp_path / "run"))))
+def test_private_folder_is_accepted(tmp_path: Path) -> None:
+    os.close(open_private(str(private(tmp_path / "run"))))
 
 
-@pytest.mark.parametrize("prepare", [open_to_all, open_to_its_group, link_to, file, somebody_else_s])
-def test_a_folder_that_is_not_private_is_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
-    if prepare is somebody_else_s and os.geteuid() != 0:
+@pytest.mark.parametrize("prepare", [open_to_all, open_to_its_group, link_to, file, foreign])
+def test_other_folders_are_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
+    if prepare is foreign and os.geteuid() != 0:
         pytest.skip("only root can give a folder away")
     with pytest.raises(PermissionError, match="this user alone"):
         open_private(str(prepare(tmp_path / "run")))
 
 
-FOISTED = """
+WITH_FIXED_MKDTEMP = """
 import sys, tempfile
 folder = sys.argv.pop(1)
 sys.path.insert(0, ".")
@@ -89,13 +89,11 @@ sys.exit(master.main())
 
 
 @pytest.mark.parametrize("prepare", [open_to_all, link_to, file])
-def test_a_run_does_not_begin_in_a_folder_that_another_user_has_made(
-    prepare: Callable[[Path], Path], tmp_path: Path
-) -> None:
-    """As where whoever makes temporary folders for Python is not to be trusted."""
+def test_unsafe_run_directory_is_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
+    """The result of mkdtemp is verified, not trusted."""
     folder = prepare(tmp_path / "run")
     done = subprocess.run(
-        [sys.executable, "-c", FOISTED, str(folder)],
+        [sys.executable, "-c", WITH_FIXED_MKDTEMP, str(folder)],
         input=b"joinServer 0\n",
         capture_output=True,
         cwd=ROOT,
@@ -107,15 +105,15 @@ def test_a_run_does_not_begin_in_a_folder_that_another_user_has_made(
 
 
 @pytest.mark.parametrize("where", ["a link", "missing", "a file", "full of odd names"])
-def test_odd_temporary_folders(where: str, tmp_path: Path) -> None:
+def test_unusual_tmpdir(where: str, tmp_path: Path) -> None:
     folder = tmp_path / "ö\n\udcff x"
     if where == "a link":
-        plain(tmp_path / "target")
+        private(tmp_path / "target")
         folder.symlink_to("target")
     elif where == "a file":
         folder.touch()
     elif where == "full of odd names":
-        plain(folder)
+        private(folder)
     result = run(SCRIPT, "--gossip-interval", "0", environment={"TMPDIR": os.fsdecode(bytes(folder))})
     assert result == Result(b"k:v\n", "", 0)
     assert list(tmp_path.rglob("daadkvs*")) == []
@@ -127,8 +125,8 @@ needs_other_user = pytest.mark.skipif(os.geteuid() != 0, reason="only root can m
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
-    """A data directory of another user's, as a shared folder may be."""
-    folder = plain(tmp_path / "data")
+    """Create a data directory that belongs to another user, as a shared one may."""
+    folder = private(tmp_path / "data")
     if os.geteuid() == 0:
         os.chown(folder, NOBODY, NOBODY)
     return folder
@@ -137,7 +135,7 @@ def data(tmp_path: Path) -> Path:
 @needs_other_user
 @pytest.mark.parametrize("name", ["lock", "clock"])
 @pytest.mark.parametrize("text", ["", "12\n", "precious\n"], ids=repr)
-def test_no_link_of_another_user_s_leads_to_a_file_that_is_written(data: Path, name: str, text: str) -> None:
+def test_foreign_link_in_data_directory(data: Path, name: str, text: str) -> None:
     target = data.with_name("target")
     target.write_text(text)
     (data / name).symlink_to(target)
@@ -149,45 +147,45 @@ def test_no_link_of_another_user_s_leads_to_a_file_that_is_written(data: Path, n
 
 @needs_other_user
 @pytest.mark.parametrize("name", ["lock", "log.0", "snapshot.0"])
-def test_nor_in_a_server_s_folder(data: Path, name: str) -> None:
-    folder, target = plain(data / "server-0"), data.with_name("target")
+def test_foreign_link_in_server_folder(data: Path, name: str) -> None:
+    folder, target = private(data / "server-0"), data.with_name("target")
     target.write_text("precious\n")
     (folder / name).symlink_to(target)
     (data / "clock").write_text("1\n")
     for path in (folder, folder / name):
         os.lchown(path, NOBODY, NOBODY)
     result = run("joinServer 0\njoinServer 1\n", "--data-dir", str(data))
-    told = f"server 0 could not be started: {folder / name}: a link that another user has made"
-    assert result == Result(b"", f"error: line 1: joinServer: {told}\n", 1)
+    reported = f"server 0 could not be started: {folder / name}: a link that another user has made"
+    assert result == Result(b"", f"error: line 1: joinServer: {reported}\n", 1)
     assert target.read_text() == "precious\n"
 
 
 @needs_other_user
 @pytest.mark.parametrize("what", ["a link", "a folder"])
-def test_a_server_s_folder_that_somebody_else_has_made_is_refused(data: Path, what: str) -> None:
-    folder, target = data / "server-0", plain(data.with_name("target"))
+def test_foreign_server_folder(data: Path, what: str) -> None:
+    folder, target = data / "server-0", private(data.with_name("target"))
     if what == "a link":
         folder.symlink_to(target)
     else:
-        plain(folder).chmod(0o777)
+        private(folder).chmod(0o777)
     os.lchown(folder, THIRD, THIRD)
     result = run(SCRIPT, "--data-dir", str(data))
-    told = f"server 0 could not be started: {folder}: {what} that another user has made"
-    assert result.stderr.startswith(f"error: line 1: joinServer: {told}\n")
+    reported = f"server 0 could not be started: {folder}: {what} that another user has made"
+    assert result.stderr.startswith(f"error: line 1: joinServer: {reported}\n")
     assert (list(folder.iterdir()), list(target.iterdir()), result.status) == ([], [], 1)
 
 
-def test_links_of_the_user_s_own_are_followed(tmp_path: Path) -> None:
-    """A disk for each server, say."""
-    (tmp_path / "data").symlink_to(plain(tmp_path / "elsewhere"))
+def test_own_links_are_followed(tmp_path: Path) -> None:
+    """A user may link each server's folder to a separate disk."""
+    (tmp_path / "data").symlink_to(private(tmp_path / "elsewhere"))
     (tmp_path / "elsewhere" / "server-0").symlink_to("../disk")
-    plain(tmp_path / "disk")
+    private(tmp_path / "disk")
     assert run(SCRIPT, "--data-dir", str(tmp_path / "data")) == Result(b"k:v\n", "", 0)
     assert (tmp_path / "disk" / "log.0").exists()
 
 
 @pytest.mark.parametrize("name", ["lock", "clock"])
-def test_a_pipe_in_a_data_directory_is_not_waited_for(tmp_path: Path, name: str) -> None:
+def test_fifo_in_data_directory(tmp_path: Path, name: str) -> None:
     os.mkfifo(tmp_path / name)
     result = run(SCRIPT, "--data-dir", str(tmp_path))
     assert result == Result(b"", f"error: {tmp_path / name}: a pipe, not a file\n", 2)

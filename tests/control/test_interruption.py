@@ -1,6 +1,6 @@
-"""Ctrl-C while a command waits for a process that is stopped: the messages are true, and nothing is left half done.
+"""Ctrl-C while a command waits for a stopped process: messages are accurate, and nothing is left half done.
 
-The time-out is a day, so that nothing but Ctrl-C ends a wait.
+The timeout is a day, so that only Ctrl-C ends a wait.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ MAY_BE = "gave up waiting; it may still be carried out"
 GAVE_UP = "gave up waiting"
 
 
-class Run:
+class PromptCluster:
     """Servers 0 and 1, client 5 at 0, client 6 at 1, and a server 2 that was killed."""
 
     def __init__(self, terminal: Terminal) -> None:
@@ -37,7 +37,7 @@ class Run:
         self.directory = terminal.find_run()
 
     def do(self, line: str) -> None:
-        """Carry out a command that prints nothing and succeeds."""
+        """Run a command that succeeds without output."""
         assert self.terminal.do(line) == []
 
     def stop(self, name: str) -> int:
@@ -45,8 +45,8 @@ class Run:
         send_signal(pid, signal.SIGSTOP, name)
         return pid
 
-    def give_up(self, line: str) -> list[str]:
-        """Type a command, and Ctrl-C once it waits; returns what is shown then."""
+    def interrupt(self, line: str) -> list[str]:
+        """Type a command, press Ctrl-C once it blocks, and return the resulting lines."""
         self.terminal.until_prompt()
         count, row = self.terminal.prompts(), self.terminal.screen.cursor.y
         self.terminal.type(f"{line}\r")
@@ -55,20 +55,20 @@ class Run:
         assert self.terminal.prompts() == count, "it has ended by itself"
         self.terminal.type(CTRL_C)
         self.terminal.until_prompt(count + 1)
-        told = [shown.removeprefix("^C") for shown in self.terminal.lines[row + 1 : -1]]
-        return [shown for shown in told if shown]
+        reported = [shown.removeprefix("^C") for shown in self.terminal.lines[row + 1 : -1]]
+        return [shown for shown in reported if shown]
 
-    # -- what there must be afterwards ---------------------------------------------------------------------
+    # -- checks --------------------------------------------------------------------------------------------
 
     def rows(self, kind: str) -> dict[str, list[str]]:
-        """Id -> what `status` shows of each "server" or "client"."""
+        """Return the `status` row of each "server" or "client", by id."""
         lines = [line.split() for line in self.terminal.do("status")]
         heads = [number for number, words in enumerate(lines) if words[:2] == ["client", "state"]]
         shown = lines[: heads[0]] if kind == "server" else lines[heads[0] :]
         return {words[0].lstrip("*"): words[1:] for words in shown if words[1:2] in (["up"], ["killed"], ["died"])}
 
     def pids(self) -> Counter[tuple[str, int]]:
-        """The servers and clients that there are, by name and process; the watchdogs without."""
+        """Count the run's live processes by (name, process id). Watchdogs get the id 0."""
         found: Counter[tuple[str, int]] = Counter()
         for pid, title in titles().items():
             match = re.fullmatch(r"daadkvs ((server|client|watchdog) \d+) \((\S+)\)", title)
@@ -77,38 +77,43 @@ class Run:
         return found
 
     def check_processes(self) -> None:
-        """Those that `status` knows are there, and no others; a server that was killed may have a watchdog."""
+        """Check that exactly the processes in `status` exist. A killed server may keep its watchdog."""
         known: Counter[tuple[str, int]] = Counter()
         spare: Counter[tuple[str, int]] = Counter()
         for kind in ("server", "client"):
-            for ident, row in self.rows(kind).items():
+            for node_id, row in self.rows(kind).items():
                 if row[0] == "up":
-                    known[f"{kind} {ident}", int(row[1])] = 1
+                    known[f"{kind} {node_id}", int(row[1])] = 1
                 if kind == "server":
-                    (known if row[0] == "up" else spare)[f"watchdog {ident}", 0] = 1
+                    (known if row[0] == "up" else spare)[f"watchdog {node_id}", 0] = 1
         wait_until(lambda: self.pids() - spare == known, f"{known} to be all; there is {self.pids()}")
 
     def check_links(self) -> None:
-        """A put reaches those that `status` shows as connected, and no others."""
+        """Check that a put reaches exactly the servers in its partition according to `status`."""
         shown = self.terminal.do("status")
-        running = [ident for ident, row in self.rows("server").items() if row[0] == "up"]
+        running = [node_id for node_id, row in self.rows("server").items() if row[0] == "up"]
         parts = next((line for line in shown if line.startswith("partitions")), None)
         listed = parts.partition(": ")[2].split(" | ") if parts else []
-        of = {ident: next((part for part in listed if ident in _idents(part)), "all") for ident in running}
-        for ident in running:
-            self.do(f"joinClient 10{ident} {ident}")
-            self.do(f"put 10{ident} probe-{ident} x")
+        partition_of = {
+            node_id: next((part for part in listed if node_id in _parse_ids(part)), "all") for node_id in running
+        }
+        for node_id in running:
+            self.do(f"joinClient 10{node_id} {node_id}")
+            self.do(f"put 10{node_id} probe-{node_id} x")
         self.do("stabilize")
-        for ident in running:
-            printed = self.terminal.do(f"printStore {ident}")
+        for node_id in running:
+            printed = self.terminal.do(f"printStore {node_id}")
             probes = {line.partition(":")[0].removeprefix("probe-") for line in printed if line.startswith("probe-")}
-            assert probes == {other for other in running if of[other] == of[ident]}, (ident, shown)
+            assert probes == {other for other in running if partition_of[other] == partition_of[node_id]}, (
+                node_id,
+                shown,
+            )
 
 
-def _idents(part: str) -> set[str]:
-    """Those that a list like `0-2, 5` names."""
+def _parse_ids(part: str) -> set[str]:
+    """Expand a list such as `0-2, 5`."""
     bounds = [span.split("-") for span in part.split(", ")]
-    return {str(ident) for low, *high in bounds for ident in range(int(low), int(high[0] if high else low) + 1)}
+    return {str(node_id) for low, *high in bounds for node_id in range(int(low), int(high[0] if high else low) + 1)}
 
 
 CASES = [
@@ -134,20 +139,20 @@ CASES = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("stopped", "line", "told"), CASES, ids=lambda value: value.replace(" ", "-"))
-def test_an_interrupted_command_is_carried_out_or_undone(tmp_path: Path, stopped: str, line: str, told: str) -> None:
+@pytest.mark.parametrize(("stopped", "line", "reported"), CASES, ids=lambda value: value.replace(" ", "-"))
+def test_interrupted_command_is_atomic(tmp_path: Path, stopped: str, line: str, reported: str) -> None:
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:
-        run = Run(terminal)
+        run = PromptCluster(terminal)
         if line.startswith("createConnection") and "5" not in line:
             run.do("breakConnection 0 1")
         pid = run.stop(stopped)
-        shown = run.give_up(line)
-        if line != "stabilize":  # which probes a silent server after 2 s, and may kill it just then
-            assert shown == [told if told == DONE else f"error: {line.split()[0]}: {told}"]
+        shown = run.interrupt(line)
+        if line != "stabilize":  # it may kill the frozen server after 2 s
+            assert shown == [reported if reported == DONE else f"error: {line.split()[0]}: {reported}"]
         run.check_processes()
         os.kill(pid, signal.SIGCONT)
         run.check_processes()
-        if told == NOT_STARTED.format("server 2") or line == "killServer 1":
+        if reported == NOT_STARTED.format("server 2") or line == "killServer 1":
             run.do("joinServer 2")
             run.do("joinServer 1" if line == "killServer 1" else "joinServer 3")
         if line.startswith("joinClient 7"):
@@ -167,24 +172,24 @@ def test_an_interrupted_command_is_carried_out_or_undone(tmp_path: Path, stopped
         ("server 0", "breakConnection 0 1"),
     ],
 )
-def test_the_run_can_end_after_an_interrupted_command(tmp_path: Path, stopped: str, line: str) -> None:
-    """`Terminal` sees to it that nothing is left, though the process is still stopped."""
+def test_exit_after_interrupted_command(tmp_path: Path, stopped: str, line: str) -> None:
+    """`Terminal` checks that nothing is left, although the process is still stopped."""
     with Terminal(tmp_path, "--timeout", "86400") as terminal:
-        run = Run(terminal)
+        run = PromptCluster(terminal)
         run.stop(stopped)
         for _ in range(2 if stopped == "spawner" else 1):
-            assert len(run.give_up(line)) == 1
+            assert len(run.interrupt(line)) == 1
         assert terminal.end("exit\r") == 1
 
 
-def test_an_interrupted_start_can_be_repeated(tmp_path: Path) -> None:
-    """An answer that arrives late is not taken for the answer to the next call, and its process is not used."""
+def test_interrupted_start_can_be_repeated(tmp_path: Path) -> None:
+    """A late answer isn't mistaken for the next one, and its process isn't used."""
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:
-        run = Run(terminal)
+        run = PromptCluster(terminal)
         pid = run.stop("spawner")
         for _ in range(3):
-            run.give_up("joinClient 7 0")
-            run.give_up("joinServer 3")
+            run.interrupt("joinClient 7 0")
+            run.interrupt("joinServer 3")
         os.kill(pid, signal.SIGCONT)
         run.do("joinClient 7 0")
         run.do("joinServer 3")
@@ -194,11 +199,11 @@ def test_an_interrupted_start_can_be_repeated(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_watchdog_that_was_asked_in_vain_is_replaced(tmp_path: Path) -> None:
+def test_unresponsive_watchdog_is_replaced(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:
-        run = Run(terminal)
+        run = PromptCluster(terminal)
         watchdog = run.stop("watchdog 2")
-        assert run.give_up("joinServer 2") == ["error: joinServer: " + NOT_STARTED.format("server 2")]
+        assert run.interrupt("joinServer 2") == ["error: joinServer: " + NOT_STARTED.format("server 2")]
         wait_until(lambda: state(watchdog) in "Zx", "the watchdog to be gone")
         run.do("joinServer 2")
         run.check_processes()
@@ -207,13 +212,13 @@ def test_a_watchdog_that_was_asked_in_vain_is_replaced(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_server_that_waits_for_its_folder_is_taken_back(tmp_path: Path) -> None:
+def test_interrupt_while_waiting_for_lock(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0", "--data-dir", str(data)) as terminal:
-        run = Run(terminal)
+        run = PromptCluster(terminal)
         with (data / "server-2" / "lock").open("ab") as held:
             fcntl.lockf(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            assert run.give_up("joinServer 2") == ["error: joinServer: " + NOT_STARTED.format("server 2")]
+            assert run.interrupt("joinServer 2") == ["error: joinServer: " + NOT_STARTED.format("server 2")]
             run.check_processes()
         run.do("joinServer 2")
         run.check_processes()

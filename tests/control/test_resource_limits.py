@@ -1,7 +1,7 @@
-"""No room: a run reaches a limit on processes and threads, or on memory, at any point.
+"""Runs that hit a limit on processes, threads, memory or descriptors.
 
-The limit on processes (ulimit -u; a container's pids.max works the same) doesn't hold for root. So where root runs
-these tests, the runs are another user's: one that has no name, and nothing else running.
+The process limit (ulimit -u; a container's pids.max acts alike) doesn't apply to root, so those tests switch to an
+unused user id.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _uids = itertools.count(300_000 + os.getpid() * 50)
 
 
 def another_user() -> tuple[int, tuple[str, ...]]:
-    """An unused user, who may read everything that we may, and the command that becomes this user."""
+    """Return an unused user id, and a command prefix that switches to it but keeps our read access."""
     if os.geteuid() != 0:
         pytest.skip("only root can become another user")
     if shutil.which("setpriv") is None or shutil.which("prlimit") is None:
@@ -42,7 +42,7 @@ def another_user() -> tuple[int, tuple[str, ...]]:
 
 
 def left_by(uid: int) -> list[str]:
-    """Processes and folders of a user."""
+    """List a user's processes and run directories."""
     found = []
     for path in (*Path("/proc").iterdir(), *Path("/tmp").glob("daadkvs-*")):
         try:
@@ -68,91 +68,91 @@ joinServer 1
 get 6 k
 """
 PRINTED = b"k:v\nk:w\nl:v\nk:w\n"
-ID_IS_OUT = r"(server|client) \d is not running|client \d has only server \d, which is not running"
-NO_ROOM = f"({re.escape(NO_THREAD)}|{NO_PROCESS})"
+NOT_RUNNING = r"(server|client) \d is not running|client \d has only server \d, which is not running"
+LIMIT_REACHED = f"({re.escape(NO_THREAD)}|{NO_PROCESS})"
 KNOWN = re.compile(
-    rf"error: line \d+: \w+: ({ID_IS_OUT}|(server|client) \d could not be started: {NO_ROOM}"
-    rf"|server \d: {NO_ROOM}|server \d: no updates can be fetched from server \d: {NO_ROOM})"
+    rf"error: line \d+: \w+: ({NOT_RUNNING}|(server|client) \d could not be started: {LIMIT_REACHED}"
+    rf"|server \d: {LIMIT_REACHED}|server \d: no updates can be fetched from server \d: {LIMIT_REACHED})"
 )
 
 
 @pytest.mark.parametrize(
     "options", [(), ("--no-pipeline", "--fsync", "interval", "--gossip-interval", "0.01")], ids=str
 )
-def test_with_room_for_any_number_of_processes_a_run_ends_and_reports_what_was_lacking(
+def test_every_process_limit(
     options: tuple[str, ...],
 ) -> None:
-    """The limits begin with room for the master alone, and end with room for everything."""
-    met = set()
-    for room in range(1, 60):
+    """The limit rises from one process until the whole script succeeds."""
+    seen = set()
+    for count in range(1, 60):
         uid, become = another_user()
-        result = run(SCRIPT, *options, prefix=(*become, "prlimit", f"--nproc={room}"))
+        result = run(SCRIPT, *options, prefix=(*become, "prlimit", f"--nproc={count}"))
         assert left_by(uid) == []
         if result == Result(PRINTED, "", 0):
             break
-        if room == 1:
+        if count == 1:
             assert result == Result(b"", "error: could not be started: Resource temporarily unavailable\n", 2)
             continue
-        assert [error for error in result.errors if not KNOWN.fullmatch(error)] == [], room
+        assert [error for error in result.errors if not KNOWN.fullmatch(error)] == [], count
         assert result.status == 1
-        met |= {re.sub(r"line \d+|\d", "", error) for error in result.errors}
+        seen |= {re.sub(r"line \d+|\d", "", error) for error in result.errors}
     else:
-        pytest.fail("there was never room")
+        pytest.fail("no limit was high enough")
     for what in ("server  could not be started: no p", "server  could not be started: no t", "put: server : no thread"):
-        assert any(what in error for error in met), (what, met)
+        assert any(what in error for error in seen), (what, seen)
 
 
-class Run(MasterProcess):
-    """A run of another user's."""
+class UnprivilegedMaster(MasterProcess):
+    """A master that runs as an unused user."""
 
     def __init__(self) -> None:
         self._become = another_user()[1]
         super().__init__(*NO_GOSSIP, prefix=self._become)
 
     def limit(self, name: str) -> Callable[[], None]:
-        """Give a process no room for another thread or process; returns a function that takes this back."""
+        """Forbid a process to start threads or processes, and return a function that lifts the limit."""
         pid = self.pids()[name]
 
-        def set_limit(room: int) -> None:
-            subprocess.run([*self._become, "prlimit", f"--pid={pid}", f"--nproc={room}:"], check=True)
+        def set_limit(count: int) -> None:
+            subprocess.run([*self._become, "prlimit", f"--pid={pid}", f"--nproc={count}:"], check=True)
 
         set_limit(0)
         return lambda: set_limit(10_000)
 
 
-def test_a_spawner_without_room_reports_it_and_goes_on_when_there_is_room() -> None:
-    with Run() as conversation:
-        assert conversation.do("joinServer 0").errors == []
-        roll_back = conversation.limit("spawner")
-        assert conversation.do("joinServer 1\njoinClient 5 0").errors == [
+def test_spawner_at_process_limit() -> None:
+    with UnprivilegedMaster() as master:
+        assert master.do("joinServer 0").errors == []
+        lift_limit = master.limit("spawner")
+        assert master.do("joinServer 1\njoinClient 5 0").errors == [
             f"joinServer: server 1 could not be started: {NO_PROCESS}",
             f"joinClient: client 5 could not be started: {NO_PROCESS}",
         ]
-        roll_back()
-        assert conversation.do("joinServer 1\njoinClient 5 0\nget 5 k") == (b"k:ERR_KEY\n", [])
+        lift_limit()
+        assert master.do("joinServer 1\njoinClient 5 0\nget 5 k") == (b"k:ERR_KEY\n", [])
 
 
-def test_a_watchdog_without_room_reports_it_and_goes_on_when_there_is_room() -> None:
-    with Run() as conversation:
-        assert conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0").errors == []
-        roll_back = conversation.limit("watchdog 0")
-        assert conversation.do("joinServer 0").errors == [f"joinServer: server 0 could not be started: {NO_PROCESS}"]
-        roll_back()
-        assert conversation.do("joinServer 0\nget 5 k") == (b"k:v\n", [])
+def test_watchdog_at_process_limit() -> None:
+    with UnprivilegedMaster() as master:
+        assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0").errors == []
+        lift_limit = master.limit("watchdog 0")
+        assert master.do("joinServer 0").errors == [f"joinServer: server 0 could not be started: {NO_PROCESS}"]
+        lift_limit()
+        assert master.do("joinServer 0\nget 5 k") == (b"k:v\n", [])
 
 
 @pytest.mark.parametrize("commands", ["put 5 k v", "put 5 k v\nput 5 l v\nget 5 k"])
-def test_a_server_without_room_refuses_new_connections_and_lives(commands: str) -> None:
-    """Its existing connections go on. Nothing is uncertain, and the others are served when there is room."""
-    with Run() as conversation:
-        assert conversation.do("joinServer 0\njoinServer 1\njoinClient 4 0\njoinClient 5 0\nput 4 m v").errors == []
-        roll_back = conversation.limit("server 0")
+def test_server_at_thread_limit(commands: str) -> None:
+    """Existing connections keep working, no put is uncertain, and new ones work once the limit is lifted."""
+    with UnprivilegedMaster() as master:
+        assert master.do("joinServer 0\njoinServer 1\njoinClient 4 0\njoinClient 5 0\nput 4 m v").errors == []
+        lift_limit = master.limit("server 0")
         names = [command.split()[0] for command in commands.splitlines()]
-        assert conversation.do(commands).errors == [f"{name}: server 0: {NO_THREAD}" for name in names]
-        told = f"stabilize: server 1: no updates can be fetched from server 0: {NO_THREAD}"
-        assert conversation.do("get 4 m\nput 4 m w\nstabilize") == (b"m:v\n", [told])
-        roll_back()
-        assert conversation.do("put 5 k v\nstabilize\nprintStore 1") == (b"k:v\nm:w\n", [])
+        assert master.do(commands).errors == [f"{name}: server 0: {NO_THREAD}" for name in names]
+        reported = f"stabilize: server 1: no updates can be fetched from server 0: {NO_THREAD}"
+        assert master.do("get 4 m\nput 4 m w\nstabilize") == (b"m:v\n", [reported])
+        lift_limit()
+        assert master.do("put 5 k v\nstabilize\nprintStore 1") == (b"k:v\nm:w\n", [])
 
 
 BIG = "x" * (20 << 20)
@@ -171,16 +171,16 @@ joinServer 1
 get 6 k
 """
 NO_MEMORY = re.compile(
-    rf"error: (line \d+: )?(\w+: )?({ID_IS_OUT}|(could not be started: )?no memory is left"
-    rf"|(server|client) \d failed, and was killed: no memory is left|server \d: {NO_ROOM}"
+    rf"error: (line \d+: )?(\w+: )?({NOT_RUNNING}|(could not be started: )?no memory is left"
+    rf"|(server|client) \d failed, and was killed: no memory is left|server \d: {LIMIT_REACHED}"
     rf"|(server|client) \d could not be started: .*(memory|{re.escape(NO_THREAD)})"
-    rf"|server \d: no updates can be fetched from server \d: {NO_ROOM}"
+    rf"|server \d: no updates can be fetched from server \d: {LIMIT_REACHED}"
     rf"|client \d is not running; uncertain: .*|uncertain: the server was lost before it answered; .*)"
 )
 
 
 @pytest.mark.parametrize("mebibytes", [32, 40, 72, 100, 140, 160, 200, 300])
-def test_with_little_memory_a_run_ends_and_reports_what_was_lacking(mebibytes: int) -> None:
+def test_memory_limit(mebibytes: int) -> None:
     if shutil.which("prlimit") is None:
         pytest.skip("prlimit is missing")
     result = run(WITH_LARGE_VALUES, *NO_GOSSIP, prefix=("prlimit", f"--as={mebibytes << 20}"))
@@ -190,16 +190,16 @@ def test_with_little_memory_a_run_ends_and_reports_what_was_lacking(mebibytes: i
 
 # -- descriptors -------------------------------------------------------------------------------------------
 
-JOINS = "".join(f"joinServer {ident}\n" for ident in range(16))
+JOINS = "".join(f"joinServer {node_id}\n" for node_id in range(16))
 
 
-def test_a_soft_limit_on_descriptors_is_raised() -> None:
+def test_soft_descriptor_limit_is_raised() -> None:
     """The master alone has two for each server."""
     assert run(JOINS + "stabilize\n", *NO_GOSSIP, prefix=("sh", "-c", 'ulimit -Sn 24; exec "$0" "$@"')).stderr == ""
 
 
-def test_where_descriptors_run_out_that_is_the_reason() -> None:
+def test_hard_descriptor_limit() -> None:
     result = run(JOINS + "stabilize\n", *NO_GOSSIP, prefix=("sh", "-c", 'ulimit -n 24; exec "$0" "$@"'))
     reason = "could not be started: no connection can be opened: Too many open files"
-    told = re.compile(rf"error: line \d+: joinServer: server \d+ {reason}")
-    assert len(result.errors) > 3 and all(told.fullmatch(error) for error in result.errors)
+    reported = re.compile(rf"error: line \d+: joinServer: server \d+ {reason}")
+    assert len(result.errors) > 3 and all(reported.fullmatch(error) for error in result.errors)

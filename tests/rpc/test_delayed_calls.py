@@ -1,6 +1,6 @@
-"""Links with delay and loss between real processes: nothing of what is printed changes, and every wait can be ended.
+"""Delay and loss between real processes: the output doesn't change, and every wait can be cut short.
 
-A delay of a minute stands for one that nobody waits for: a test that had to would exceed the limit of the driver.
+A delay of 60 s means "forever": a test that waited for it would time out.
 """
 
 from __future__ import annotations
@@ -28,22 +28,22 @@ def events(folder: Path, process: str, name: str) -> list[TraceEvent]:
     return [event for event in tracing.read(path) if event.name == name] if path.exists() else []
 
 
-def wait_until_under_way(folder: Path, process: str) -> None:
-    wait_until(lambda: events(folder, process, "delayed"), "a message to be under way")
+def wait_until_in_flight(folder: Path, process: str) -> None:
+    wait_until(lambda: events(folder, process, "delayed"), "a message in flight")
 
 
-# -- what is printed -----------------------------------------------------------------------------------------
+# -- output --------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
-def test_random_scripts_print_the_same_with_and_without_shapes(seed: int) -> None:
+def test_shaping_does_not_change_output(seed: int) -> None:
     plan = Plan(80, 4, 4, ("full", "chain", "tree")[seed], 0.5, 8, "uniform", Sizes("3-9"), 40, 15, 25, 20, seed)
     lines = list(Workload(plan).lines())
     plain = run("\n".join(lines), *NO_GOSSIP)
     rng = Random(seed)
     first = next(number for number, line in enumerate(lines) if line.startswith("joinClient"))
-    for _ in range(12):  # the links of clients as well, and other shapes in between
+    for _ in range(12):  # also shape client links, and change shapes midway
         client, server, other = 1000 + rng.randrange(4), rng.randrange(4), rng.randrange(3)
         ends = rng.choice((f"{client} {server}", f"{server} {(server + 1 + other) % 4}"))
         shape = rng.choice(("0ms", "3ms 1ms", "4ms 4ms 30%", "1ms 40%"))
@@ -53,34 +53,34 @@ def test_random_scripts_print_the_same_with_and_without_shapes(seed: int) -> Non
     assert (shaped.stdout, shaped.status, shaped.stderr) == (plain.stdout, 0, "")
 
 
-def test_nobody_is_killed_for_a_slow_link() -> None:
-    """Every message takes longer than a process may be silent."""
+def test_slow_link_kills_nobody() -> None:
+    """Every message takes longer than the timeout."""
     script = TWO + "joinClient 5 0\nshapeConnection 5 0 400ms\nput 5 k v\nget 5 k\nstabilize\nprintStore 1\nget 5 k\n"
     done = run(script, *NO_GOSSIP, "--timeout", "0.3", "--delay", "400ms")
     assert (done.stdout, done.stderr) == (b"k:v\nk:v\nk:v\n", "")
 
 
-def test_a_server_that_dies_while_it_is_told_of_a_shape_has_no_link() -> None:
-    with MasterProcess(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as conversation:
-        assert conversation.do(TWO + "joinClient 5 1\nput 5 k v").errors == []
-        conversation.signal("server 0", signal.SIGSTOP)
+def test_server_freezes_during_shaping() -> None:
+    with MasterProcess(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as master:
+        assert master.do(TWO + "joinClient 5 1\nput 5 k v").errors == []
+        master.signal("server 0", signal.SIGSTOP)
         lost = "shapeConnection: server 0 made no progress for 1 s, and was killed"
-        assert conversation.do("shapeConnection 0 1 9ms\njoinServer 2\nstabilize\nprintStore 2") == (b"k:v\n", [lost])
-        assert conversation.do("joinServer 0\nbreakConnection 1 2").errors == []
-        conversation.signal("server 1", signal.SIGSTOP)
-        output = conversation.do("createConnection 1 2\nstabilize\njoinServer 1\nstabilize\nprintStore 1")
+        assert master.do("shapeConnection 0 1 9ms\njoinServer 2\nstabilize\nprintStore 2") == (b"k:v\n", [lost])
+        assert master.do("joinServer 0\nbreakConnection 1 2").errors == []
+        master.signal("server 1", signal.SIGSTOP)
+        output = master.do("createConnection 1 2\nstabilize\njoinServer 1\nstabilize\nprintStore 1")
         lost = "createConnection: server 1 made no progress for 1 s, and was killed"
         assert output == (b"k:v\n", [lost, "createConnection: server 1 is not running"])
 
 
-# -- what the trace tells ------------------------------------------------------------------------------------
+# -- traces --------------------------------------------------------------------------------------------------
 
 
-def test_no_message_arrives_early_and_messages_arrive_in_order(tmp_path: Path) -> None:
+def test_messages_are_delayed_in_order(tmp_path: Path) -> None:
     script = TWO + "joinClient 5 0\njoinClient 6 1\n"
     for number in range(5):
         script += f"put 5 a{number} x\nput 6 b{number} y\nstabilize\n"
-    shape = ("--delay", "8ms", "--jitter", "8ms", "--loss", "20%", "--seed", "1")  # by which some messages are lost
+    shape = ("--delay", "8ms", "--jitter", "8ms", "--loss", "20%", "--seed", "1")  # this seed loses some messages
     run(script, *NO_GOSSIP, *shape, "--trace", str(tmp_path))
     delayed = lost = 0
     for caller, called in ((0, 1), (1, 0)):
@@ -100,72 +100,72 @@ def test_no_message_arrives_early_and_messages_arrive_in_order(tmp_path: Path) -
         lost += len(events(tmp_path, f"server-{caller}", "lost"))
     assert delayed >= 10
     assert lost > 0
-    story = tell(read_run(tmp_path))
-    assert len(story.losses) == lost
-    for loss in story.losses:
+    timeline = tell(read_run(tmp_path))
+    assert len(timeline.losses) == lost
+    for loss in timeline.losses:
         caller = loss.receiver if loss.answer else loss.sender
-        assert story.events[loss.event].process == caller
-        assert {story.processes[loss.sender], story.processes[loss.receiver]} == {"server 0", "server 1"}
-    assert draw(story).count("lost</title>") == lost
+        assert timeline.events[loss.event].process == caller
+        assert {timeline.processes[loss.sender], timeline.processes[loss.receiver]} == {"server 0", "server 1"}
+    assert draw(timeline).count("lost</title>") == lost
 
 
 @pytest.mark.long
-def test_equal_seeds_lose_the_same_messages(tmp_path: Path) -> None:
-    def fates(seed: int) -> list[tuple[str, str]]:
+def test_equal_seeds_lose_equal_messages(tmp_path: Path) -> None:
+    def deliveries(seed: int) -> list[tuple[str, str]]:
         script = "joinServer 0\njoinClient 5 0\nshapeConnection 5 0 1ms 40%\n" + "put 5 k v\nget 5 k\n" * 8
         run(script, *NO_GOSSIP, "--seed", str(seed), "--trace", str(tmp_path))
-        told = [event for event in tracing.read(tmp_path / "client-5.trace") if event.name in ("lost", "delayed")]
-        return [(event.name, event.details["way"]) for event in told]
+        reported = [event for event in tracing.read(tmp_path / "client-5.trace") if event.name in ("lost", "delayed")]
+        return [(event.name, event.details["way"]) for event in reported]
 
-    first = fates(1)
-    assert fates(1) == first
-    assert fates(2) != first
+    first = deliveries(1)
+    assert deliveries(1) == first
+    assert deliveries(2) != first
     assert {"lost", "delayed"} == {name for name, _ in first}
     assert sum(name == "delayed" for name, _ in first) == 32, "each of the 32 messages arrives once"
 
 
-# -- waits that end at once ----------------------------------------------------------------------------------
+# -- cancelled waits -----------------------------------------------------------------------------------------
 
 
-def test_a_server_that_dies_ends_the_wait_of_its_client(tmp_path: Path) -> None:
-    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
-        talk.do(TWO + "joinClient 5 0\ncreateConnection 5 1\nshapeConnection 5 0 60s\n")
-        talk.send("put 5 k v\n")
-        wait_until_under_way(tmp_path, "client-5")
-        talk.signal("server 0", signal.SIGKILL)
-        assert talk.do().errors == ["put: server 0 died"]
-        assert talk.do("printStore 1\n").stdout == b"k:v\n"
+def test_server_death_wakes_client(tmp_path: Path) -> None:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as master:
+        master.do(TWO + "joinClient 5 0\ncreateConnection 5 1\nshapeConnection 5 0 60s\n")
+        master.send("put 5 k v\n")
+        wait_until_in_flight(tmp_path, "client-5")
+        master.signal("server 0", signal.SIGKILL)
+        assert master.do().errors == ["put: server 0 died"]
+        assert master.do("printStore 1\n").stdout == b"k:v\n"
 
 
-def test_a_server_that_dies_ends_stabilize(tmp_path: Path) -> None:
-    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
-        talk.do(TWO + "joinServer 2\njoinClient 5 0\nshapeConnection 0 1 60s\nshapeConnection 1 2 60s\nput 5 k v\n")
-        talk.send("stabilize\n")
+def test_server_death_wakes_stabilize(tmp_path: Path) -> None:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as master:
+        master.do(TWO + "joinServer 2\njoinClient 5 0\nshapeConnection 0 1 60s\nshapeConnection 1 2 60s\nput 5 k v\n")
+        master.send("stabilize\n")
         wait_until(
             lambda: events(tmp_path, "server-0", "delayed") or events(tmp_path, "server-1", "delayed"), "a message"
         )
-        talk.signal("server 1", signal.SIGKILL)
-        assert talk.do().errors == ["stabilize: server 1 died"]
-        assert talk.do("printStore 2\n").stdout == b"k:v\n"
+        master.signal("server 1", signal.SIGKILL)
+        assert master.do().errors == ["stabilize: server 1 died"]
+        assert master.do("printStore 2\n").stdout == b"k:v\n"
 
 
-def test_the_end_of_the_master_ends_a_client_that_waits(tmp_path: Path) -> None:
-    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as talk:
-        talk.do("joinServer 0\njoinClient 5 0\nshapeConnection 5 0 60s\n")
-        pids = talk.pids()
-        talk.send("put 5 k v\n")
-        wait_until_under_way(tmp_path, "client-5")
-        talk.process.kill()
+def test_master_death_wakes_client(tmp_path: Path) -> None:
+    with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as master:
+        master.do("joinServer 0\njoinClient 5 0\nshapeConnection 5 0 60s\n")
+        pids = master.pids()
+        master.send("put 5 k v\n")
+        wait_until_in_flight(tmp_path, "client-5")
+        master.process.kill()
         wait_until(lambda: not any(Path(f"/proc/{pid}/comm").exists() for pid in pids.values()), "all to end")
 
 
-def test_ctrl_c_and_the_next_command_end_a_put_over_a_slow_link(tmp_path: Path) -> None:
+def test_next_command_cancels_interrupted_put(tmp_path: Path) -> None:
     with Terminal(tmp_path, *NO_GOSSIP, "--trace", str(tmp_path / "trace")) as terminal:
         for line in ("joinServer 0", "joinClient 5 0", "put 5 k v", "shapeConnection 5 0 60s"):
             assert terminal.do(line) == []
         count = terminal.prompts()
         terminal.type("put 5 k w\r")
-        wait_until_under_way(tmp_path / "trace", "client-5")
+        wait_until_in_flight(tmp_path / "trace", "client-5")
         terminal.type("\x03")
         terminal.until_prompt(count + 1)
         assert terminal.do("breakConnection 5 0") == []

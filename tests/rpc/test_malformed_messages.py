@@ -34,26 +34,26 @@ def frame(data: bytes, compressed: int = 0) -> bytes:
 
 
 def request(number: int, handler: int, packed: tuple[Any, ...]) -> bytes:
-    """A frame with a request as RPyC makes it."""
+    """Encode an RPyC request frame."""
     return frame(brine.I1.pack(consts.MSG_REQUEST) + brine.dump((number, (handler, packed))))
 
 
 def boxed(*arguments: Any) -> tuple[Any, ...]:
-    """A call of the service's method `execute` with these boxed arguments."""
+    """Build a call of `execute` with these boxed arguments."""
     root = consts.LABEL_LOCAL_REF, SERVICE_ID
     packed = consts.LABEL_TUPLE, (root, (consts.LABEL_VALUE, "execute"), (consts.LABEL_TUPLE, arguments))
     return consts.HANDLE_CALLATTR, packed
 
 
 def bomb() -> bytes:
-    """A request with a gibibyte of zeros, compressed. One block is repeated, since compressing all takes seconds."""
+    """Compress a request with 1 GiB of zeros. One block is repeated, because compressing it all takes seconds."""
     packer = zlib.compressobj(9)
     head, block = (packer.compress(part) + packer.flush(zlib.Z_FULL_FLUSH) for part in (b"\1", bytes(MIB)))
     adler32 = struct.pack("!HH", 2 * (1 + 1024 * MIB) % 65521, 2)
     return head + block * 1024 + packer.flush()[:-4] + adler32
 
 
-NO_RPYC = {
+INVALID_FRAMES = {
     "a huge length": struct.pack("!LB", 0xFFFFFFFF, 0) + b"x" * 100,
     "a length just too large": struct.pack("!LB", transport.MAX_MESSAGE, 0) + b"x" * 100,
     "compressed": frame(zlib.compress(b"\1\x10\x00"), 1),
@@ -72,24 +72,24 @@ NO_RPYC = {
 
 
 def garbage(seed: int) -> bytes:
-    """Random bytes, or a frame with such in it, or a good request with some of its bytes changed."""
-    random = Random(seed)
-    junk = random.randbytes(random.randrange(1, 300))
+    """Return random bytes, a frame of random bytes, or a valid request with a few bytes changed."""
+    rng = Random(seed)
+    junk = rng.randbytes(rng.randrange(1, 300))
     good = bytearray(request(0, *boxed((consts.LABEL_VALUE, GET))))
-    for _ in range(random.randrange(1, 4)):
-        good[random.randrange(5, len(good) - 1)] = random.randrange(256)
-    return random.choice((junk, frame(junk), frame(b"\1" + junk), bytes(good)))
+    for _ in range(rng.randrange(1, 4)):
+        good[rng.randrange(5, len(good) - 1)] = rng.randrange(256)
+    return rng.choice((junk, frame(junk), frame(b"\1" + junk), bytes(good)))
 
 
 def send_all(sock: socket.socket, data: bytes) -> None:
     try:
         sock.sendall(data)
     except OSError:
-        pass  # thrown out already
+        pass  # already disconnected
 
 
 def is_dropped(sock: socket.socket) -> bool:
-    """Whether the other side ends the connection; anything that it sends before is ignored."""
+    """Check whether the peer closes the connection, ignoring anything that it sends first."""
     try:
         while sock.recv(1 << 16):
             pass
@@ -101,11 +101,11 @@ def is_dropped(sock: socket.socket) -> bool:
 
 
 @pytest.mark.long
-def test_processes_of_other_runs_are_turned_away_while_the_cluster_works() -> None:
-    with MasterProcess("--gossip-interval", "0.01") as conversation:
-        conversation.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k 0\nstabilize")
-        pids = [conversation.pids()[name] for name in ("server 0", "server 1")]
-        directory = run_directory(conversation.process.pid)
+def test_outsiders_are_refused_under_load() -> None:
+    with MasterProcess("--gossip-interval", "0.01") as master:
+        master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k 0\nstabilize")
+        pids = [master.pids()[name] for name in ("server 0", "server 1")]
+        directory = run_directory(master.process.pid)
         assert directory is not None
         before = {pid: memory(pid, "VmHWM") for pid in pids}
         at_rest = {pid: used(pid) for pid in pids}
@@ -113,26 +113,26 @@ def test_processes_of_other_runs_are_turned_away_while_the_cluster_works() -> No
         visits: list[bool] = []
 
         def attack(seed: int) -> None:
-            random = Random(seed)
+            rng = Random(seed)
             while not over.is_set():
-                guests = []
+                peers = []
                 for path in sorted(directory.glob("*-*-*")):
                     try:
-                        guests += [connect(str(path)) for _ in range(25)]
+                        peers += [connect(str(path)) for _ in range(25)]
                     except OSError:
-                        pass  # a server that has just been killed, or one that has not begun
-                for guest in guests:
-                    send_all(guest, random.choice((b"", b"\0", garbage(random.randrange(1 << 30)), *NO_RPYC.values())))
-                visits.extend(map(is_dropped, guests))
-                for guest in guests:
-                    guest.close()
+                        pass  # the server was just killed, or isn't listening yet
+                for peer in peers:
+                    send_all(peer, rng.choice((b"", b"\0", garbage(rng.randrange(1 << 30)), *INVALID_FRAMES.values())))
+                visits.extend(map(is_dropped, peers))
+                for peer in peers:
+                    peer.close()
 
         attackers = [threading.Thread(target=attack, args=(seed,)) for seed in range(3)]
         for attacker in attackers:
             attacker.start()
         try:
             for turn in range(40):
-                output = conversation.do(
+                output = master.do(
                     f"put 5 k {turn}\nput 6 l {turn}\nstabilize\nget 5 l\nget 6 k\nprintStore 1\n"
                     f"joinServer {100 + turn}\njoinClient {200 + turn} {100 + turn}\nget {200 + turn} nothing\n"
                     f"killServer {100 + turn}"
@@ -152,7 +152,7 @@ def test_processes_of_other_runs_are_turned_away_while_the_cluster_works() -> No
         assert all(memory(pid, "VmHWM") - before[pid] < 32 * MIB for pid in pids)
 
 
-VISITOR = """
+OUTSIDER = """
 import socket, sys
 guest = socket.socket(socket.AF_UNIX)
 guest.connect(sys.argv[1])
@@ -161,33 +161,33 @@ print(guest.recv(1), flush=True)
 """
 
 
-def test_a_stranger_who_is_faster_than_the_master_does_not_get_the_one_connection(tmp_path: Path) -> None:
+def test_outsider_cannot_take_first_connection(tmp_path: Path) -> None:
     """A watchdog and a client serve only the first process that connects."""
     address = transport.new_address(str(tmp_path), "one")
     listener = transport.listen(address)
     path = address.removeprefix("unix:")
-    arguments = [sys.executable, "-c", VISITOR, path]
-    with subprocess.Popen(arguments, stdout=subprocess.PIPE, start_new_session=True) as stranger:
-        assert stranger.stdout is not None
-        assert stranger.stdout.readline() == b"waiting\n"
+    arguments = [sys.executable, "-c", OUTSIDER, path]
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, start_new_session=True) as outsider:
+        assert outsider.stdout is not None
+        assert outsider.stdout.readline() == b"waiting\n"
         with closing(connect(path)) as ours, closing(transport.accept_only(listener)) as served:
             ours.sendall(b"it is me")
             assert served.recv(100) == b"it is me"
-        assert stranger.stdout.readline() == b"b''\n"
+        assert outsider.stdout.readline() == b"b''\n"
 
 
-def test_a_caller_waits_where_many_wait_already(tmp_path: Path) -> None:
-    """Otherwise a server to which many strangers connect would be taken for dead."""
+def test_connect_waits_for_full_backlog(tmp_path: Path) -> None:
+    """Otherwise a server with many pending connections would be considered dead."""
     address = transport.new_address(str(tmp_path), "besieged")
     path = address.removeprefix("unix:")
     with closing(socket.socket(socket.AF_UNIX)) as listener:
         listener.bind(path)
         listener.listen(0)
-        siege = []
+        queued = []
         while True:
             sock = socket.socket(socket.AF_UNIX)
             sock.setblocking(False)
-            siege.append(sock)
+            queued.append(sock)
             try:
                 sock.connect(path)
             except BlockingIOError:
@@ -195,99 +195,99 @@ def test_a_caller_waits_where_many_wait_already(tmp_path: Path) -> None:
         reached: list[transport.Remote] = []
         caller = threading.Thread(target=lambda: reached.append(transport.Remote(address, LIMIT_SECONDS)))
         caller.start()
-        caller.join(0.3)  # time enough to find no room, and give up
+        caller.join(0.3)  # long enough to fail if it didn't wait
         assert caller.is_alive()
-        for _ in siege:  # one more than could wait: the caller is the last
+        for _ in queued:  # one more than could wait: the caller is the last
             accepted, _ = listener.accept()
             accepted.close()
         caller.join()
         assert len(reached) == 1
         reached[0].close()
-        for sock in siege:
+        for sock in queued:
             sock.close()
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("what", NO_RPYC)
-def test_a_peer_that_sends_no_rpyc_is_disconnected_at_once(host: Host, what: str) -> None:
+@pytest.mark.parametrize("what", INVALID_FRAMES)
+def test_invalid_frames_disconnect(host: Host, what: str) -> None:
     before = memory(host.pid, "VmHWM")
-    with closing(connect(host.path)) as guest:
-        send_all(guest, NO_RPYC[what])
-        assert is_dropped(guest)
+    with closing(connect(host.path)) as peer:
+        send_all(peer, INVALID_FRAMES[what])
+        assert is_dropped(peer)
     host.wait_until_at_rest()
     assert memory(host.pid, "VmHWM") - before < 64 * MIB
 
 
-def test_random_bytes_do_no_harm(host: Host) -> None:
+def test_random_bytes(host: Host) -> None:
     for seed in range(600):
-        with closing(connect(host.path)) as guest:
-            send_all(guest, garbage(seed))
-            guest.shutdown(socket.SHUT_WR)
-            assert is_dropped(guest)
+        with closing(connect(host.path)) as peer:
+            send_all(peer, garbage(seed))
+            peer.shutdown(socket.SHUT_WR)
+            assert is_dropped(peer)
     host.wait_until_at_rest()
 
 
-def test_three_hundred_idle_connections_hinder_nobody(host: Host) -> None:
+def test_idle_connections(host: Host) -> None:
     before = memory(host.pid)
-    guests = [connect(host.path) for _ in range(300)]
-    for guest in guests[::2]:
-        guest.sendall(struct.pack("!LB", 70 << 20, 0) + b"begun, and never ended")
+    peers = [connect(host.path) for _ in range(300)]
+    for peer in peers[::2]:
+        peer.sendall(struct.pack("!LB", 70 << 20, 0) + b"begun, and never ended")
     wait_until(lambda: used(host.pid)[0] >= host.at_rest[0] + 300, "all to be let in")
     host.put(b"k", b"v", 2)
     assert b"k:v\n" in host.call("print_store")
     assert memory(host.pid) - before < 128 * MIB
-    for guest in guests:
-        guest.close()
+    for peer in peers:
+        peer.close()
     host.wait_until_at_rest()
 
 
 @pytest.mark.parametrize("part", [frame(bytes(1000))[:500], b"\0", struct.pack("!LB", 10, 0) + b"123"])
-def test_a_peer_that_stops_in_the_middle_of_a_message_is_disconnected(tmp_path: Path, part: bytes) -> None:
+def test_stalled_sender_is_dropped(tmp_path: Path, part: bytes) -> None:
     with hosted(tmp_path, stall_seconds=0.2) as host:
-        with closing(connect(host.path)) as guest:
-            guest.sendall(part)
+        with closing(connect(host.path)) as peer:
+            peer.sendall(part)
             host.put(b"k", b"v", 2)
-            assert is_dropped(guest)
+            assert is_dropped(peer)
         host.wait_until_at_rest()
 
 
-def test_a_peer_that_takes_no_answers_is_disconnected(tmp_path: Path) -> None:
+def test_stalled_reader_is_dropped(tmp_path: Path) -> None:
     with hosted(tmp_path, stall_seconds=0.2) as host:
         host.put(b"k", b"x" * MIB, 2)
         ask = request(0, *boxed((consts.LABEL_VALUE, packed(Operation(b"k", None, 3, None)))))
-        with closing(connect(host.path)) as guest:
-            send_all(guest, ask * 50)
+        with closing(connect(host.path)) as peer:
+            send_all(peer, ask * 50)
             host.wait_until_at_rest()
             host.put(b"k", b"y", 4)
 
 
-def test_a_message_that_arrives_byte_by_byte_is_carried_out(host: Host) -> None:
+def test_fragmented_message(host: Host) -> None:
     ask = request(7, *boxed((consts.LABEL_VALUE, GET)))
-    with closing(connect(host.path)) as guest:
+    with closing(connect(host.path)) as peer:
         for number in range(len(ask)):
-            guest.sendall(ask[number : number + 1])
+            peer.sendall(ask[number : number + 1])
             if number % 16 == 0:
                 host.put(b"k", b"%d" % number, 3 + number)
-        assert b"1" in guest.recv(1000)
+        assert b"1" in peer.recv(1000)
 
 
-def test_exceptions_of_a_thousand_names_are_not_kept(host: Host) -> None:
-    with closing(connect(host.path)) as guest:
+def test_exception_names_do_not_leak_memory(host: Host) -> None:
+    with closing(connect(host.path)) as peer:
         before = 0
         for turn in range(3):
             for number in range(8_000):
                 name = f"Name{turn}-{number}" + "x" * 100
                 raw = 1, (("hostile", name), (), (), "")
-                guest.sendall(frame(bytes([consts.MSG_EXCEPTION]) + brine.dump(raw)))
-            guest.sendall(request(turn, consts.HANDLE_PING, (consts.LABEL_VALUE, (b"all read",))))
-            assert b"all read" in guest.recv(1000)
+                peer.sendall(frame(bytes([consts.MSG_EXCEPTION]) + brine.dump(raw)))
+            peer.sendall(request(turn, consts.HANDLE_PING, (consts.LABEL_VALUE, (b"all read",))))
+            assert b"all read" in peer.recv(1000)
             before = before or memory(host.pid)
         assert memory(host.pid) - before < 8 * MIB
 
 
 @contextmanager
 def stock(path: str) -> Iterator[tuple[rpyc.Connection, Any]]:
-    """A connection as anybody's program makes it, and a proxy of the service."""
+    """Open an unmodified RPyC connection, with a proxy for the service."""
     connection = unix_connect(path, config={"sync_request_timeout": LIMIT_SECONDS, "allow_all_attrs": True})
     proxy = netref.class_factory(SERVICE_ID, ())(connection, SERVICE_ID)
     try:
@@ -297,7 +297,7 @@ def stock(path: str) -> Iterator[tuple[rpyc.Connection, Any]]:
 
 
 def refused(attempt: Callable[[], Any]) -> str:
-    """The text of the error by which an attempt fails. It must fail."""
+    """Return the error message of an attempt that must fail."""
     with pytest.raises(Exception) as caught:
         attempt()
     return f"{caught.type.__name__}: {caught.value}"
@@ -330,21 +330,21 @@ def test_only_calls_by_name_are_answered(host: Host) -> None:
         *("get_service_name", "", ".", "execute\0", "ｅxecute", 5, None, b"execute", ("execute",)),
     ],
 )
-def test_no_other_name_can_be_called(host: Host, name: Any) -> None:
+def test_unexposed_names_are_refused(host: Host, name: Any) -> None:
     for arguments in ((), (GET,), ("execute",)):
         with host.caller() as caller, pytest.raises(transport.RemoteError, match=r"no such method|TypeError"):
             caller.call(name, *arguments)
 
 
 @pytest.mark.parametrize("target", ["text", b"bytes", 5, None, (), ("tuple",)])
-def test_methods_of_plain_values_cannot_be_called(host: Host, target: Any) -> None:
+def test_methods_of_values_are_refused(host: Host, target: Any) -> None:
     with stock(host.path) as (connection, _):
         for name in ("format", "__len__", "exposed_format", "__class__"):
             call = partial(connection.sync_request, consts.HANDLE_CALLATTR, target, name, ())
             assert "only methods of the service" in refused(call)
 
 
-def test_hundreds_of_calls_can_be_under_way_over_one_connection(host: Host) -> None:
+def test_pipelined_calls(host: Host) -> None:
     """Each call gets its own answer."""
     count = 300
     with host.caller() as caller:
@@ -361,28 +361,28 @@ METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_batch", "
 
 
 @pytest.mark.parametrize("method", METHODS)
-def test_a_reference_is_refused_and_nobody_is_called_back(host: Host, method: str) -> None:
+def test_references_are_refused(host: Host, method: str) -> None:
     with stock(host.path) as (connection, proxy):
         called_back: list[Any] = []
         connection._dispatch_request = lambda *request: called_back.append(request)
         trap = bytearray(b"\x90")
         part = (*GET[:2], trap)
         for arguments in ((trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)):
-            told = refused(partial(connection.sync_request, 8, proxy, method, arguments))
-            assert "a reference to an object" in told or "wrong arguments" in told
+            reported = refused(partial(connection.sync_request, 8, proxy, method, arguments))
+            assert "a reference to an object" in reported or "wrong arguments" in reported
         assert called_back == []
 
 
-def test_a_peer_that_never_answers_a_call_back_holds_up_nobody(host: Host) -> None:
+def test_references_do_not_block_server(host: Host) -> None:
     """The peer sends references to objects that claim to be bytes, and then never answers."""
-    guests = []
+    peers = []
     for label in (consts.LABEL_REMOTE_REF, consts.LABEL_LOCAL_REF):
         for name in ("builtins.bytes", "builtins.list", "unheard.of"):
-            guest = connect(host.path)
-            guest.sendall(request(0, *boxed((label, (name, 1, 2)))))
-            guests.append(guest)
-    for number, guest in enumerate(guests):
-        answer = guest.recv(4096)
+            peer = connect(host.path)
+            peer.sendall(request(0, *boxed((label, (name, 1, 2)))))
+            peers.append(peer)
+    for number, peer in enumerate(peers):
+        answer = peer.recv(4096)
         assert answer[5] == consts.MSG_EXCEPTION
         host.put(b"k", b"%d" % number, 2 + number)
-        guest.close()
+        peer.close()

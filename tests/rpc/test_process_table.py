@@ -1,8 +1,9 @@
-"""What the system says of processes (rpc/process_table.py): by /proc, and by `ps` where there is no /proc."""
+"""The process table, through both /proc and `ps`."""
 
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -16,30 +17,30 @@ pytestmark = pytest.mark.long
 
 
 @pytest.fixture(params=["by /proc", "by ps"], autouse=True)
-def way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+def backend(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "by ps":
         monkeypatch.setattr(process_table, "HAS_PROC", False)
 
 
 @pytest.fixture
 def parent() -> Iterator[subprocess.Popen[str]]:
-    """A process that writes the id of its child, and waits for it."""
+    """Start a process that prints its child's id and waits for it."""
     command = ["sh", "-c", "sleep 1000 & echo $!; wait; echo waited"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, process_group=0) as process:
         yield process
-        process.kill()
+        os.killpg(process.pid, signal.SIGKILL)
 
 
-def test_a_process_is_told_from_a_later_one_with_its_id() -> None:
+def test_start_time() -> None:
     with subprocess.Popen(["sleep", "1000"]) as process:
-        began = process_table.started(process.pid)
-        assert began and began.split() == [began]
-        assert process_table.started(process.pid) == began != process_table.started(1)
+        start_time = process_table.started(process.pid)
+        assert start_time and start_time.split() == [start_time]
+        assert process_table.started(process.pid) == start_time != process_table.started(1)
         process.kill()
     assert process_table.started(process.pid) is None
 
 
-def test_the_child_of_another_process_is_killed(parent: subprocess.Popen[str]) -> None:
+def test_kill_grandchild(parent: subprocess.Popen[str]) -> None:
     assert parent.stdout is not None
     child = int(parent.stdout.readline())
     assert process_table.kill(child, LIMIT_SECONDS, lambda pid: os.getsid(pid) == os.getsid(0))
@@ -47,26 +48,26 @@ def test_the_child_of_another_process_is_killed(parent: subprocess.Popen[str]) -
     assert process_table.kill(child, 0, lambda pid: True)
 
 
-def test_only_the_process_that_is_meant_is_killed(parent: subprocess.Popen[str]) -> None:
+def test_kill_checks_identity(parent: subprocess.Popen[str]) -> None:
     assert process_table.kill(parent.pid, LIMIT_SECONDS, lambda pid: os.getsid(pid) == pid)
     assert parent.poll() is None
 
 
-def test_a_process_that_nobody_has_waited_for_is_gone() -> None:
+def test_zombie_counts_as_gone() -> None:
     with subprocess.Popen(["sleep", "1000"]) as process:
         for _ in range(2):
             assert process_table.kill(process.pid, LIMIT_SECONDS, lambda pid: True)
 
 
-def test_a_busy_process_is_told_from_a_waiting_one() -> None:
+def test_activity() -> None:
     with (
         subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy,
         subprocess.Popen(["sleep", "1000"]) as waiting,
     ):
         wait_until(lambda: process_table.activity(busy.pid)[0] >= 1e9, "a second of processor time")
         assert process_table.activity(busy.pid)[1]
-        used, wants = process_table.activity(waiting.pid)
-        assert used < 1e9 and not wants
+        used, is_runnable = process_table.activity(waiting.pid)
+        assert used < 1e9 and not is_runnable
         for process in (busy, waiting):
             process.kill()
     assert process_table.activity(busy.pid) == (0, False)
@@ -76,5 +77,23 @@ def test_a_busy_process_is_told_from_a_waiting_one() -> None:
     ("written", "seconds"),
     [("0:00.53", 0.53), ("12:01.00", 721), ("00:00:02", 2), ("1-02:03:04", 93784), ("", 0)],
 )
-def test_times_of_every_ps_are_read(written: str, seconds: float) -> None:
+def test_ps_time_formats(written: str, seconds: float) -> None:
     assert process_table._nanoseconds(written) == int(seconds * 1e9)
+
+
+def test_descendants(parent: subprocess.Popen[str]) -> None:
+    assert parent.stdout is not None
+    child = int(parent.stdout.readline())
+    assert process_table.children(parent.pid) == [child]
+    assert child not in process_table.children(os.getpid())
+    assert {parent.pid, child} <= set(process_table.descendants(os.getpid()))
+
+
+def test_resource_usage() -> None:
+    pid = os.getpid()
+    before = process_table.private_memory(pid)
+    ballast = b"x" * (64 << 20)
+    assert process_table.private_memory(pid) - before == pytest.approx(len(ballast), rel=0.2)
+    assert process_table.memory(pid) > len(ballast)
+    with open(os.devnull) as file:
+        assert file.fileno() in process_table.descriptors(pid)

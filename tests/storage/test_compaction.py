@@ -1,4 +1,4 @@
-"""Compaction: kills during a compaction, how much it writes and when, and what happens if the disk refuses writes."""
+"""Compaction: when it runs, how much it writes, and how it survives kills and disk errors."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from support.lives import TIME, Folders, Life, assert_heals, files, run_python, some_puts
+from support.incarnations import TIME, Folders, Incarnation, assert_heals, files, random_puts, run_python
 
 import storage
 from checking.simulator.nodes import Background
@@ -28,101 +28,99 @@ from vector_clock import Replica
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
-def test_a_kill_after_any_append_leaves_just_what_was_acknowledged(eager: None, folders: Folders, seed: int) -> None:
-    chance, peer = Random(seed), Model(Replica(5, 1))
-    later = Background() if seed % 2 else None
-    life, generations = folders.live(executor=later), set()
-    for stamp in range(2, 300):
-        while later and chance.random() < 0.6:
-            later.do()
-        if chance.random() < 0.2:
-            peer.put(b"key%d" % chance.randrange(20), b"peer%d" % stamp, next(TIME))
-            life.learn(peer)
+def test_kill_after_any_append(eager: None, folders: Folders, seed: int) -> None:
+    rng, peer = Random(seed), Model(Replica(5, 1))
+    background = Background() if seed % 2 else None
+    replica, generations = folders.start(executor=background), set()
+    for incarnation in range(2, 300):
+        while background and rng.random() < 0.6:
+            background.do()
+        if rng.random() < 0.2:
+            peer.put(b"key%d" % rng.randrange(20), b"peer%d" % incarnation, next(TIME))
+            replica.pull_from(peer)
         else:
-            life.put(*some_puts(chance))
-        killed = folders.recovered(life.folder, stamp)
-        assert killed.damages == []
-        assert killed.state() == life.state()
-        generations |= {name for name in files(life.folder) if re.fullmatch(r"snapshot\.\d+", name)}
-        if chance.random() < 0.1:
-            life = folders.live(folders.copy(life.folder), stamp, executor=later)
+            replica.put(*random_puts(rng))
+        killed = folders.recovered(replica.folder, incarnation)
+        assert killed.corruptions == []
+        assert killed.state() == replica.state()
+        generations |= {name for name in files(replica.folder) if re.fullmatch(r"snapshot\.\d+", name)}
+        if rng.random() < 0.1:
+            replica = folders.start(folders.copy(replica.folder), incarnation, executor=background)
     assert len(generations) > 2
 
 
 @pytest.mark.parametrize("records", range(7))
-def test_a_kill_between_two_records_of_a_snapshot_leaves_all(eager: None, folders: Folders, records: int) -> None:
+def test_kill_between_snapshot_records(eager: None, folders: Folders, records: int) -> None:
     background = Background()
-    life = folders.live(executor=background)
+    replica = folders.start(executor=background)
     for number in range(12):
-        life.put((b"key%d" % number, b"v" * 50))
-    while not (life.folder / "log.1").exists():
-        life.put((b"hot", b"v" * 100))
+        replica.put((b"key%d" % number, b"v" * 50))
+    while not (replica.folder / "log.1").exists():
+        replica.put((b"hot", b"v" * 100))
     background.die(records)
-    assert ("snapshot.1" if records > 4 else "snapshot.1.part") in files(life.folder)
-    again = folders.recovered(life.folder)
-    assert (again.damages, again.state()) == ([], life.state())
+    assert ("snapshot.1" if records > 4 else "snapshot.1.part") in files(replica.folder)
+    restarted = folders.recovered(replica.folder)
+    assert (restarted.corruptions, restarted.state()) == ([], replica.state())
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_kill_in_the_middle_of_a_compaction_leaves_no_less(eager: None, folders: Folders, seed: int) -> None:
-    chance, life = random.Random(seed), folders.live()
+def test_kill_before_old_files_are_deleted(eager: None, folders: Folders, seed: int) -> None:
+    rng, replica = random.Random(seed), folders.start()
     leftovers = 0
-    for stamp in range(2, 300):
-        before, state = files(life.folder), life.state()
-        life.put(*some_puts(chance))
-        gone = before.keys() - files(life.folder).keys()
-        if gone:  # they may all be there still
+    for incarnation in range(2, 300):
+        before, state = files(replica.folder), replica.state()
+        replica.put(*random_puts(rng))
+        gone = before.keys() - files(replica.folder).keys()
+        if gone:  # a kill could have come before their deletion
             leftovers += 1
-            killed = folders.copy(life.folder)
+            killed = folders.copy(replica.folder)
             for name in gone:
                 (killed / name).write_bytes(before[name])
-            again = folders.live(killed, stamp)
-            assert again.damages == []
-            assert again.state() == life.state() != state
+            restarted = folders.start(killed, incarnation)
+            assert restarted.corruptions == []
+            assert restarted.state() == replica.state() != state
             assert not gone & files(killed).keys()
     assert leftovers > 2
 
 
-def test_files_stay_in_proportion_to_the_live_data(eager: None, folders: Folders) -> None:
-    chance, life = random.Random(7), folders.live()
+def test_file_size_tracks_live_data(eager: None, folders: Folders) -> None:
+    rng, replica = random.Random(7), folders.start()
     for number in range(1500):
-        life.put((b"key%d" % chance.randrange(20), chance.randbytes(50)))
-        size = sum(map(len, files(life.folder).values()))
-        # Half more than live, the slack, and while a snapshot is written the same once more and the new log.
-        assert size < 4 * life.model.live_bytes + 4 * storage.SLACK_BYTES, number
-    assert len(life.model.writes()) == 20
+        replica.put((b"key%d" % rng.randrange(20), rng.randbytes(50)))
+        size = sum(map(len, files(replica.folder).values()))
+        # 1.5 times the live data plus slack; during compaction, also the new snapshot and log.
+        assert size < 4 * replica.model.live_bytes + 4 * storage.SLACK_BYTES, number
+    assert len(replica.model.writes()) == 20
 
 
 def test_short_runs_finish_compaction(eager: None, folders: Folders) -> None:
     """Each incarnation exits after one put, before its background snapshot is complete."""
-    life = folders.live()
-    life.put(*((b"key%d" % number, b"v" * 500) for number in range(20)))
-    life.close()
-    for stamp in range(2, 52):
+    replica = folders.start()
+    replica.put(*((b"key%d" % number, b"v" * 500) for number in range(20)))
+    replica.close()
+    for incarnation in range(2, 52):
         background = Background()
-        life = Life(life.folder, stamp, executor=background)
-        life.put((b"key0", b"%05d" % stamp * 100))
+        replica = Incarnation(replica.folder, incarnation, executor=background)
+        replica.put((b"key0", b"%05d" % incarnation * 100))
         background.die(1)
-        life.close()
-        contents = files(life.folder)
+        replica.close()
+        contents = files(replica.folder)
         assert len(contents) <= 4
-        assert sum(map(len, contents.values())) < 3 * life.model.live_bytes
-    assert folders.recovered(life.folder).state() == life.state()
+        assert sum(map(len, contents.values())) < 3 * replica.model.live_bytes
+    assert folders.recovered(replica.folder).state() == replica.state()
 
 
 def test_batches_do_not_overshoot_threshold(eager: None, folders: Folders) -> None:
-    life = folders.live()
+    replica = folders.start()
     pairs = [(b"key%d" % number, b"v" * 1000) for number in range(20)]
-    life.put(*pairs)
-    for group in range(1, 20):
-        life.put(*pairs[:9], group=group)
-        assert sum(map(len, files(life.folder).values())) < 1.5 * life.model.live_bytes + storage.SLACK_BYTES
+    replica.put(*pairs)
+    for batch in range(1, 20):
+        replica.put(*pairs[:9], batch=batch)
+        assert sum(map(len, files(replica.folder).values())) < 1.5 * replica.model.live_bytes + storage.SLACK_BYTES
 
 
-def test_no_append_waits_for_a_sync_of_a_snapshot_or_for_a_removal(
-    eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """On a slow disk: none of that is done before the test has seen that appends continue."""
+def test_no_append_waits_for_compaction(eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The snapshot's fsync and the deletions block until the test has seen appends continue."""
     appending, released, folder = threading.get_ident(), threading.Event(), folders.new()
     waiting: set[str] = set()
     real_fsync, real_unlink = os.fsync, os.unlink
@@ -147,46 +145,44 @@ def test_no_append_waits_for_a_sync_of_a_snapshot_or_for_a_removal(
     monkeypatch.setattr(os, "fsync", fsync)
     monkeypatch.setattr(os, "unlink", unlink)
     with ThreadPoolExecutor(1) as executor:
-        life = folders.live(folder, fsync="always", executor=executor)
+        replica = folders.start(folder, fsync="always", executor=executor)
         for number in range(10):
-            life.put((b"cold%d" % number, b"v" * 50))
+            replica.put((b"cold%d" % number, b"v" * 50))
         for number in range(200):
-            life.put((b"hot", b"%d" % number * 20))
-        assert (life.folder / "snapshot.1.part").exists()
-        assert folders.recovered(life.folder).state() == life.state()
+            replica.put((b"hot", b"%d" % number * 20))
+        assert (replica.folder / "snapshot.1.part").exists()
+        assert folders.recovered(replica.folder).state() == replica.state()
         released.set()
         executor.submit(int).result()
-        assert not (life.folder / "log.0").exists()
-        assert (life.folder / "snapshot.1").exists()
+        assert not (replica.folder / "log.0").exists()
+        assert (replica.folder / "snapshot.1").exists()
         assert waiting == {"snapshot.1.part", "log.0"}
-        again = folders.recovered(life.folder)
-        assert (again.damages, again.state()) == ([], life.state())
-        life.close()
+        restarted = folders.recovered(replica.folder)
+        assert (restarted.corruptions, restarted.state()) == ([], replica.state())
+        replica.close()
 
 
-def test_without_room_for_an_executor_all_is_done_at_once_until_there_is(eager: None, folders: Folders) -> None:
-    lacking: list[Exception] = [MemoryError(), RuntimeError("no thread")]
+def test_compaction_without_executor(eager: None, folders: Folders) -> None:
+    failures: list[Exception] = [MemoryError(), RuntimeError("no thread")]
     with ThreadPoolExecutor(1) as executor:
 
         def start() -> Executor:
-            if lacking:
-                raise lacking.pop()
+            if failures:
+                raise failures.pop()
             return executor
 
-        life = Life(folders.new(), start_executor=start)
-        while not (life.folder / "log.4").exists():
-            life.put((b"hot", b"x" * 40))
-            executor.submit(int).result()  # it has nothing more to do
-            assert folders.recovered(life.folder).state() == life.state()
-        assert not lacking
-        life.close()
+        replica = Incarnation(folders.new(), start_executor=start)
+        while not (replica.folder / "log.4").exists():
+            replica.put((b"hot", b"x" * 40))
+            executor.submit(int).result()  # wait until it is idle
+            assert folders.recovered(replica.folder).state() == replica.state()
+        assert not failures
+        replica.close()
 
 
-def test_a_sync_of_a_snapshot_that_fails_in_the_background_costs_the_snapshot_alone(
-    eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    later = Background()
-    life = folders.live(fsync="always", executor=later)
+def test_failed_snapshot_sync_is_harmless(eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
+    background = Background()
+    replica = folders.start(fsync="always", executor=background)
     real_fsync = os.fsync
 
     def fsync(fd: int) -> None:
@@ -197,115 +193,113 @@ def test_a_sync_of_a_snapshot_that_fails_in_the_background_costs_the_snapshot_al
     with monkeypatch.context() as broken:
         broken.setattr(os, "fsync", fsync)
         for number in range(60):
-            life.put((b"hot", b"%d" % number * 20))
-            later.do()
-        assert not any(re.fullmatch(r"snapshot\.\d+", name) for name in files(life.folder))
-        assert (life.folder / "log.1").exists()
+            replica.put((b"hot", b"%d" % number * 20))
+            background.do()
+        assert not any(re.fullmatch(r"snapshot\.\d+", name) for name in files(replica.folder))
+        assert (replica.folder / "log.1").exists()
     for number in range(60):
-        life.put((b"hot", b"%d" % number * 20))
-        later.do()
-    assert any(re.fullmatch(r"snapshot\.\d+", name) for name in files(life.folder))
-    assert not (life.folder / "log.0").exists()
-    again = folders.recovered(life.folder)
-    assert (again.damages, again.state()) == ([], life.state())
+        replica.put((b"hot", b"%d" % number * 20))
+        background.do()
+    assert any(re.fullmatch(r"snapshot\.\d+", name) for name in files(replica.folder))
+    assert not (replica.folder / "log.0").exists()
+    restarted = folders.recovered(replica.folder)
+    assert (restarted.corruptions, restarted.state()) == ([], replica.state())
 
 
-def test_a_large_store_that_only_grows_is_hardly_ever_written_again(eager: None, folders: Folders) -> None:
-    life = folders.live()
+def test_growing_store_is_rarely_rewritten(eager: None, folders: Folders) -> None:
+    replica = folders.start()
     for number in range(500):
-        life.put((b"key%d" % number, b"v" * 20))
-    snapshots = [name for name in files(life.folder) if name.startswith("snapshot")]
+        replica.put((b"key%d" % number, b"v" * 20))
+    snapshots = [name for name in files(replica.folder) if name.startswith("snapshot")]
     assert snapshots in ([], ["snapshot.1"])
 
 
-def test_a_snapshot_does_not_speak_of_writes_that_only_the_log_behind_it_has(eager: None, folders: Folders) -> None:
+def test_snapshot_context_excludes_later_writes(eager: None, folders: Folders) -> None:
     background = Background()
-    life, made = folders.live(executor=background), []
+    replica, written = folders.start(executor=background), []
     for number in range(8):
-        made += life.put((b"cold%d" % number, b"v"))
-    while not (life.folder / "log.1").exists():
-        made += life.put((b"hot", b"v" * 100))
+        written += replica.put((b"cold%d" % number, b"v"))
+    while not (replica.folder / "log.1").exists():
+        written += replica.put((b"hot", b"v" * 100))
     for number in range(8):
-        made += life.put((b"hot", b"v" * 100), (b"new%d" % number, b"v"))
+        written += replica.put((b"hot", b"v" * 100), (b"new%d" % number, b"v"))
     background.do()
-    assert (life.folder / "snapshot.1").exists()
-    whole = folders.recovered(life.folder)
-    header = wal.Scan(life.folder / "log.1", 0).records[0].end
-    for cut in range(0, (life.folder / "log.1").stat().st_size, 5):
-        killed = folders.copy(life.folder)
-        os.truncate(killed / "log.1", cut)  # as the loss of the machine may leave it
-        again = Life(killed, 2)
-        if cut < header:  # which was there before the snapshot was
-            assert [damage.split(": offset ")[0] for damage in again.damages] == [f"{killed}/log.1"]
+    assert (replica.folder / "snapshot.1").exists()
+    intact = folders.recovered(replica.folder)
+    header = wal.Scan(replica.folder / "log.1", 0).records[0].end
+    for cut in range(0, (replica.folder / "log.1").stat().st_size, 5):
+        killed = folders.copy(replica.folder)
+        os.truncate(killed / "log.1", cut)  # as after a power loss
+        restarted = Incarnation(killed, 2)
+        if cut < header:  # the header was written before the snapshot
+            assert [problem.split(": offset ")[0] for problem in restarted.corruptions] == [f"{killed}/log.1"]
         else:
-            assert again.damages == []
-        assert_heals(again, whole, made)
+            assert restarted.corruptions == []
+        assert_heals(restarted, intact, written)
         shutil.rmtree(killed)
 
 
-def test_without_room_for_a_snapshot_the_log_goes_on_and_a_later_one_succeeds(eager: None, folders: Folders) -> None:
-    life = folders.live()
-    obstacles = [life.folder / f"snapshot.{generation}.part" for generation in range(1, 9)]
+def test_failed_snapshot_is_retried(eager: None, folders: Folders) -> None:
+    replica = folders.start()
+    obstacles = [replica.folder / f"snapshot.{generation}.part" for generation in range(1, 9)]
     for obstacle in obstacles:
         obstacle.mkdir()
     for number in range(60):
-        life.put((b"hot", b"%d" % number * 20))
-    assert not any("snapshot" in path.name and path.is_file() for path in life.folder.iterdir())
+        replica.put((b"hot", b"%d" % number * 20))
+    assert not any("snapshot" in path.name and path.is_file() for path in replica.folder.iterdir())
     for obstacle in obstacles:
         obstacle.rmdir()
-    assert folders.recovered(life.folder).state() == life.state()
+    assert folders.recovered(replica.folder).state() == replica.state()
     for number in range(60):
-        life.put((b"hot", b"%d" % number * 20))
-    assert any(name.startswith("snapshot") for name in files(life.folder))
-    again = folders.recovered(life.folder)
-    assert again.damages == []
-    assert again.state() == life.state()
+        replica.put((b"hot", b"%d" % number * 20))
+    assert any(name.startswith("snapshot") for name in files(replica.folder))
+    restarted = folders.recovered(replica.folder)
+    assert restarted.corruptions == []
+    assert restarted.state() == replica.state()
 
 
-NO_NAME = """
+RENAME_FAILS = """
 import sys
 from pathlib import Path
 
 import storage
-from support.lives import Life
+from support.incarnations import Incarnation
 
 storage.SLACK_BYTES = 500
 folder = Path(sys.argv[1])
-life = Life(folder)
+replica = Incarnation(folder)
 names = [folder / f"snapshot.{generation}" for generation in range(1, 9)]
 for name in names:
     name.mkdir()
 for number in range(60):
-    life.put((b"hot", b"%d" % number * 20))
+    replica.put((b"hot", b"%d" % number * 20))
 for name in names:
     name.rmdir()
-life.close()
-assert Life(folder, 2).state() == life.state()
+replica.close()
+assert Incarnation(folder, 2).state() == replica.state()
 """
 
 
-def test_a_snapshot_that_cannot_get_its_name_does_not_hinder_appends(folders: Folders) -> None:
-    run_python(NO_NAME, folders.new())
+def test_failed_snapshot_rename_is_harmless(folders: Folders) -> None:
+    run_python(RENAME_FAILS, folders.new())
 
 
-def test_a_torn_tail_is_no_damage_although_a_next_log_could_not_be_begun(eager: None, folders: Folders) -> None:
-    life = folders.live()
-    (life.folder / "log.1").symlink_to("/dev/full")
+def test_torn_tail_after_failed_log_switch(eager: None, folders: Folders) -> None:
+    replica = folders.start()
+    (replica.folder / "log.1").symlink_to("/dev/full")
     number = 0
-    while (life.folder / "log.1").is_symlink():  # until a compaction has tried, and taken away what it had begun
+    while (replica.folder / "log.1").is_symlink():  # a failed compaction removes the link
         number += 1
-        life.put((b"hot", b"%d" % number * 40))
-    folder = folders.copy(life.folder)
+        replica.put((b"hot", b"%d" % number * 40))
+    folder = folders.copy(replica.folder)
     with (folder / "log.0").open("ab") as log:
         log.write(b"\x9bDkr")  # killed within an append
-    again = folders.recovered(folder)
-    assert again.state()[0] == life.state()[0]
-    assert again.damages == []
+    restarted = folders.recovered(folder)
+    assert restarted.state()[0] == replica.state()[0]
+    assert restarted.corruptions == []
 
 
-def test_a_server_leaves_the_syncs_of_a_snapshot_to_another_thread(
-    eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
     syncs: set[tuple[str, bool]] = set()
     real_fsync, executing = os.fsync, threading.get_ident()
 

@@ -1,4 +1,4 @@
-"""The store of a server on disk: restarts, groups, disks that refuse writes, progress, and the lock of a folder."""
+"""Storage: restarts, batch rollback, disk errors, recovery progress and locking."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from support.lives import OPEN, TIME, Folders, Life, files, flip, run_python, some_puts
+from support.incarnations import OPEN, TIME, Folders, Incarnation, files, flip, random_puts, run_python
 
-import model as model_room
+import model as model_module
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
@@ -28,130 +28,130 @@ from vector_clock import Replica
 # -- restarts ----------------------------------------------------------------------------------------------
 
 
-def test_an_empty_folder_is_a_replica_that_knows_nothing(folders: Folders) -> None:
-    life = folders.live()
-    assert life.damages == []
-    assert life.state() == ([], [[], []])
+def test_empty_folder(folders: Folders) -> None:
+    replica = folders.start()
+    assert replica.corruptions == []
+    assert replica.state() == ([], [[], []])
 
 
 @pytest.mark.parametrize("fsync", ["always", "interval", "never"])
-def test_what_was_put_is_there_after_a_restart(folders: Folders, fsync: str) -> None:
-    life = folders.live(fsync=fsync)
-    life.put((b"k", b"v"), (b"\xff", b"\x00\n"))
-    life.put((b"k", b"w"))
-    life.storage.sync()
-    life.close()
-    again = Life(life.folder, 2, fsync)
-    assert again.damages == []
-    assert again.store() == {b"k": b"w", b"\xff": b"\x00\n"}
-    assert again.state() == life.state()
-    again.put((b"k", b"x"))
-    again.close()
-    assert folders.recovered(life.folder, 3).store()[b"k"] == b"x"
+def test_puts_survive_restart(folders: Folders, fsync: str) -> None:
+    replica = folders.start(fsync=fsync)
+    replica.put((b"k", b"v"), (b"\xff", b"\x00\n"))
+    replica.put((b"k", b"w"))
+    replica.storage.sync()
+    replica.close()
+    restarted = Incarnation(replica.folder, 2, fsync)
+    assert restarted.corruptions == []
+    assert restarted.store() == {b"k": b"w", b"\xff": b"\x00\n"}
+    assert restarted.state() == replica.state()
+    restarted.put((b"k", b"x"))
+    restarted.close()
+    assert folders.recovered(replica.folder, 3).store()[b"k"] == b"x"
 
 
-def test_what_was_learnt_is_there_after_a_restart_context_and_all(folders: Folders) -> None:
+def test_pulled_writes_survive_restart(folders: Folders) -> None:
     peer = Model(Replica(5, 1))
     for value in (b"1", b"2", b"3"):
         peer.put(b"k", value, next(TIME))
-    life = folders.live()
-    life.learn(peer)
-    again = folders.recovered(life.folder)
-    assert again.state() == life.state()
-    assert again.model.context == peer.context
+    replica = folders.start()
+    replica.pull_from(peer)
+    restarted = folders.recovered(replica.folder)
+    assert restarted.state() == replica.state()
+    assert restarted.model.context == peer.context
 
 
-def test_puts_of_many_incarnations_are_all_kept(folders: Folders) -> None:
+def test_many_incarnations(folders: Folders) -> None:
     folder = folders.new()
-    for stamp in range(1, 8):
-        life = Life(folder, stamp)
-        assert len(life.model.writes()) == stamp - 1
-        life.put((b"%d" % stamp, b"v"))
-        life.close()
+    for incarnation in range(1, 8):
+        replica = Incarnation(folder, incarnation)
+        assert len(replica.model.writes()) == incarnation - 1
+        replica.put((b"%d" % incarnation, b"v"))
+        replica.close()
 
 
-def test_files_are_for_their_user_only(folders: Folders) -> None:
-    life = folders.live()
-    life.put((b"k", b"v"))
-    assert life.folder.stat().st_mode & 0o077 == 0
-    assert all(path.stat().st_mode & 0o077 == 0 for path in life.folder.iterdir())
+def test_files_are_private(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", b"v"))
+    assert replica.folder.stat().st_mode & 0o077 == 0
+    assert all(path.stat().st_mode & 0o077 == 0 for path in replica.folder.iterdir())
 
 
-# -- groups ------------------------------------------------------------------------------------------------
+# -- batches -----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_a_group_that_was_not_acknowledged_can_be_taken_back(eager: None, folders: Folders, seed: int) -> None:
-    chance, later = random.Random(seed), Background() if seed % 2 else None
-    life = folders.live(executor=later)
-    for group in range(1, 80):
-        before = life.state()
-        if later and chance.random() < 0.3:
-            later.do()
-        life.put(*some_puts(chance), group=group)
-        folder = folders.copy(life.folder)
-        cut_batch(folder, group + 1)  # another one: nothing happens
-        assert folders.recovered(folder).state() == life.state()
-        cut_batch(folder, group)
-        cut_batch(folder, group)  # once more: nothing happens
-        again = folders.recovered(folder)
-        assert again.damages == []
-        assert again.state() == before
-    assert any(name.startswith("snapshot") for name in files(life.folder))
+def test_batch_rollback(eager: None, folders: Folders, seed: int) -> None:
+    rng, background = random.Random(seed), Background() if seed % 2 else None
+    replica = folders.start(executor=background)
+    for batch in range(1, 80):
+        before = replica.state()
+        if background and rng.random() < 0.3:
+            background.do()
+        replica.put(*random_puts(rng), batch=batch)
+        folder = folders.copy(replica.folder)
+        cut_batch(folder, batch + 1)  # another one: nothing happens
+        assert folders.recovered(folder).state() == replica.state()
+        cut_batch(folder, batch)
+        cut_batch(folder, batch)  # once more: nothing happens
+        restarted = folders.recovered(folder)
+        assert restarted.corruptions == []
+        assert restarted.state() == before
+    assert any(name.startswith("snapshot") for name in files(replica.folder))
 
 
-def test_a_group_with_something_behind_it_stays(folders: Folders) -> None:
-    life = folders.live()
-    life.put((b"k", b"v"), group=7)
-    life.put((b"l", b"v"))
-    folder = folders.copy(life.folder)
+def test_no_rollback_before_later_record(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", b"v"), batch=7)
+    replica.put((b"l", b"v"))
+    folder = folders.copy(replica.folder)
     cut_batch(folder, 7)
-    assert folders.recovered(folder).state() == life.state()
+    assert folders.recovered(folder).state() == replica.state()
 
 
-def test_a_group_with_something_damaged_behind_it_stays_and_so_does_the_damage(folders: Folders) -> None:
-    life = folders.live()
-    life.put((b"k", b"v"), group=7)
-    life.put((b"l", b"v"))
-    folder = folders.copy(life.folder)
+def test_no_rollback_before_corrupt_record(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", b"v"), batch=7)
+    replica.put((b"l", b"v"))
+    folder = folders.copy(replica.folder)
     flip(folder / "log.0", (folder / "log.0").stat().st_size - 1)
     content = (folder / "log.0").read_bytes()
     cut_batch(folder, 7)
     assert (folder / "log.0").read_bytes() == content
 
 
-def test_a_group_is_taken_back_from_before_a_torn_tail(folders: Folders) -> None:
-    life = folders.live()
-    before = life.state()
-    life.put((b"k", b"v"), group=7)
-    folder = folders.copy(life.folder)
+def test_rollback_before_torn_tail(folders: Folders) -> None:
+    replica = folders.start()
+    before = replica.state()
+    replica.put((b"k", b"v"), batch=7)
+    folder = folders.copy(replica.folder)
     with (folder / "log.0").open("ab") as log:
         log.write(b"\x9bDk")
     cut_batch(folder, 7)
-    again = folders.recovered(folder)
-    assert again.damages == []
-    assert again.state() == before
+    restarted = folders.recovered(folder)
+    assert restarted.corruptions == []
+    assert restarted.state() == before
 
 
-def test_where_there_is_no_log_there_is_no_group(folders: Folders) -> None:
+def test_rollback_without_log(folders: Folders) -> None:
     folder = folders.new()
     folder.mkdir()
     cut_batch(folder, 7)
     assert files(folder) == {}
 
 
-# -- a disk that refuses -----------------------------------------------------------------------------------
+# -- disk errors -------------------------------------------------------------------------------------------
 
 
-def test_a_full_disk_at_the_start_is_reported(folders: Folders) -> None:
+def test_full_disk_at_start(folders: Folders) -> None:
     folder = folders.new()
     folder.mkdir()
     (folder / "log.0").symlink_to("/dev/full")
     with pytest.raises(StorageError, match=r"/log\.0: No space left on device"):
-        Life(folder)
+        Incarnation(folder)
 
 
-def test_a_folder_that_cannot_be_made_is_reported(folders: Folders) -> None:
+def test_folder_cannot_be_created(folders: Folders) -> None:
     blocker = folders.new()
     blocker.write_bytes(b"")
     with pytest.raises(StorageError, match=str(blocker)):
@@ -161,31 +161,29 @@ def test_a_folder_that_cannot_be_made_is_reported(folders: Folders) -> None:
 # -- progress ----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("damage", ["none", "a record", "much"])
+@pytest.mark.parametrize("problem", ["none", "a record", "much"])
 @pytest.mark.parametrize("fsync", ["never", "always"])
-def test_whatever_a_start_does_with_much_data_shows_progress(
-    folders: Folders, monkeypatch: pytest.MonkeyPatch, fsync: str, damage: str
-) -> None:
-    """Reading, checking, searching for records behind damage, applying, and writing and syncing a new generation."""
+def test_recovery_shows_progress(folders: Folders, monkeypatch: pytest.MonkeyPatch, fsync: str, problem: str) -> None:
+    """Every phase counts: reading, verifying, skipping corruption, applying, and writing a new generation."""
     monkeypatch.setattr(wal, "LOAD_BYTES", 4096)
-    monkeypatch.setattr(model_room, "SNAPSHOT_CHUNK_BYTES", 4096)
+    monkeypatch.setattr(model_module, "SNAPSHOT_CHUNK_BYTES", 4096)
     monkeypatch.setattr(storage, "SYNC_BYTES", 8192)
-    life = folders.live()
+    replica = folders.start()
     for number in range(100):
-        life.put((b"key%d" % number, b"v" * 2000))
-    life.close()
-    if damage != "none":
-        with (life.folder / "log.0").open("r+b") as log:
+        replica.put((b"key%d" % number, b"v" * 2000))
+    replica.close()
+    if problem != "none":
+        with (replica.folder / "log.0").open("r+b") as log:
             log.seek(50_000)
-            log.write(b"#" * (100 if damage == "a record" else 100_000))
+            log.write(b"#" * (100 if problem == "a record" else 100_000))
     progress = wal.Progress()
-    silent = longest = last = 0
+    unreported = longest = last = 0
     handled: dict[str, int] = {}
 
     def watch(name: str, size: int) -> None:
-        nonlocal silent, longest, last
-        silent = size + (silent if progress.done == last else 0)
-        longest, last = max(longest, silent), progress.done
+        nonlocal unreported, longest, last
+        unreported = size + (unreported if progress.done == last else 0)
+        longest, last = max(longest, unreported), progress.done
         handled[name] = handled.get(name, 0) + size
 
     def watched(name: str, real: Callable[..., Any], size: Callable[..., int]) -> Callable[..., Any]:
@@ -198,9 +196,9 @@ def test_whatever_a_start_does_with_much_data_shows_progress(
     monkeypatch.setattr(os, "pread", watched("read", os.pread, lambda fd, length, offset: length))
     monkeypatch.setattr(os, "pwrite", watched("written", os.pwrite, lambda fd, data, offset: len(data)))
     monkeypatch.setattr(zlib, "crc32", watched("checked", zlib.crc32, lambda data, *_: len(data)))
-    opened = Storage(life.folder, 2, fsync, progress=progress)
+    opened = Storage(replica.folder, 2, fsync, progress=progress)
     recovery = opened.recover()
-    assert bool(recovery.damages) == (damage != "none")
+    assert bool(recovery.damages) == (problem != "none")
     model = Model(Replica(0, 2))
     for delta in recovery.deltas:
         watch("applied", len(delta))
@@ -210,16 +208,16 @@ def test_whatever_a_start_does_with_much_data_shows_progress(
     assert longest < 5 * 4096
     size = sum(map(len, (write.value for write in model.writes())))
     assert all(handled[name] > size for name in ("read", "checked", "applied"))
-    assert (handled.get("written", 0) > size) == (damage != "none")
+    assert (handled.get("written", 0) > size) == (problem != "none")
 
 
-def test_a_server_that_reads_its_store_reports_its_progress(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The disk returns the next piece only after the progress has been read."""
+def test_server_reports_recovery_progress(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each read blocks until the test has fetched the progress."""
     monkeypatch.setattr(wal, "LOAD_BYTES", 1 << 16)
-    life = folders.live()
+    replica = folders.start()
     for number in range(20):
-        life.put((b"key%d" % number, b"v" * 50_000))
-    life.close()
+        replica.put((b"key%d" % number, b"v" * 50_000))
+    replica.close()
     asked, allowed = threading.Semaphore(0), threading.Semaphore(0)
     real_read = os.pread
 
@@ -229,11 +227,11 @@ def test_a_server_that_reads_its_store_reports_its_progress(folders: Folders, mo
         return real_read(*arguments)
 
     monkeypatch.setattr(os, "pread", read)
-    server = Server(Options(0, 2, str(life.folder), 0.0, "never", 10.0, True))
+    server = Server(Options(0, 2, str(replica.folder), 0.0, "never", 10.0, True))
     thread = threading.Thread(target=server.recover)
     thread.start()
     seen = [-1]
-    for _ in range((life.folder / "log.0").stat().st_size >> 16):
+    for _ in range((replica.folder / "log.0").stat().st_size >> 16):
         assert asked.acquire(timeout=60)
         state = server.state(0)
         assert state[0] == "recovering"
@@ -245,7 +243,7 @@ def test_a_server_that_reads_its_store_reports_its_progress(folders: Folders, mo
     assert server.state(60)[0] == "ready"
 
 
-# -- who may use a folder ----------------------------------------------------------------------------------
+# -- locking -----------------------------------------------------------------------------------------------
 
 
 FORK = """
@@ -281,28 +279,28 @@ sys.stdin.read()
 """
 
 
-def test_one_folder_serves_one_process_at_a_time(folders: Folders) -> None:
-    life = folders.live()
-    assert run_python(OPEN, "server", life.folder) == f"{life.folder}: in use by another process"
-    life.put((b"k", b"v"))
-    life.close()
-    assert run_python(OPEN, "server", life.folder) == "opened"
+def test_folder_is_exclusive(folders: Folders) -> None:
+    replica = folders.start()
+    assert run_python(OPEN, "server", replica.folder) == f"{replica.folder}: in use by another process"
+    replica.put((b"k", b"v"))
+    replica.close()
+    assert run_python(OPEN, "server", replica.folder) == "opened"
 
 
-def test_a_group_is_not_taken_back_from_a_server_that_is_alive(folders: Folders) -> None:
-    life = folders.live()
-    life.put((b"k", b"v"), group=7)
-    before = files(life.folder)
-    assert run_python(OPEN, "cut", life.folder) == f"{life.folder}: in use by another process"
-    assert files(life.folder) == before
+def test_no_rollback_while_server_runs(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", b"v"), batch=7)
+    before = files(replica.folder)
+    assert run_python(OPEN, "cut", replica.folder) == f"{replica.folder}: in use by another process"
+    assert files(replica.folder) == before
 
 
-def test_a_forked_child_does_not_hold_its_parents_folder(folders: Folders) -> None:
+def test_forked_child_does_not_inherit_lock(folders: Folders) -> None:
     folder = folders.new()
     assert run_python(FORK, folder, OPEN).splitlines() == [f"{folder}: in use by another process", "opened"]
 
 
-def test_a_start_waits_for_a_process_that_still_holds_the_folder(folders: Folders) -> None:
+def test_start_waits_for_lock(folders: Folders) -> None:
     folder = folders.new()
     with subprocess.Popen(
         [sys.executable, "-c", HOLD, str(folder)],

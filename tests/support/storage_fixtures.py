@@ -1,4 +1,4 @@
-"""Fixtures for tests of what is on disk: folders, and compactions after a few writes."""
+"""Fixtures for storage tests."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ import pytest
 
 import model
 import storage
-from support.lives import Folders
+from support.incarnations import Folders
 
 
 @pytest.fixture
 def folders(tmp_path: Path) -> Iterator[Folders]:
-    """They are on a file system in memory, where there is one: these tests make and remove thousands of stores."""
+    """Provide server folders, on tmpfs if possible, because these tests create thousands of stores."""
     with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else tmp_path) as folder:
-        made = Folders(Path(folder))
-        yield made
-        made.close()
+        factory = Folders(Path(folder))
+        yield factory
+        factory.close()
 
 
 @pytest.fixture
 def eager(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Compact early, and a few keys in each record."""
+    """Compact after a few writes, with only a few keys per snapshot record."""
     monkeypatch.setattr(storage, "SLACK_BYTES", 500)
     monkeypatch.setattr(storage, "SYNC_BYTES", 250)
     monkeypatch.setattr(model, "SNAPSHOT_CHUNK_BYTES", 300)

@@ -1,18 +1,16 @@
-"""A disk whose power can be cut: what it might hold afterwards, at any moment.
+"""A model of what a disk may hold after a power loss at any moment.
 
-`with Disk(root) as disk:` watches the calls that change files and folders below *root* (all of them are carried out,
-except for fsync), and knows which changes have been synced. `disk.cuts()` goes through the moments, one call after
-another; at each of them, `image` writes what a loss of power might have left into a new folder. POSIX promises no more
-than this:
+`with PowerLossDisk(root) as disk:` records the calls that change files under *root*, and executes all of them except
+fsync. `disk.cuts()` then replays them one by one, and at each step `image` writes a possible outcome of a power loss to
+a new folder. The model assumes only what POSIX guarantees:
 
-- what was written to a file is on the disk once the file has been synced. Before that, any part of the writes may be
-  there, up to the middle of one; the file may also have its new length already, filled with zeros;
-- a name that was made, changed or removed in a folder is durable once the folder has been synced. Before that, each of
-  these changes may or may not be on the disk. That a file was synced says nothing about its name;
-- if a sync fails, what should have been written may be lost, although a later sync succeeds.
+- Data is durable once its file has been synced. Before that, any prefix of the writes may be on the disk, ending in the
+  middle of one, and the file may already have its new size, padded with zeros.
+- Creating, renaming or deleting a name is durable once its directory has been synced. Before that, each such change may
+  or may not be on the disk. Syncing a file says nothing about its name.
+- After a failed sync, the data may be lost even though a later sync succeeds.
 
-`disk.failing` makes syncs of files fail. Only calls through `os` are seen: pathlib makes such calls, the
-built-in open doesn't.
+`disk.failing` injects sync failures. Only calls through `os` are recorded: pathlib's are, the built-in open's aren't.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ WATCHED = ("open", "close", "pwrite", "ftruncate", "truncate", "fsync", "mkdir",
 
 
 class _File:
-    """What is certainly on the disk, and the changes since: (offset, data), or (size, None) for a truncation."""
+    """Durable content, and pending changes: (offset, data), or (size, None) for a truncation."""
 
     def __init__(self, content: bytes = b"") -> None:
         self.durable = content
@@ -40,28 +38,28 @@ class _File:
             _apply(content, *change)
         self.durable, self.pending = bytes(content), []
 
-    def lose(self, chance: Random) -> None:
-        """Note that a sync has failed: some of the writes will never be on the disk, whatever is synced later."""
-        self.pending = [change for change in self.pending if change[1] is None or chance.random() < 0.3]
+    def lose(self, rng: Random) -> None:
+        """Model a failed sync, which drops some pending writes for good."""
+        self.pending = [change for change in self.pending if change[1] is None or rng.random() < 0.3]
 
-    def survivor(self, chance: Random | None, zeros: bool) -> bytes:
+    def survivor(self, rng: Random | None, zeros: bool) -> bytes:
         content = bytearray(self.durable)
-        if chance is None or not self.pending:
+        if rng is None or not self.pending:
             return bytes(content)
-        whole = chance.randrange(len(self.pending) + 1)
+        whole = rng.randrange(len(self.pending) + 1)
         for change in self.pending[:whole]:
             _apply(content, *change)
         for offset, data in self.pending[whole : whole + 1]:
             if data is not None:
                 length = max(len(content), offset + len(data))
-                _apply(content, offset, data[: chance.randrange(len(data))])
+                _apply(content, offset, data[: rng.randrange(len(data))])
                 if zeros:
                     content.extend(bytes(length - len(content)))
         return bytes(content)
 
 
 class _Folder:
-    """The names that are certainly on the disk, and the changes since, each of which is atomic."""
+    """Durable directory entries, and pending changes, each of which is atomic."""
 
     def __init__(self) -> None:
         self.durable: dict[str, _File | _Folder] = {}
@@ -70,10 +68,10 @@ class _Folder:
     def sync(self) -> None:
         self.durable, self.pending = self.survivors(None, everything=True), []
 
-    def survivors(self, chance: Random | None, everything: bool = False) -> dict[str, _File | _Folder]:
+    def survivors(self, rng: Random | None, everything: bool = False) -> dict[str, _File | _Folder]:
         names: dict[str, Any] = dict(self.durable)
         for change in self.pending:
-            if everything or (chance is not None and chance.random() < 0.5):
+            if everything or (rng is not None and rng.random() < 0.5):
                 names.update(change)
         return {name: node for name, node in names.items() if node is not None}
 
@@ -86,12 +84,12 @@ def _apply(content: bytearray, offset: int, data: bytes | None) -> None:
         content[offset : offset + len(data)] = data
 
 
-class Disk:
-    """Watches a folder. What is in it at first is certainly on the disk."""
+class PowerLossDisk:
+    """Records the changes to a folder, whose initial content is durable."""
 
     def __init__(self, root: Path) -> None:
         self.events: list[Callable[[], None]] = []
-        """The changes that the calls made, one by one. Their number serves as the time."""
+        """The recorded changes. An index into this list serves as a point in time."""
         self.failing: Callable[[], bool] = lambda: False
         """Decides at each sync of a file whether it fails."""
         self._root = root
@@ -105,14 +103,14 @@ class Disk:
         self._now[path] = folder
         for entry in path.iterdir():
             if entry.is_dir():
-                below = folder.durable[entry.name] = _Folder()
-                self._read(entry, below)
+                child = folder.durable[entry.name] = _Folder()
+                self._read(entry, child)
             else:
                 self._now[entry] = folder.durable[entry.name] = _File(entry.read_bytes())
 
     # -- watching ------------------------------------------------------------------------------------------
 
-    def __enter__(self) -> Disk:
+    def __enter__(self) -> PowerLossDisk:
         self._real = {name: getattr(os, name) for name in WATCHED}
         for name in WATCHED:
             setattr(os, name, getattr(self, f"_{name}_call"))
@@ -131,17 +129,17 @@ class Disk:
         if isinstance(node, _File):
             self.events.append(lambda: node.pending.append((offset, data)))
 
-    def _made(self, path: Path, node: _File | _Folder) -> None:
+    def _created(self, path: Path, node: _File | _Folder) -> None:
         self._now[path] = node
         self._names(path.parent, {path.name: node})
 
     def _open_call(self, path: Any, flags: int, *mode: int, **options: Any) -> int:
-        there = os.path.lexists(path)
+        existed = os.path.lexists(path)
         fd: int = self._real["open"](path, flags, *mode, **options)
         path = Path(path)
         if self._root in (path, *path.parents):
-            if not there:
-                self._made(path, _File())
+            if not existed:
+                self._created(path, _File())
             elif flags & os.O_TRUNC:
                 self._changed(self._now[path], 0, None)
             self._open[fd] = self._now[path]
@@ -170,13 +168,13 @@ class Disk:
             seed = len(self.events)
             self.events.append(lambda: node.lose(Random(seed)))
             raise OSError(errno.EIO, os.strerror(errno.EIO))
-        if node is not None:  # it isn't carried out, since that would only take time
+        if node is not None:  # a real fsync would only cost time
             self.events.append(node.sync)
 
     def _mkdir_call(self, path: Any, *mode: int, **options: Any) -> None:
         self._real["mkdir"](path, *mode, **options)
         if self._root in Path(path).parents:
-            self._made(Path(path), _Folder())
+            self._created(Path(path), _Folder())
 
     def _rename_call(self, old: Any, new: Any, **options: Any) -> None:
         self._real["rename"](old, new, **options)
@@ -194,23 +192,23 @@ class Disk:
     # -- cutting -------------------------------------------------------------------------------------------
 
     def cuts(self) -> Iterator[int]:
-        """The moments from the first to the last, once. Before each but the first, one more of `events` happens."""
+        """Replay `events` once, yielding the time before the first and after each."""
         yield 0
         for time, event in enumerate(self.events, 1):
             event()
             yield time
 
-    def image(self, folder: Path, chance: Random | None = None, zeros: bool = False) -> None:
-        """Write what a loss of power at this moment leaves: only what is certain or, with *chance*, a random part more.
+    def image(self, folder: Path, rng: Random | None = None, zeros: bool = False) -> None:
+        """Write the state after a power loss now: the durable data, and with *rng* a random part of the rest.
 
-        With *zeros*, files may have been extended by zeros.
+        With *zeros*, files may be padded with zeros.
         """
-        self._write(self._top, folder, chance, zeros)
+        self._write(self._top, folder, rng, zeros)
 
-    def _write(self, node: _Folder, path: Path, chance: Random | None, zeros: bool) -> None:
+    def _write(self, node: _Folder, path: Path, rng: Random | None, zeros: bool) -> None:
         path.mkdir(parents=True)
-        for name, below in node.survivors(chance).items():
-            if isinstance(below, _Folder):
-                self._write(below, path / name, chance, zeros)
+        for name, child in node.survivors(rng).items():
+            if isinstance(child, _Folder):
+                self._write(child, path / name, rng, zeros)
             else:
-                (path / name).write_bytes(below.survivor(chance, zeros))
+                (path / name).write_bytes(child.survivor(rng, zeros))

@@ -1,0 +1,177 @@
+"""stabilize with frozen processes and hung disks.
+
+--timeout is an hour, so a stabilize that waited for it would fail these tests. scripts/bench.py checks the 5 s bound.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from pathlib import Path
+from random import Random
+
+import pytest
+from support.faults import assert_clear, master_with_hanging_disks
+
+from tools.dev.driver import MasterProcess
+
+OPTIONS = ("--gossip-interval", "0", "--timeout", "3600")
+
+
+def warm_up(master: MasterProcess, servers: int) -> None:
+    """Start servers and stabilize once with updates on each, so that their connections are open."""
+    lines = [f"joinServer {server}\njoinClient {50 + server} {server}" for server in range(servers)]
+    lines += [f"put {50 + server} warm v" for server in range(servers)]
+    assert master.do("\n".join([*lines, "stabilize"])).errors == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("frozen", [(1,), (0, 1, 2)], ids=str)
+def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
+    with MasterProcess(*OPTIONS) as master:
+        assert master.do("joinServer 0\njoinServer 1\njoinServer 2").errors == []
+        for server in frozen:
+            master.signal(f"server {server}", signal.SIGSTOP)
+        errors = master.do("stabilize").errors
+        assert errors == [f"stabilize: server {server} made no progress for 2 s, and was killed" for server in frozen]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(3))
+def test_server_freezes_midway(seed: int) -> None:
+    """The other servers still converge."""
+    rng = Random(seed)
+    with MasterProcess(*OPTIONS) as master:
+        warm_up(master, 5)
+        lines = [f"joinClient {10 + server} {server}" for server in range(5)]
+        value = "x" * (1 << 20)
+        lines += [f"put {10 + server} k{server}-{number} {value}" for server in range(5) for number in range(6)]
+        assert master.do("\n".join(lines)).errors == []
+        victim = rng.randrange(5)
+        pid = master.pids()[f"server {victim}"]
+        master.send("stabilize")
+        time.sleep(rng.random() * 0.4)  # any moment will do
+        master.signal(f"server {victim}", signal.SIGSTOP)
+        output = master.do()
+        assert_clear(output)
+        others = [server for server in range(5) if server != victim]
+        stores = [master.do(f"printStore {server}") for server in others]
+        assert all(store.stdout == stores[0].stdout and store.errors == [] for store in stores)
+        for server in others:
+            for number in range(6):
+                assert f"k{server}-{number}:".encode() in stores[0].stdout
+        if output.errors:
+            assert [error.partition(" made")[0] for error in output.errors] == [f"stabilize: server {victim}"]
+            assert master.pids().get(f"server {victim}") is None
+            assert master.do(f"joinServer {victim}\nstabilize").errors == []
+            store = master.do(f"printStore {victim}").stdout
+            assert store == master.do(f"printStore {others[0]}").stdout
+            assert store.count(b"\n") == 31
+        else:  # stabilize finished before the freeze
+            assert master.pids()[f"server {victim}"] == pid
+            master.signal(f"server {victim}", signal.SIGCONT)
+            assert master.do(f"printStore {victim}").stdout == stores[0].stdout
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("frozen", [(4,), (0, 1, 2), (0, 1, 2, 3, 4)], ids=str)
+def test_frozen_servers(frozen: tuple[int, ...]) -> None:
+    with MasterProcess(*OPTIONS) as master:
+        warm_up(master, 5)
+        lines = [f"joinClient {10 + server} {server}" for server in range(5)]
+        lines += [f"put {10 + server} k{server} v" for server in range(5)]
+        assert master.do("\n".join(lines)).errors == []
+        for server in frozen:
+            master.signal(f"server {server}", signal.SIGSTOP)
+        output = master.do("stabilize")
+        reported = sorted(error.partition(" made")[0] for error in output.errors)
+        assert reported == [f"stabilize: server {server}" for server in frozen]
+        running = [server for server in range(5) if server not in frozen]
+        expected = "".join(f"k{server}:v\n" for server in running).encode() + b"warm:v\n"
+        for server in running:
+            assert master.do(f"printStore {server}") == (expected, [])
+        for server in frozen:
+            assert master.do(f"joinServer {server}").errors == []
+        output = master.do("stabilize\nprintStore 0")
+        assert output.lines == [*(f"k{server}:v" for server in range(5)), "warm:v"]
+
+
+def test_frozen_watchdog_and_server() -> None:
+    """The watchdogs that would kill the frozen servers are frozen as well."""
+    with MasterProcess(*OPTIONS) as master:
+        warm_up(master, 3)
+        lines = [f"joinClient {10 + server} {server}" for server in range(3)]
+        lines += [f"put {10 + server} k{server} v" for server in range(3)]
+        assert master.do("\n".join(lines)).errors == []
+        master.signal("watchdog 1", signal.SIGSTOP)
+        master.signal("server 1", signal.SIGSTOP)
+        output = master.do("stabilize")
+        assert_clear(output)
+        assert master.do("printStore 0\nprintStore 2") == (b"k0:v\nk2:v\nwarm:v\n" * 2, [])
+        assert master.do("joinServer 1\nstabilize\nprintStore 1") == (b"k0:v\nk1:v\nk2:v\nwarm:v\n", [])
+
+
+def test_frozen_clients() -> None:
+    with MasterProcess(*OPTIONS) as master:
+        warm_up(master, 3)
+        master.do("joinClient 60 1\njoinClient 61 1\nput 60 k v")
+        for name in ("server 1", "client 60", "client 61"):
+            master.signal(name, signal.SIGSTOP)
+        output = master.do("stabilize")
+        assert [error.partition(" made")[0] for error in output.errors] == ["stabilize: server 1"]
+
+
+@pytest.mark.long
+def test_servers_freeze_in_turn() -> None:
+    """Some servers freeze after they have already answered."""
+    lines = ["joinServer 0"]
+    for server in range(1, 5):
+        lines += [f"joinServer {server}", *(f"breakConnection {server} {other}" for other in range(server - 1))]
+    lines += ["joinClient 9 0", *(f"put 9 k{number} {'x' * 200000}" for number in range(40))]
+    with MasterProcess(*OPTIONS) as master:
+        assert master.do("\n".join(lines)).errors == []
+        pids = master.pids()
+        os.kill(pids["server 2"], signal.SIGSTOP)
+        master.send("stabilize")
+        for server in (0, 4):
+            time.sleep(1.4)  # they freeze while others are waited for
+            os.kill(pids[f"server {server}"], signal.SIGSTOP)
+        output = master.do()
+        assert_clear(output)
+        frozen = [server for server in (0, 2, 4) if f"server {server}" in master.pids()]
+        assert "server 2" not in master.pids()
+        for server in frozen:  # those that froze too late to matter
+            master.signal(f"server {server}", signal.SIGCONT)
+        assert master.do("joinServer 2\nstabilize").errors == []
+
+
+@pytest.mark.long
+def test_everything_frozen() -> None:
+    """The master kills the servers without help from their watchdogs."""
+    with MasterProcess(*OPTIONS) as master:
+        master.do("".join(f"joinServer {number}\n" for number in range(5)))
+        for name in master.pids():
+            master.signal(name, signal.SIGSTOP)
+        errors = master.do("stabilize").errors
+        assert errors == [f"stabilize: server {number} made no progress for 2 s, and was killed" for number in range(5)]
+        assert [name for name in master.pids() if name.startswith("server")] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("hung", [(1,), (0,), (1, 3), (0, 2, 4)])
+def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
+    """These servers answer pings. Waiting for the full timeout would fail the test."""
+    with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
+        joins = "".join(f"joinServer {server}\n" for server in range(5))
+        master.do(f"{joins}joinClient 9 0\nput 9 k v\njoinClient 8 3\nput 8 l w\nput 8 k x\n")
+        for server in hung:
+            (tmp_path / f"server-{server}").touch()
+        output = master.do("stabilize")
+        assert_clear(output)
+        reported = {error.partition("server ")[2].partition(" ")[0] for error in output.errors}
+        assert reported <= {str(server) for server in hung}, output
+        assert all("made no progress" in error for error in output.errors), output
+        left = [server for server in range(5) if str(server) not in reported]
+        stores = [master.do(f"printStore {server}").lines for server in left]
+        assert all(store == stores[0] for store in stores), output

@@ -1,0 +1,40 @@
+"""The code paths for macOS, as far as another system can run them."""
+
+from pathlib import Path
+
+from support.incarnations import run_python
+
+AS_MACOS = """
+import rpyc, sys  # libraries must see the real platform
+sys.platform = "darwin"
+"""
+
+REFUSED_AT_FIRST = """
+import socket
+from rpc import transport
+
+listener = socket.socket(socket.AF_UNIX)
+listener.bind(sys.argv[1])
+attempts = 0
+
+def listen_on_third_attempt(event, _):
+    global attempts
+    if event == "socket.connect":
+        attempts += 1
+        if attempts == 3:
+            listener.listen()
+
+sys.addaudithook(listen_on_third_attempt)
+transport.connect("unix:" + sys.argv[1], 30).close()
+print(attempts)
+"""
+
+
+def test_setproctitle_is_not_imported() -> None:
+    program = "import client, control.cluster, watchdog; print('setproctitle' in sys.modules)"
+    assert run_python(AS_MACOS + program) == "False"
+
+
+def test_refusal_is_retried(tmp_path: Path) -> None:
+    """A socket that isn't listening yet gives the ECONNREFUSED that a full backlog gives on macOS."""
+    assert run_python(AS_MACOS + REFUSED_AT_FIRST, tmp_path / "s") == "3"
