@@ -121,7 +121,7 @@ def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
     new = {server_id for server_id, pid in pids.items() if baseline.pids.get(server_id) != pid}
     known = {server_id: EMPTY_CONTEXT if server_id in new else baseline.contexts[server_id] for server_id in pids}
     stores, clocks = [], []
-    for server_id, (context, rows) in sorted(cluster.news(known, MAX_VALUE_BYTES).items()):
+    for server_id, (context, rows) in sorted(cluster.changes_since(known, MAX_VALUE_BYTES).items()):
         baseline.pids[server_id], baseline.contexts[server_id] = pids[server_id], context
         baseline.dirty_servers.remove(server_id)
         if rows or server_id in new:
@@ -130,7 +130,9 @@ def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
                 for key, value, timestamp, size, _ in rows
             ]
             stores.append({"id": server_id, **({"whole": True} if server_id in new else {}), "entries": entries})
-            clocks.append({"id": server_id, "versions": [_version(key, version) for key, *_, version in rows]})
+            clocks.append(
+                {"id": server_id, "versions": [_version(key, Version(*version)) for key, *_, version in rows]}
+            )
     return {"stores": stores, "clocks": clocks}
 
 
@@ -163,9 +165,8 @@ def _new_events(overview: Overview, baseline: _Baseline) -> Iterator[tuple[int, 
 
 
 def _version(key: bytes, version: Version) -> Json:
-    timestamp, *_ = version
     clock = [[*replica, counter] for replica, counter in clock_of(version).entries]
-    return {"key": _decode(key), "timestamp": timestamp, "clock": clock}
+    return {"key": _decode(key), "timestamp": version.timestamp, "clock": clock}
 
 
 def _decode(data: bytes, is_truncated: bool = False) -> str:

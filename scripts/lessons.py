@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Makes the pages of the lessons, docs/lessons/, from the scripts in examples/.
+"""Generate the lesson pages in docs/lessons/ from the scripts in examples/.
 
-scripts/lessons.py                 all pages with their pictures
-scripts/lessons.py --no-pictures   only the texts
+scripts/lessons.py                 pages and diagrams
+scripts/lessons.py --no-pictures   pages only
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ import tempfile
 from pathlib import Path
 
 from scripts.shared import run_main
-from tools.dev.lesson_pages import PAGES, learn, picture, scripts, text
+from tools.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
 
 
 def main() -> int:
-    """Returns the exit status."""
+    """Write the pages and return the exit status."""
     parser = argparse.ArgumentParser(
-        description="Makes the pages of the lessons, docs/lessons/, from the scripts in examples/."
+        description="Generate the lesson pages in docs/lessons/ from the scripts in examples/."
     )
-    parser.add_argument("--no-pictures", action="store_true", help="leave the pictures as they are")
+    parser.add_argument("--no-pictures", action="store_true", help="do not redraw the diagrams")
     arguments = parser.parse_args()
     PAGES.mkdir(exist_ok=True)
     for script in scripts():
         with tempfile.TemporaryDirectory(prefix="daadkvs-lesson-") as folder:
-            lesson = learn(script, Path(folder))
-        (PAGES / f"{lesson.name}.md").write_text(text(lesson), "utf-8")
+            lesson = run_lesson(script, Path(folder))
+        (PAGES / f"{lesson.name}.md").write_text(render_page(lesson), "utf-8")
         if not arguments.no_pictures:
-            (PAGES / f"{lesson.name}.svg").write_text(picture(lesson), "utf-8")
+            (PAGES / f"{lesson.name}.svg").write_text(render_diagram(lesson), "utf-8")
         print(f"docs/lessons/{lesson.name}.md: {lesson.verdict.splitlines()[0]}")
     return 0
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Shows a live cluster in a page of the browser, where links are cut and servers killed by hand.
+"""Show a live cluster in the browser, where you can cut links and kill servers.
 
-scripts/play.py                 a new script
-scripts/play.py 2-sessions      a script of examples/, or one of yours
+scripts/play.py                 start a new script
+scripts/play.py 2-sessions      open a lesson, or your own script
 """
 
 from __future__ import annotations
@@ -18,41 +18,80 @@ environment.enter(__name__)
 
 import argparse
 from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
 
 from console.command_line import seconds
+from console.help import SUMMARIES
+from control.script_reader import script_path
+from formats.text import NotTextError, read_file
 from scripts.shared import open_in_browser, parser_of, run_main
-from tools.play.web_server import play
+from tools.play.api import NEW_SCRIPT, PlayApi
+from tools.play.live_script import LiveScript
+from tools.play.web_server import MAX_REQUEST_BYTES, WebServer
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status."""
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Serve the page until Ctrl-C or until it is no longer used, and return the exit status."""
+    options = _parse_options(argv, program)
+    try:
+        with closing(LiveScript(options.gossip_interval)) as script:
+            return _serve(PlayApi(script, SUMMARIES), options)
+    except KeyboardInterrupt:
+        print(file=sys.stderr)  # end the line with the terminal's ^C
+        return 0
+
+
+def _serve(api: PlayApi, options: argparse.Namespace) -> int:
+    try:
+        if options.script is None:
+            api.open(NEW_SCRIPT)
+        else:
+            path = Path(script_path(options.script))
+            api.open(read_file(path, MAX_REQUEST_BYTES), path.name)
+    except OSError as error:
+        return _fail(f"{options.script}: {error.strerror}")
+    except NotTextError as error:
+        return _fail(f"{options.script}: {error}")
+    try:
+        server = WebServer(api, options.port)
+    except OSError as error:
+        return _fail(f"port {options.port}: {error.strerror}")
+    print(f"{server.url}\nOpen this address in a browser on this machine. Ctrl-C stops the cluster.", flush=True)
+    if not options.no_browser:
+        open_in_browser(server.ticket_url, "the page")
+    server.serve_until_idle()
+    print("Stopping the cluster: the page has not been open for ten minutes.", flush=True)
+    return 0
+
+
+def _fail(message: str) -> int:
+    print(f"error: {message}", file=sys.stderr)
+    return 2
+
+
+def _parse_options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
     parser = parser_of(
         program,
-        "Shows a live cluster in a page of the browser. Servers are killed and links cut by hand, and everything that "
-        "is done becomes a line of a script.",
+        "Show a live cluster in the browser. Cut links, kill servers, and watch gossip and vector clocks. Every action "
+        "becomes a line of a script that you can save.",
         "daadkvs play",
         "daadkvs play 2-sessions",
-        more="The page is on this machine only, at the address that is printed, and only this address opens it. Ctrl-C "
-        "ends the cluster.",
+        more="The page is served on 127.0.0.1 only, and requires the secret in the printed address. Ctrl-C stops the "
+        "cluster.",
     )
     add = parser.add_argument
-    add("script", metavar="SCRIPT", nargs="?", help="a script to begin with")
-    add("--port", type=_port, default=0, help="where the page is (default: any free port)")
-    add("--no-browser", action="store_true", help="only print the address")
+    add("script", metavar="SCRIPT", nargs="?", help="a script file or the name of a lesson")
+    add("--port", type=_port, default=0, help="the port to listen on (default: any free port)")
+    add("--no-browser", action="store_true", help="print the address without opening a browser")
     add(
         "--gossip-interval",
         type=seconds,
         default=0.0,
         metavar="SECONDS",
-        help="have servers gossip by themselves; then another run of the script may answer otherwise (default: 0, off)",
+        help="start with gossip on, at this interval; answers may then vary between runs (default: 0, off)",
     )
-    options = parser.parse_args(words)
-    show = _ignore if options.no_browser else lambda address: open_in_browser(address, "the page")
-    return play(options.script, options.port, options.gossip_interval, show)
-
-
-def _ignore(_: str) -> None:
-    """Show nothing: the address is printed."""
+    return parser.parse_args(argv)
 
 
 def _port(text: str) -> int:

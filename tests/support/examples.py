@@ -1,4 +1,4 @@
-"""The examples in a program's help, carried out as a user would."""
+"""Run the examples in a program's --help."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from tools.dev.driver import LIMIT_SECONDS
 
 
 def assert_examples_work(command: list[str], folder: Path, path: Path | None = None) -> None:
-    """Each has to end well in this folder. *path*: where the command is, if not on the PATH."""
+    """Assert that every example succeeds in *folder*. *path* is prepended to PATH."""
     environment = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}"} if path else dict(os.environ)
 
-    def run(words: list[str]) -> subprocess.CompletedProcess[str]:
+    def run(argv: list[str]) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            words, cwd=folder, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False
+            argv, cwd=folder, env=environment, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False
         )
 
     shown = run([*command, "--help"])
@@ -25,5 +25,5 @@ def assert_examples_work(command: list[str], folder: Path, path: Path | None = N
     (lines,) = re.findall(r"^examples?:\n((?:  .*\n)+)", shown.stdout, re.MULTILINE)
     for line in lines.splitlines():
         done = run(["sh", "-c", line.strip()])
-        # Several outputs, and answers that a script's own mistake explains, are no failures of an example.
+        # Status 1 can be a regular result, such as a script with several possible outputs.
         assert "error" not in done.stderr and done.returncode in (0, 1), f"{line}: {done}"

@@ -1,331 +1,284 @@
-"""The lessons: scripts in examples/, and their pages in docs/lessons/.
+"""Run the lessons in examples/ and render their pages for docs/lessons/.
 
-May live here: running a lesson, and what its page says. May not: how the story of a run is told
-(tools/report/builder.py) and drawn (tools/report/svg.py); reading exercises (tools/play/lessons.py).
-
-In a script, a paragraph of comments sets the scene and asks. What answers it is a paragraph behind the commands, which
-begins with `Answer: `. On the page, what the commands print and this paragraph are folded, so that a reader can think
-first.
+In a lesson's script, a paragraph of comments asks a question, commands follow, and a paragraph that starts with
+`Answer: ` answers it. The page collapses the output and the answer, so that the reader can think first.
 """
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
-import subprocess
-import sys
 import textwrap
-import time
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 
-from checking.outcomes.analysis import Outcomes, outcomes
+from checking.history.verdict import check, report
+from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
+from daadkvs import Answer, Run
 from formats.text import capital, listed
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT
-from tools.play.lessons import exercises
-from tools.report.builder import tell
-from tools.report.story import Story
+from tools.play.lessons import ANSWER, UNLISTED, catalogue
+from tools.report.builder import build_timeline
 from tools.report.svg import draw
+from tools.report.timeline import RunTimeline
 
 EXAMPLES = ROOT / "examples"
 PAGES = ROOT / "docs" / "lessons"
 
-LOST = re.compile(rb"# now, in another terminal: rm -r DIR/(server-\d+)\n")
-"""A line of a script at which a person removes the folder of a server."""
-
-LIMIT_SECONDS = 30.0
-"""How long a run may take to reach a line of `LOST`."""
+REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
+"""The comment at which the reader deletes a server's data."""
 
 COLUMNS = 120
 
-TRACED_SERVERS = 20
-"""With more servers, a run is not traced: its diagram would show nothing."""
+MAX_TRACED_SERVERS = 20
+"""A space-time diagram of more servers would be unreadable."""
 
-ALIKE = 8
-"""So many lines that begin with the same command are shown as the first two and the last one."""
+MAX_REPEATS = 8
+"""A longer run of one command is abbreviated."""
 
-OUTPUTS = 10
-"""How many outputs are listed at most, with what has to happen for each."""
+MAX_OUTPUTS = 10
+"""The possible outputs of a script are listed only if there are no more than this."""
 
-ANSWER = "Answer: "
+NumberedLines = list[tuple[int, str]]
 
 
-class Lesson(NamedTuple):
-    """A script, what each of its lines has printed, the story of its run, and the verdict of scripts/check.py on it."""
+class LessonRun(NamedTuple):
+    """A lesson's script and the results of running it."""
 
     name: str
     script: str
-    answers: dict[int, list[str]]
-    story: Story | None
+    output: dict[int, list[str]]
+    """The output and errors of each line that has any."""
+    timeline: RunTimeline | None
     verdict: str
+    """What the checker says about the history."""
 
 
 def scripts() -> list[Path]:
-    """Return the scripts of the lessons, in their order."""
+    """Return the lessons' scripts in order."""
     return sorted(EXAMPLES.glob("[0-9]-*.txt"))
 
 
-# -- running it ---------------------------------------------------------------------------------------------
+def run_lesson(path: Path, folder: Path) -> LessonRun:
+    """Run a lesson one line at a time, with its files in *folder*, and check its history."""
+    history, trace, stores = folder / "history", folder / "trace", folder / "stores"
+    script = path.read_text("utf-8")
+    is_traced = script.count("\njoinServer") <= MAX_TRACED_SERVERS
+    options = ["--no-pipeline", f"--history={history}", *([f"--trace={trace}"] if is_traced else [])]
+
+    def without_paths(text: str) -> str:
+        return text.replace(str(stores), "DIR").replace(str(history), "the history")
+
+    output: dict[int, list[str]] = {}
+    with Run(*options, gossip_interval=0, data_dir=stores, trace=False) as run:
+        for line in script.splitlines():
+            if removal := REMOVE_DISK.fullmatch(line):
+                shutil.rmtree(stores / removal[1])
+            for answer in run.script(f"{line}\n", check=False):
+                if printed := _wrapped(map(without_paths, _printed(answer))):
+                    output[answer.line] = printed
+    timeline = build_timeline(read_run(trace)) if is_traced else None
+    for event in timeline.events if timeline else ():
+        event.text = without_paths(event.text)
+    verdict = without_paths("\n".join(report(history, check(history))))
+    return LessonRun(path.stem, script, output, timeline, verdict)
 
 
-def learn(script: Path, folder: Path) -> Lesson:
-    """Run a lesson in a folder of its own, one command at a time, and have its history checked."""
-    history, trace, stores, told = (folder / name for name in ("history", "trace", "stores", "told"))
-    source = script.read_bytes()
-    is_traced = len(re.findall(rb"^joinServer", source, re.MULTILINE)) <= TRACED_SERVERS
-    command = [sys.executable, ROOT / "master.py", "--json", "--no-pipeline", "--gossip-interval", "0"]
-    command += ["--data-dir", stores, "--history", history, *(["--trace", trace] if is_traced else [])]
-    with told.open("wb") as file:
-        master = subprocess.Popen([*map(str, command)], stdin=subprocess.PIPE, stdout=file, stderr=subprocess.DEVNULL)
-        assert master.stdin is not None
-        pieces = LOST.split(source)
-        fed = 0
-        for position, piece in enumerate(pieces):
-            if position % 2:
-                _await_commands(history, fed)
-                shutil.rmtree(stores / piece.decode())
-                master.stdin.write(b"#\n")  # so that lines keep their numbers
+def _printed(answer: Answer) -> Iterator[str]:
+    """Yield the lines that a plain run prints for a command, on stdout and stderr."""
+    fields = answer.json
+    place = f"line {answer.line}: {fields['f']}"
+    for event in answer.events:
+        yield f"{'warning' if event.type == 'warning' else 'error'}: {place}: {event.text}"
+    if answer.type != "ok":
+        yield f"error: {place}: {answer.error}"
+    elif fields["f"] == "get":
+        yield f"{fields['key']}:{answer.error or fields['value']}"
+    elif fields["f"] == "printStore":
+        yield from [f"{key}:{value}" for key, value in fields["store"]] or ["(nothing)"]
+
+
+def render_diagram(lesson: LessonRun) -> str:
+    """Return the space-time diagram as SVG, or a chart of how a write spreads if there are too many servers."""
+    return measurements.picture() if lesson.timeline is None else draw(lesson.timeline, links=False)
+
+
+def render_page(lesson: LessonRun) -> str:
+    """Return a lesson's page as Markdown."""
+    sections = (_steps, _what_happened, _outcomes, _verdict, _exercises, _try_it)
+    return "\n\n".join(block for section in sections for block in section(lesson)) + "\n"
+
+
+# -- Markdown -----------------------------------------------------------------------------------------------
+
+
+def _paragraph(text: str, indent: str = "") -> str:
+    return textwrap.fill(text, COLUMNS, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+
+
+def _wrapped(lines: Iterable[str]) -> list[str]:
+    return [part for line in lines for part in textwrap.wrap(line, COLUMNS - 10, subsequent_indent="  ")]
+
+
+def _fenced(lines: Iterable[str], language: str = "text") -> str:
+    return "\n".join([f"```{language}", *lines, "```"])
+
+
+def _collapsed(summary: str, blocks: Iterable[str]) -> str:
+    return "\n\n".join([f'<details markdown="1"><summary>{summary}</summary>', *blocks, "</details>"])
+
+
+def _transcript(commands: Iterable[tuple[str, list[str]]]) -> str:
+    """Format commands with their output as comments, so that the block can be pasted."""
+    return _fenced(line for command, output in commands for line in (command, *(f"# {text}" for text in output)))
+
+
+def _listing(commands: NumberedLines) -> str:
+    (first, _), (last, _) = commands[0], commands[-1]
+    lines = [f"# line {first}" if first == last else f"# lines {first} {'and' if first + 1 == last else 'to'} {last}"]
+    for _, similar in groupby((text for _, text in commands), key=lambda text: text.split()[0]):
+        run = list(similar)
+        lines += run if len(run) <= MAX_REPEATS else [*run[:2], f"# … and {len(run) - 3} more like these", run[-1]]
+    return _fenced(lines)
+
+
+# -- the sections of a page ---------------------------------------------------------------------------------
+
+
+def _steps(lesson: LessonRun) -> Iterator[str]:
+    (_, title), *lines = enumerate(lesson.script.splitlines(), 1)
+    yield title
+    commands: NumberedLines = []
+    for kind, block in groupby(lines, key=lambda line: _kind(line[1])):
+        if kind == "command":
+            yield from _answer(lesson, commands)
+            commands = list(block)
+            yield _listing(commands)
+        elif kind == "comment":
+            text = "\n".join(line for _, line in block).replace("\n# ", " ")
+            if text.startswith(ANSWER):
+                yield from _answer(lesson, commands, _paragraph(capital(text.removeprefix(ANSWER))))
             else:
-                master.stdin.write(piece)
-                master.stdin.flush()
-                fed += sum(line[:1] not in (b"#", b"") for line in piece.splitlines())
-        master.stdin.close()
-        master.wait()
-    checked = subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / "check.py"), str(history)],
-        stdout=subprocess.PIPE,
-        text=True,
-        check=False,
-    )
-    verdict = checked.stdout.replace(str(stores), "DIR").replace(str(history), "its history")
-    story = tell(read_run(trace)) if is_traced else None
-    for event in story.events if story else ():
-        event.text = event.text.replace(str(stores), "DIR")
-    answers = _answers(told.read_text().replace(str(stores), "DIR"))
-    return Lesson(script.stem, script.read_text("utf-8"), answers, story, verdict)
+                yield from _answer(lesson, commands)
+                yield _paragraph(text.removeprefix("# "))
+            commands = []
+    yield from _answer(lesson, commands)
 
 
-def _await_commands(history: Path, number: int) -> None:
-    """Wait until this many commands are done. Raises TimeoutError."""
-    deadline = time.monotonic() + LIMIT_SECONDS
-    while not history.exists() or len(re.findall(rb'"type": "(?:ok|fail|info)"', history.read_bytes())) < number:
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"{number} commands took more than {LIMIT_SECONDS:g} s")
-        time.sleep(0.01)
+def _kind(line: str) -> str:
+    if line in ("", "#"):
+        return "blank"
+    return "comment" if line.startswith("#") and not REMOVE_DISK.fullmatch(line) else "command"
 
 
-def _answers(told: str) -> dict[int, list[str]]:
-    """Return for each line what its command printed, or its error, from what `--json` told."""
-    answers: dict[int, list[str]] = {}
-    every = [json.loads(line) for line in told.splitlines()]
-    commands = {found.get("line"): found.get("f", "") for found in every}
-    for found in every:
-        if "error" in found:
-            kind = "warning" if found["type"] == "warning" else "error"
-            place = f"{kind}: line {found['line']}: {commands[found['line']]}: {found['error']}"
-            answers.setdefault(found["line"], []).extend(textwrap.wrap(place, 110, subsequent_indent="  "))
-        elif found.get("f") == "get":
-            answers[found["line"]] = [f"{found['key']}:{found.get('value', found.get('answer'))}"]
-        elif "store" in found:
-            answers[found["line"]] = [f"{key}:{value}" for key, value in found["store"]] or ["(nothing)"]
-    return answers
-
-
-# -- its page -----------------------------------------------------------------------------------------------
-
-
-def text(lesson: Lesson) -> str:
-    """Return the page of a lesson. Comments of the script become text; what commands print is folded below them."""
-    title, _, rest = lesson.script.removeprefix("# ").partition("\n#\n")
-    parts = [f"# {title}"]
-    listing: list[tuple[int, str]] = []
-    for kind, lines in _paragraphs(rest):
-        if kind == "commands":
-            listing = lines
-            parts.append(_listing(listing, {}, _place(listing)))
-            continue
-        words = " ".join(line.removeprefix("#").strip() for _, line in lines)
-        if words.startswith(ANSWER):
-            parts += _folded(lesson, listing, _filled(capital(words.removeprefix(ANSWER))))
-        else:
-            parts += [*_folded(lesson, listing), _filled(words)]
-        listing = []
-    parts += [*_folded(lesson, listing), *_end(lesson)]
-    return "\n\n".join(parts) + "\n"
-
-
-def _paragraphs(script: str) -> Iterator[tuple[str, list[tuple[int, str]]]]:
-    """The comments and the commands of a script without its title, piece by piece, with the numbers of their lines."""
-    piece: list[tuple[int, str]] = []
-    before = ""
-    for number, line in enumerate([*script.splitlines(), ""], 3):
-        is_comment = line.startswith("#") and not LOST.fullmatch(f"{line}\n".encode())
-        kind = "comment" if is_comment else "commands" if line else ""
-        if kind != before and piece:
-            yield before, piece
-            piece = []
-        before = kind
-        if line:
-            piece.append((number, line))
-
-
-def _filled(words: str, indent: str = "") -> str:
-    return textwrap.fill(words, COLUMNS, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
-
-
-def _place(lines: list[tuple[int, str]]) -> str:
-    """Where in the script these lines stand, as a comment."""
-    first, last = lines[0][0], lines[-1][0]
-    if first == last:
-        return f"# line {first}"
-    return f"# lines {first} {'and' if first + 1 == last else 'to'} {last}"
-
-
-def _listing(lines: Iterable[tuple[int, str]], answers: dict[int, list[str]], *begin: str) -> str:
-    """Lines as they can be copied, and what they have printed below them, as comments. Many that are alike are not all
-    shown. *begin*: what stands above them."""
-    shown = list(begin)
-    lines = list(lines)
-    for place, (number, line) in enumerate(lines):
-        name = line.split()[0]
-        alike = [other for other, (_, text) in enumerate(lines) if text.split()[0] == name]
-        if len(alike) > ALIKE and place in alike[2:-1]:
-            shown += [f"# … and {len(alike) - 3} more of this kind"] if place == alike[2] else []
-            continue
-        shown += [line, *(f"# {answer}" for answer in answers.get(number, ()))]
-    return textwrap.indent("\n".join(shown), "    ")
-
-
-def _folded(lesson: Lesson, listing: list[tuple[int, str]], answer: str = "") -> list[str]:
-    """What the commands of a listing have printed, and why, below the question about it; nothing if none has."""
-    printing = [(number, line) for number, line in listing if number in lesson.answers]
-    if not printing and not answer:
-        return []
-    numbers = [str(number) for number, _ in printing]
-    lines = f"line{'s' * (len(numbers) > 1)} {listed(numbers)}"
-    question = [f"**What will {lines} print?**"] if numbers else []
-    parts = [*question, '<details markdown="1"><summary>The answer</summary>']
+def _answer(lesson: LessonRun, commands: NumberedLines, *paragraphs: str) -> Iterator[str]:
+    """Yield the collapsed output of a block of commands, with the reasons for any ERR_DEP."""
+    printing = {str(number): (text, lesson.output[number]) for number, text in commands if number in lesson.output}
+    blocks = list(paragraphs)
     if printing:
-        parts.append(_listing(printing, lesson.answers))
-    if answer:
-        parts.append(answer)
-    for operation in lesson.story.operations if lesson.story else ():
-        if operation.outcome == "ERR_DEP" and operation.where.rpartition(" ")[2] in numbers:
-            parts.append(f"Why does {operation.where} say `{operation.key}:ERR_DEP`?")
-            parts.append("\n".join(_filled(f"- {sentence}", "  ") for sentence in operation.why))
-    return [*parts, "</details>"]
+        yield f"**What will line{'s' * (len(printing) > 1)} {listed(list(printing))} print?**"
+        blocks.insert(0, _transcript(printing.values()))
+    for operation in lesson.timeline.operations if lesson.timeline else ():
+        if operation.outcome == "ERR_DEP" and operation.where.rpartition(" ")[2] in printing:
+            blocks.append(f"Why does {operation.where} print `{operation.key}:ERR_DEP`?")
+            blocks.append("\n".join(_paragraph(f"- {sentence}", "  ") for sentence in operation.why))
+    if blocks:
+        yield _collapsed("Answer", blocks)
 
 
-def _end(lesson: Lesson) -> Iterator[str]:
+def _what_happened(lesson: LessonRun) -> Iterator[str]:
     yield "## What happened"
-    if lesson.story is None:
-        heard = f"How many of {measurements.RUMOUR_SERVERS} servers have heard, by time, for several topologies"
-        yield f"![{heard}]({lesson.name}.svg)"
-        yield _filled(measurements.EXPLAINED)
+    if lesson.timeline is None:
+        yield f"![The number of servers that have the write, over time, for several topologies]({lesson.name}.svg)"
+        yield _paragraph(measurements.EXPLAINED)
         yield measurements.table()
-    else:
-        yield f"![The space-time diagram of this run]({lesson.name}.svg)"
-        yield _filled(
-            "Each vertical line is a process, and time runs downwards. A solid arrow is a call, and a dashed one its "
-            "answer. Green arrows brought writes from server to server. Where servers are partitioned, each partition "
-            "has a colour."
-        )
-        yield from _clocks(lesson.story)
-    yield from _outcomes(lesson)
-    yield "## Was that right?"
-    yield "`scripts/check.py` knows what is promised, but nothing of how it is done. It says of this run:"
-    lines = [textwrap.fill(line, 112, subsequent_indent="  ") for line in lesson.verdict.splitlines()]
-    yield textwrap.indent("\n".join(lines), "    ")
-    if lesson.verdict.startswith("unknown"):
-        yield "A lost disk explains what would otherwise be a broken promise, so there is no verdict."
-    yield from _exercises(lesson)
-    yield from _yourself(lesson)
-
-
-def _yourself(lesson: Lesson) -> Iterator[str]:
-    yield "## Look at it yourself"
-    yield _filled(
-        f"`step {lesson.name}` at the prompt of `./master --gossip-interval 0` runs the script line by line, and `why` "
-        "explains each `ERR_DEP`. You can also paste the commands of this page there."
+        return
+    yield f"![The space-time diagram of this run]({lesson.name}.svg)"
+    yield _paragraph(
+        "Each vertical line is a process, and time runs downwards. A solid arrow is a request, and a dashed arrow is "
+        "its reply. Green arrows carry writes between servers. During a partition, each side has its own colour."
     )
-    if lesson.story is not None:
-        yield f"    make lesson SCRIPT=examples/{lesson.name}.txt"
-        yield (
-            "runs it, checks it, and makes `lesson/report.html`, a page on which you can follow each write. "
-            "[trace.md](../trace.md)\nexplains it."
+    if "\nshapeConnection" in lesson.script:
+        yield _paragraph(
+            "An arrow that ends in a cross is a lost message. With the HTML report set to real time, each arrow spans "
+            "the delay of its link. [This chart](../staleness.svg) shows how long gossip alone takes over such links."
         )
-    for folder in LOST.findall(lesson.script.encode()):
-        yield _filled(
-            "No disk is lost there, and no `ERR_DEP` comes of it, since nobody removes the folder meanwhile: for that, "
-            "type the script at the prompt of `./master --gossip-interval 0 --data-dir DIR --trace TRACE`, remove "
-            f"`DIR/{folder.decode()}` where it says so, and then `report` writes the page."
-        )
+    yield from _clocks(lesson.timeline)
 
 
-def _clocks(story: Story) -> Iterator[str]:
-    """The writes with their vector clocks, if any are concurrent."""
-    if not any(write.concurrent for write in story.writes):
+def _clocks(timeline: RunTimeline) -> Iterator[str]:
+    """Yield a table of the writes and their vector clocks, if any writes are concurrent."""
+    if not any(timeline.concurrent_with(write) for write in timeline.writes):
         return
     yield "### The vector clocks"
-    yield _filled(
-        "The vector clock of a write has a number for each server. For the server that took the write, the number "
-        "counts its writes so far, this one included. For any other server, it counts the writes up to the last one of "
-        "this key that the author's session had seen. One write happened before another if no number of its clock is "
-        "larger. If each of the two clocks has a number that is larger, the writes are concurrent. The rows are in the "
-        "order of the timestamps."
+    yield _paragraph(
+        "A write's vector clock has one counter per server incarnation; zeros are omitted here. The counter of the "
+        "server that accepted the write is the number of writes that it has accepted, including this one, so two "
+        "writes accepted by one incarnation are never concurrent. The other counters come from the versions of the "
+        "key that the client had seen. A write happened before another if none of its counters is larger. If each "
+        "clock is ahead in some entry, the writes are concurrent. The rows are in timestamp order."
     )
     rows = ["| line | write | vector clock | concurrent with |", "|---|---|---|---|"]
-    for write in sorted(story.writes, key=lambda write: write.timestamp):
-        where = story.operations[write.operation].where if write.operation is not None else ""
+    for write in sorted(timeline.writes, key=lambda write: write.timestamp):
+        where = timeline.operations[write.operation].where if write.operation is not None else ""
         clock = ", ".join(f"server {entry}" for entry in write.clock)
-        rivals = ", ".join(story.writes[rival].value for rival in write.concurrent)
+        rivals = ", ".join(rival.value for rival in timeline.concurrent_with(write))
         rows.append(f"| {where.rpartition(' ')[2]} | {write.key} = {write.value} | {clock} | {rivals or '–'} |")
     yield "\n".join(rows)
-    yield "The last column names only writes that have met at some server."
 
 
-def _outcomes(lesson: Lesson) -> Iterator[str]:
-    """What the script can print where gossip is on."""
-    found = outcomes(lesson.script.encode())
+def _outcomes(lesson: LessonRun) -> Iterator[str]:
+    possible = outcomes(lesson.script.encode())
     yield "## What else it could print"
-    yield _filled(
-        f"This run was without gossip. `scripts/outcomes.py` says of the script with gossip: {heading(found).lower()}"
-    )
-    lines = [line_text(answers) for answers in found.lines if answers.depends]
-    if lines:
-        yield textwrap.indent("\n".join(lines), "    ")
-    if 1 < len(found.outcomes) <= OUTPUTS and found.is_complete:
-        yield from _outputs(found)
-    if LOST.search(lesson.script.encode()):
-        yield "(It takes disks to last, so it knows nothing of the one that is lost here.)"
+    yield "This run had gossip turned off. `daadkvs outcomes` lists what the script can print with gossip on:"
+    yield _fenced([heading(possible), *(line_text(answers) for answers in possible.lines if answers.depends)])
+    if 1 < len(possible.outcomes) <= MAX_OUTPUTS and possible.is_complete:
+        blocks = []
+        for number, outcome in enumerate(possible.outcomes, 1):
+            blocks.append(_paragraph(f"Output {number}: {'; '.join(schedule_of(outcome)) or 'no gossip'}"))
+            blocks.append(_fenced(outcome.stdout.decode().splitlines()))
+        yield _collapsed("Every output, with a gossip schedule that produces it", blocks)
+    if REMOVE_DISK.search(lesson.script):
+        yield "The analysis assumes that no disk is lost."
 
 
-def _outputs(found: Outcomes) -> Iterator[str]:
-    yield '<details markdown="1"><summary>All outputs, and how they come about</summary>'
-    for number, outcome in enumerate(found.outcomes, 1):
-        yield _filled(f"Output {number}: {'; '.join(schedule_of(outcome)) or 'no gossip'}")
-        yield textwrap.indent(outcome.stdout.decode(), "    ").rstrip()
-    yield "</details>"
+def _verdict(lesson: LessonRun) -> Iterator[str]:
+    yield "## Was the run correct?"
+    yield "`daadkvs check` tests a run's history against the guarantees, independently of the implementation:"
+    yield _fenced(_wrapped(lesson.verdict.splitlines()))
+    if lesson.verdict.startswith("unknown"):
+        yield "The lost disk can explain what would otherwise be a violation, so the checker gives no verdict."
 
 
-def _exercises(lesson: Lesson) -> Iterator[str]:
-    found = exercises(lesson.name)
-    if found:
+def _exercises(lesson: LessonRun) -> Iterator[str]:
+    exercises = catalogue()[lesson.name].exercises
+    if exercises:
         yield "## Exercises"
-    for number, exercise in enumerate(found, 1):
-        yield _filled(f"{number}. {capital(exercise.task)}", "   ")
-        yield '<details markdown="1"><summary>A solution</summary>'
-        printed = {line: answers for line, (_, answers) in enumerate(exercise.lines, 1) if answers}
-        yield _listing([(line, command) for line, (command, _) in enumerate(exercise.lines, 1)], printed)
-        yield "</details>"
+    for number, exercise in enumerate(exercises, 1):
+        yield _paragraph(f"{number}. {exercise.task}", "   ")
+        yield _collapsed("A solution", [_transcript(exercise.lines)])
 
 
-def picture(lesson: Lesson) -> str:
-    """Return the diagram of a lesson's run, as SVG; of many servers, how a write spreads."""
-    # The colours of the partitions show links as well.
-    return measurements.picture() if lesson.story is None else draw(lesson.story, links=False)
+def _try_it(lesson: LessonRun) -> Iterator[str]:
+    yield "## Try it yourself"
+    if lesson.name not in UNLISTED:
+        yield "To [watch the lesson in the browser](../play.md) and have your solutions to its exercises checked:"
+        yield _fenced([f"./daadkvs play {lesson.name}"], "sh")
+    yield _paragraph(
+        f"At the prompt of `./master --gossip-interval 0`, `step {lesson.name}` runs the script line by line, and "
+        "`why` explains each `ERR_DEP`. You can also paste the commands from this page."
+    )
+    if lesson.timeline is not None:
+        yield "To run the script, check it, and write an [HTML report](../trace.md) to `lesson/report.html`:"
+        yield _fenced([f"make lesson SCRIPT=examples/{lesson.name}.txt"], "sh")
+    for folder in REMOVE_DISK.findall(lesson.script):
+        yield _paragraph(
+            "That run keeps its disk, so it has no `ERR_DEP`. To lose the disk, type the script at the prompt of "
+            f"`./master --gossip-interval 0 --data-dir DIR`, delete `DIR/{folder}` when told to, and finish with "
+            "`report`."
+        )

@@ -1,1 +1,1 @@
-"""A live cluster in a page of the browser: `daadkvs play` (docs/play.md)."""
+"""`daadkvs play`: a live cluster in the browser."""

@@ -1,82 +1,130 @@
-"""The scripts that can be opened in the page: the lessons and their exercises.
+"""The lessons in examples/ and their exercises.
 
-May live here: which there are, where a lesson stops, how a file of exercises is read, and what is written above a
-script. May not: carrying them out (tools/play/live_cluster.py), and the pages of the lessons (tools/dev/lesson_pages.py).
-
-A file of exercises has those of one lesson. Each begins with a comment, `# Exercise: …`, and goes on with the commands
-of the solution. Behind a command, `> ` stands before each line that it prints.
+Each file in examples/exercises/ belongs to the lesson of the same name. An exercise starts with a `# Exercise: …`
+comment, followed by the commands of a solution. Lines that start with `> ` are the output of the preceding command.
+goals.py decides whether an exercise is solved.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
 from control.script_reader import EXAMPLES, example_names
-from formats.text import clean
+from formats.text import capital
 
-MADE = "# Made with daadkvs play"
-EXACT = ". This prints the same: ./master --gossip-interval 0 FILE"
-GOSSIPING = ", with gossip, so another run may print something else."
+ANSWER = "# Answer: "
+EXERCISE = "# Exercise: "
 
-BEGIN = "# Exercise: "
+UNLISTED = ("6-lost-disk", "8-rumours")
+"""The page does not offer these: one has the user delete files, and the other needs a hundred servers."""
 
-NOT_HERE = ("6-lost-disk", "8-rumours")
-"""Lessons for which a person has to remove files, or which need a hundred servers."""
+WITH_CLOCKS = ("1-partition", "2-sessions", "3-concurrent-writes", "5-chain")
+"""These lessons and their exercises open with the vector clocks visible."""
 
 
 class Exercise(NamedTuple):
-    """A task for somebody who has done a lesson."""
+    """A task that follows a lesson."""
 
+    lesson: str
+    number: int
+    """Its position among the lesson's exercises, from 0."""
     comments: list[str]
-    """The task, as it stands in the file."""
+    """The lines that state the task."""
     lines: list[tuple[str, list[str]]]
-    """The lines of a solution, each with what it prints."""
+    """The commands of a solution, each with its output."""
 
     @property
     def task(self) -> str:
-        """The task as one text."""
-        return " ".join(line.removeprefix(BEGIN).removeprefix("#").strip() for line in self.comments)
+        """The task as one paragraph."""
+        return capital(" ".join(line.removeprefix(EXERCISE).removeprefix("#").strip() for line in self.comments))
 
     @property
-    def script(self) -> str:
-        """The solution."""
-        return "".join(f"{line}\n" for line, _ in self.lines)
+    def commands(self) -> list[str]:
+        """The commands of the solution."""
+        return [command for command, _ in self.lines]
 
     @property
-    def printed(self) -> str:
-        """What the solution prints."""
-        return "".join(f"{line}\n" for _, printed in self.lines for line in printed)
+    def output(self) -> str:
+        """The stdout of the solution."""
+        return "".join(f"{line}\n" for _, output in self.lines for line in output)
+
+    def setup(self) -> list[str]:
+        """Return the script that a student starts from: the task and the initial joins."""
+        return [*self.comments, "", *takewhile(lambda command: command.startswith("join"), self.commands)]
+
+    def solution(self) -> list[str]:
+        """Return the task and its solution as a script."""
+        return [*self.comments, "", "# A solution:", *self.commands]
 
 
-def headed(script: bytes, gossips: bool) -> str:
-    """A script as text, with a first line that says how to run it. Raises NotText."""
-    text = clean(script).decode("utf-8", "replace")
-    return text if text.startswith(MADE) else f"{MADE}{GOSSIPING if gossips else EXACT}\n{text}"
+class Lesson(NamedTuple):
+    """A script in examples/. Its first line is its title."""
+
+    name: str
+    lines: list[str]
+    exercises: list[Exercise]
+
+    @property
+    def title(self) -> str:
+        """The first line, without the comment sign."""
+        return self.lines[0].lstrip("# ")
 
 
-def lessons() -> list[tuple[str, str, int]]:
-    """The name of each lesson, its title, and how many exercises it has."""
-    names = [name for name in example_names() if name not in NOT_HERE]
-    return [(name, lesson(name).decode().partition("\n")[0].lstrip("# "), len(exercises(name))) for name in names]
+@cache
+def catalogue() -> dict[str, Lesson]:
+    """Return all lessons by name, in order."""
+    texts = {name: Path(EXAMPLES, f"{name}.txt").read_text("utf-8", "replace") for name in example_names()}
+    return {name: Lesson(name, text.splitlines(), _read_exercises(name)) for name, text in texts.items() if text}
 
 
-def lesson(name: str) -> bytes:
-    """The script of a lesson. Raises KeyError if there is none of this name."""
-    if name not in example_names():
-        raise KeyError(name)
-    return Path(EXAMPLES, f"{name}.txt").read_bytes()
+def _read_exercises(name: str) -> list[Exercise]:
+    path = Path(EXAMPLES, "exercises", f"{name}.txt")
+    exercises: list[Exercise] = []
+    for line in path.read_text("utf-8").splitlines() if path.exists() else ():
+        if line.startswith(EXERCISE):
+            exercises.append(Exercise(name, len(exercises), [line], []))
+        elif line.startswith("#"):
+            exercises[-1].comments.append(line)
+        elif line.startswith("> "):
+            _, output = exercises[-1].lines[-1]
+            output.append(line.removeprefix("> "))
+        elif line:
+            exercises[-1].lines.append((line, []))
+    return exercises
 
 
-def is_stepwise(script: str) -> bool:
-    """Whether a script stops before its commands: one that gives answers, as a lesson does, asks first."""
-    return "\n# Answer: " in script
+def find_lesson(lines: Sequence[str]) -> Lesson | None:
+    """Return the lesson whose title heads a script, if any."""
+    return next((lesson for lesson in catalogue().values() if f"# {lesson.title}" in lines[:2]), None)
 
 
-def stop_after(lines: Sequence[str], start: int) -> int:
-    """Where to stop in a lesson: behind the next commands, what is said of them, and the question that follows."""
+def find_exercise(lines: Sequence[str]) -> Exercise | None:
+    """Return the exercise whose task is in a script, if any."""
+    exercises = (exercise for lesson in catalogue().values() for exercise in lesson.exercises)
+    return next((exercise for exercise in exercises if exercise.comments[0] in lines), None)
+
+
+def is_lesson(lines: Sequence[str]) -> bool:
+    """Return whether a script runs step by step: it is one of the examples, or has answers of its own."""
+    return find_lesson(lines) is not None or any(line.startswith(ANSWER) for line in lines)
+
+
+def first_stop(lines: Sequence[str]) -> int:
+    """Return how many lines run when a lesson is opened: the first block of commands, short of any that prints."""
+    start = next((index for index, line in enumerate(lines) if _is_command(line)), len(lines))
+    stop = next_stop(lines, start)
+    printing = (
+        index for index in range(start, stop) if lines[index].lstrip().lower().startswith(("get", "printstore"))
+    )
+    return next(printing, stop)
+
+
+def next_stop(lines: Sequence[str], start: int) -> int:
+    """Return the end of the step at *start*: a block of commands, its answer, and the next question."""
     stop = start
     while stop < len(lines) and _is_command(lines[stop]):
         stop += 1
@@ -87,32 +135,3 @@ def stop_after(lines: Sequence[str], start: int) -> int:
 
 def _is_command(line: str) -> bool:
     return line.strip() != "" and not line.lstrip().startswith("#")
-
-
-def exercises(name: str) -> list[Exercise]:
-    """The exercises of a lesson; none if it has none."""
-    path = Path(EXAMPLES, "exercises", f"{name}.txt")
-    found: list[Exercise] = []
-    for line in path.read_text("utf-8").splitlines() if path.exists() else ():
-        if line.startswith(BEGIN):
-            found.append(Exercise([line], []))
-        elif line.startswith("#"):
-            found[-1].comments.append(line)
-        elif line.startswith("> "):
-            found[-1].lines[-1][1].append(line[2:])
-        elif line:
-            found[-1].lines.append((line, []))
-    return found
-
-
-def script_of(exercise: Exercise, is_solved: bool) -> bytes:
-    """The script to begin with: the task, and the commands that start servers and clients, or all."""
-    solution = [line for line, _ in exercise.lines]
-    begun = takewhile(lambda line: line.startswith("join"), solution)
-    return "\n".join([*exercise.comments, "", *(["# A solution:", *solution] if is_solved else begun)]).encode()
-
-
-def solution_of(script: list[str]) -> bytes | None:
-    """The solution of the exercise that a script is about; None if it is about none."""
-    every = [exercise for name in example_names() for exercise in exercises(name)]
-    return next((script_of(one, is_solved=True) for one in every if one.comments[0] in script), None)

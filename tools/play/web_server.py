@@ -1,21 +1,21 @@
-"""The server behind the page: who may ask, what can be asked for, and when the cluster ends.
+"""The HTTP server of `daadkvs play`, and its access control.
 
-May live here: requests, the secret that they need, and one `daadkvs play` from its start to its end. May not: what a
-script does (tools/play/live_cluster.py).
+The server listens on 127.0.0.1 only, but any local user and any page in a browser can reach that. Every request must
+therefore carry the secret in a header, except those for the static files. The page reads the secret from the fragment
+of its URL, which browsers never send. The URL passed to the browser on its command line is visible in `ps`, so it holds
+a *ticket* instead, which can be exchanged for the secret once.
 
-It listens on 127.0.0.1 alone, and any user of this machine, or any page in a browser, can reach that. So each request
-needs the secret of this start, in a header. Only the parts of the page don't: they are no secret. The page has it from
-the fragment of its address, which a browser sends to nobody. The address with which a program opens the browser can be
-seen by others (`ps`), so it has a *ticket* instead: whoever shows it first gets the secret, and nobody after that.
-
-A request must name this server as its host, or else a page from elsewhere could reach it under a name of its own (DNS
-rebinding). Other pages can't show this one in a frame, in which a user might click on something unseen.
+The Host header must be a loopback name; otherwise a remote page could reach the server under its own name (DNS
+rebinding). Any port is accepted, so that forwarding works. Origin must match Host. Framing is forbidden, to prevent
+clickjacking.
 """
 
 from __future__ import annotations
 
 import hmac
+import html
 import json
+import re
 import secrets
 import sys
 import tempfile
@@ -23,35 +23,27 @@ import threading
 import time
 from collections.abc import Callable
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from typing import Any
+from socketserver import ThreadingTCPServer
+from typing import Any, NamedTuple
+from urllib.parse import unquote
 
-from control import grammar
-from control.script_reader import script_path
-from daadkvs import DaadkvsError, Run
-from formats.text import NotTextError
-from tools.play import lessons
-from tools.play.live_cluster import BEGINNING, Live
+from daadkvs import DaadkvsError
+from formats.text import NotTextError, capital
+from tools.play.api import InputError, PlayApi
+from tools.play.live_cluster import Json
 
-HERE = Path(__file__).resolve().parent / "page"
-REPORT = HERE.parent.parent / "report" / "page"
+CONTENT_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css"}
 
-SHARED = ("elements.js", "diagram.css", "base.css")
-"""The parts that are those of reports."""
+STATIC_FILES = {path.name: path for path in Path(__file__).with_name("page").iterdir() if path.suffix in CONTENT_TYPES}
 
-PARTS = {path.name: path for path in (*HERE.iterdir(), *(REPORT / name for name in SHARED))}
-"""The parts of the page, by name."""
+LOOPBACK_HOST = re.compile(r"(localhost|127(\.[0-9]{1,3}){3}|\[::1\])(:[0-9]{1,5})?", re.IGNORECASE)
 
-TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+MAX_REQUEST_BYTES = 16 << 20
 
-LARGEST_REQUEST = 16 << 20
-
-NEWS_SECONDS = 25.0
-"""How long a request for news waits for some."""
-
-ALONE_SECONDS = 600.0
-"""How long a cluster lives that nobody looks at. (A hidden tab gives a sign each minute.)"""
+IDLE_SECONDS = 600.0
+"""How long the server runs without an open page. A hidden tab sends a heartbeat every minute."""
 
 HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
@@ -64,224 +56,180 @@ HEADERS = {
 }
 
 REPORT_POLICY = "sandbox allow-scripts allow-downloads allow-popups; frame-ancestors 'none'"
-"""A report is one file with scripts in it. It gets an origin of its own, so that they reach nothing here."""
+"""A report has inline scripts. The sandbox gives it its own origin, so they cannot reach this server."""
+
+ERROR_PAGE = """\
+<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Daadkvs play</title>
+<h1>Daadkvs cannot show this page</h1>
+<p>{}.</p>
+"""
 
 
 class RequestError(Exception):
-    """A request can't be carried out. The text says why. (To a browser, what a user has mistyped is no error.)"""
+    """A request is refused with an HTTP status and a message for the user."""
 
-    def __init__(self, status: HTTPStatus, text: str) -> None:
-        super().__init__(text)
+    def __init__(self, status: HTTPStatus, message: str) -> None:
+        super().__init__(message)
         self.status = status
 
 
-class Site(ThreadingHTTPServer):
-    """The server of one start."""
+class Response(NamedTuple):
+    """A body, and the headers that differ from `HEADERS`."""
 
+    body: bytes
+    content_type: str
+    headers: dict[str, str]
+
+
+class WebServer(ThreadingTCPServer):
+    """Serves the page. It is not an HTTPServer, whose reverse DNS lookup can stall for half a minute on macOS."""
+
+    allow_reuse_address = True
     daemon_threads = True
+    request_queue_size = 64  # a browser fetches the page's modules in parallel
 
-    def __init__(self, live: Live, port: int) -> None:
-        """*port*: 0 for any that is free. Raises OSError."""
-        super().__init__(("127.0.0.1", port), _Request)
-        self.live = live
-        self.name = f"127.0.0.1:{self.server_port}"
+    def __init__(self, api: PlayApi, port: int) -> None:
+        """Listen on *port*, or on any free port if it is 0. Raises OSError."""
+        super().__init__(("127.0.0.1", port), _Handler)
+        self.api = api
         self.secret = secrets.token_urlsafe(24)
-        self.report = f"/report-{secrets.token_urlsafe(24)}"
-        """Where the report is: it is opened in a tab of its own, which sends no header."""
-        self.last_sign = time.monotonic()
-        """When somebody last had the page open."""
+        self.report_path = f"/report-{secrets.token_urlsafe(24)}"
+        """Unguessable, because a new tab cannot send the secret in a header."""
+        self.last_request = time.monotonic()
         self._ticket: str | None = secrets.token_urlsafe(24)
+        root = f"http://127.0.0.1:{self.server_address[1]}/"
+        self.url = f"{root}#{self.secret}"
+        self.ticket_url = f"{root}#ticket={self._ticket}"
 
-    @property
-    def address(self) -> str:
-        """The address of the page, for the user."""
-        return f"http://{self.name}/#{self.secret}"
-
-    @property
-    def ticket_address(self) -> str:
-        """An address of the page that works once."""
-        return f"http://{self.name}/#ticket={self._ticket}"
-
-    def open(self, script: bytes) -> None:
-        """Begin with a script, which gets a first line that says how to run it. Raises NotTextError."""
-        text = lessons.headed(script, self.live.gossips)
-        self.live.write(_lines(text), stepwise=lessons.is_stepwise(text))
+    def serve_until_idle(self, idle_seconds: float = IDLE_SECONDS) -> None:
+        """Serve requests until no page has been open for *idle_seconds*."""
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        while self.api.script.is_watched or time.monotonic() < self.last_request + idle_seconds:
+            time.sleep(min(1.0, idle_seconds))
+        self.shutdown()
 
     def redeem(self, ticket: str) -> str:
-        """The secret, for the ticket. Raises RequestError."""
-        expected, is_right = self._ticket, False
-        if expected is not None and hmac.compare_digest(ticket.encode(), expected.encode()):
-            self._ticket, is_right = None, True
-        if not is_right:
-            raise RequestError(HTTPStatus.FORBIDDEN, "this address has been used; open the one that the terminal shows")
+        """Exchange the ticket for the secret. Raises RequestError."""
+        if self._ticket is None or not _matches(ticket, self._ticket):
+            raise RequestError(HTTPStatus.FORBIDDEN, "this address works only once; open the one shown in the terminal")
+        self._ticket = None
         return self.secret
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        error = sys.exc_info()[1]
-        if not isinstance(error, OSError):  # those come from tabs that are closed while they are answered
+        error = sys.exception()
+        if not isinstance(error, OSError):  # closing a tab during a reply causes an OSError
             print(f"error: internal error: {error!r}", file=sys.stderr)
 
 
-class _Request(BaseHTTPRequestHandler):
+class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    wbufsize = -1  # head and body leave together
+    wbufsize = -1  # send the headers and the body together
     timeout = 120
-    server: Site
+    server: WebServer
 
     def log_message(self, *_: Any) -> None:
-        """The terminal is the user's."""
+        """Keep the terminal free of access logs."""
 
     def do_GET(self) -> None:
-        self._answer(self._get)
+        self._respond(self._get, _error_page)
 
     def do_POST(self) -> None:
-        self._answer(self._post)
+        self._respond(self._post, _refusal)
 
-    def _answer(self, carry_out: Callable[[], tuple[bytes, str, dict[str, str]]]) -> None:
-        status = HTTPStatus.OK
+    def _respond(self, handle: Callable[[], Response], refuse: Callable[[Exception], Response]) -> None:
         try:
             self._check_origin()
-            body, kind, headers = carry_out()
-        except RequestError as refusal:
-            status, headers, kind = refusal.status, {"Connection": "close"}, "application/json"
-            body = json.dumps({"refused": str(refusal)}).encode()
+            status, response = HTTPStatus.OK, handle()
+        except RequestError as error:
+            status, response = error.status, refuse(error)
+            response.headers["Connection"] = "close"  # the request's body may be unread
         self.send_response(status)
-        for name, value in {**HEADERS, **headers}.items():
+        for name, value in (HEADERS | response.headers).items():
             self.send_header(name, value)
-        self.send_header("Content-Type", f"{kind}; charset=utf-8")
-        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Content-Type", f"{response.content_type}; charset=utf-8")
+        self.send_header("Content-Length", str(len(response.body)))
         self.end_headers()
-        self.wfile.write(body)
+        self.wfile.write(response.body)
 
     def _check_origin(self) -> None:
-        """Raises RequestError for a request of another page, or under another name."""
-        site, origin = self.server, self.headers.get("Origin")
-        if self.headers.get("Host") != site.name or origin not in (None, f"http://{site.name}"):
-            raise RequestError(HTTPStatus.FORBIDDEN, "this page is open to nobody else")
+        host = self.headers.get("Host", "")
+        if not LOOPBACK_HOST.fullmatch(host):
+            raise RequestError(
+                HTTPStatus.FORBIDDEN,
+                "play answers only at localhost or 127.0.0.1. Open the address shown in the terminal. "
+                "From another machine, forward the port first, for example with ssh -L",
+            )
+        if self.headers.get("Origin") not in (None, f"http://{host}"):
+            raise RequestError(HTTPStatus.FORBIDDEN, "requests from other sites are not allowed")
 
-    def _get(self) -> tuple[bytes, str, dict[str, str]]:
-        name = self.path.partition("?")[0]
-        if hmac.compare_digest(name.encode(), self.server.report.encode()):
-            return self._report(), "text/html", {"Content-Security-Policy": REPORT_POLICY}
-        if name == "/favicon.ico":  # a browser asks for it on behalf of a report
-            return b"", "image/x-icon", {"Cross-Origin-Resource-Policy": "cross-origin"}
-        part = PARTS.get(name.removeprefix("/") or "play.html")
-        if part is None:
-            raise RequestError(HTTPStatus.NOT_FOUND, "there is nothing here")
-        return part.read_bytes(), TYPES[part.suffix], {}
+    def _get(self) -> Response:
+        path = self.path.partition("?")[0]
+        if _matches(path, self.server.report_path):
+            return Response(self._report(), "text/html", {"Content-Security-Policy": REPORT_POLICY})
+        if path == "/favicon.ico":  # requested for the sandboxed report
+            return Response(b"", "image/x-icon", {"Cross-Origin-Resource-Policy": "cross-origin"})
+        file = STATIC_FILES.get(path.removeprefix("/") or "play.html")
+        if file is None:
+            raise RequestError(HTTPStatus.NOT_FOUND, "there is no such page")
+        return Response(file.read_bytes(), CONTENT_TYPES[file.suffix], {})
 
     def _report(self) -> bytes:
         with tempfile.TemporaryDirectory(prefix="daadkvs-") as folder:
             path = Path(folder, "report.html")
             try:
-                self.server.live.report(str(path))
+                self.server.api.script.report(str(path), self.server.api.title)
             except DaadkvsError as error:
                 raise RequestError(HTTPStatus.CONFLICT, str(error)) from error
             return path.read_bytes()
 
-    def _post(self) -> tuple[bytes, str, dict[str, str]]:
+    def _post(self) -> Response:
         size = self.headers.get("Content-Length", "")
-        if not size.isdecimal() or int(size) > LARGEST_REQUEST:
-            raise RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "this is too large")
-        body = self.rfile.read(int(size))
+        if not size.isdecimal() or int(size) > MAX_REQUEST_BYTES:
+            message = f"a request may have at most {MAX_REQUEST_BYTES >> 20} MiB"
+            raise RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
         try:
-            answer = self._carry_out(self.path, body if self.path == "/open" else json.loads(body))
-        except NotTextError as error:
-            raise RequestError(HTTPStatus.OK, f"{error}") from error
-        except (ValueError, TypeError, LookupError, AttributeError) as error:
-            raise RequestError(HTTPStatus.BAD_REQUEST, f"not understood: {error}") from error
-        return json.dumps(answer).encode(), "application/json", {}
+            return _json(self._dispatch(self.rfile.read(int(size))))
+        except (InputError, NotTextError) as error:  # a user's mistake is not an HTTP error
+            return _refusal(error)
+        except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError) as error:
+            raise RequestError(HTTPStatus.BAD_REQUEST, f"malformed request: {error}") from error
 
-    def _carry_out(self, path: str, asked: Any) -> Any:
-        site, live = self.server, self.server.live
+    def _dispatch(self, body: bytes) -> Json:
+        server = self.server
+        path, _, query = self.path.partition("?")
         if path == "/ticket":
-            return {"secret": site.redeem(str(asked["ticket"]))}
-        if not hmac.compare_digest(self.headers.get("Daadkvs-Secret", "").encode(), site.secret.encode()):
-            raise RequestError(HTTPStatus.FORBIDDEN, "open the address that the terminal shows")
-        site.last_sign = time.monotonic()
-        match path:
-            case "/hello":
-                return {"report": site.report, "lessons": lessons.lessons()}
-            case "/news":
-                return live.news(int(asked["seen"]), NEWS_SECONDS if asked.get("wait") else 0.0)
-            case "/do":
-                lines = [_checked(line) for line in asked["lines"]]
-                live.do(lines, None if asked.get("after") is None else int(asked["after"]))
-            case "/write":
-                live.write(_lines(str(asked["text"])))
-            case "/go-on":
-                live.go_on()
-            case "/lesson":
-                site.open(lessons.lesson(asked["name"]))
-            case "/exercise":
-                site.open(lessons.script_of(lessons.exercises(asked["name"])[int(asked["number"])], is_solved=False))
-            case "/solution":
-                solution = lessons.solution_of(live.lines())
-                if solution is None:
-                    raise RequestError(HTTPStatus.OK, "this script is about no exercise")
-                site.open(solution)
-            case "/new":
-                site.open(BEGINNING)
-            case "/open":
-                site.open(asked)
-            case _:
-                raise RequestError(HTTPStatus.NOT_FOUND, "there is nothing here")
-        return {}
+            return {"secret": server.redeem(str(json.loads(body)["ticket"]))}
+        if not _matches(self.headers.get("Daadkvs-Secret", ""), server.secret):
+            raise RequestError(
+                HTTPStatus.FORBIDDEN, "open the address shown in the terminal, including the part after #"
+            )
+        server.last_request = time.monotonic()
+        if path == "/hello":
+            return {"report": server.report_path, **server.api.contents()}
+        if path == "/open":
+            server.api.open(body, file_name=unquote(query))
+            return {}
+        reply = server.api.handle(path, json.loads(body))
+        if reply is None:
+            raise RequestError(HTTPStatus.NOT_FOUND, "there is no such request")
+        return reply
 
 
-def _lines(text: str) -> list[str]:
-    """The lines of a script that was typed or opened."""
-    return text.encode("utf-8", "replace").decode().replace("\r\n", "\n").removesuffix("\n").split("\n")
+def _matches(given: str, secret: str) -> bool:
+    return hmac.compare_digest(given.encode(), secret.encode())
 
 
-def _checked(line: str) -> str:
-    """A line that somebody wants to be carried out. Raises RequestError for one that means nothing: it stays out."""
-    (line,) = _lines(line.strip(" \t\r\n"))
-    raw = line.encode()
-    try:
-        grammar.parse(raw)
-    except grammar.CommandError as error:
-        advice = grammar.mend(raw)
-        raise RequestError(HTTPStatus.OK, f"{error}; {advice}" if advice else f"{error}") from error
-    return line
+def _json(reply: Json) -> Response:
+    return Response(json.dumps(reply).encode(), "application/json", {})
 
 
-# -- from the start to the end -------------------------------------------------------------------------------
+def _refusal(error: Exception) -> Response:
+    return _json({"refused": str(error)})
 
 
-def play(script: str | None, port: int, gossip_interval: float, show: Callable[[str], None]) -> int:
-    """Serve the page until Ctrl-C, or until nobody has looked at it for long. Returns the exit status.
-
-    *show* is called with an address that works once, for a browser.
-    """
-    try:
-        beginning = BEGINNING if script is None else Path(script_path(script)).read_bytes()
-    except OSError as error:
-        return _fail(f"{script}: {error.strerror}")
-    live = Live(lambda: Run(gossip_interval=gossip_interval), gossip_interval > 0)
-    try:
-        try:
-            site = Site(live, port)
-        except OSError as error:
-            return _fail(f"port {port}: {error.strerror}")
-        try:
-            site.open(beginning)
-        except NotTextError as error:
-            return _fail(f"{script}: {error}")
-        print(f"{site.address}\nis the page, on this machine only. Ctrl-C ends the cluster.", flush=True)
-        threading.Thread(target=site.serve_forever, daemon=True).start()
-        show(site.ticket_address)
-        while live.is_watched or time.monotonic() < site.last_sign + ALONE_SECONDS:
-            time.sleep(1.0)
-        print("Nobody has looked at the page for ten minutes, so the cluster has ended.", flush=True)
-    except KeyboardInterrupt:
-        print(file=sys.stderr)  # behind the ^C of the terminal
-    finally:
-        live.close()
-    return 0
-
-
-def _fail(why: str) -> int:
-    print(f"error: {why}", file=sys.stderr)
-    return 2
+def _error_page(error: Exception) -> Response:
+    return Response(ERROR_PAGE.format(html.escape(capital(str(error)))).encode(), "text/html", {})

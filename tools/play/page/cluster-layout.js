@@ -1,135 +1,164 @@
-// Where everything is: each partition is an island, a chain lies in a row, any other one is a ring. Pure geometry.
+// Computes where servers and clients go. A partition that is a chain becomes a row; any other becomes a ring.
 
-import { partitions } from "./state.js";
+export const SERVER_RADIUS = 30;
+export const CLIENT_RADIUS = 19;
+export const LINE_HEIGHT = 20; // of a label
 
-export const SERVER = 36; // the radius of a server
-export const CLIENT = 17; // half the side of a client
-const GAP = 62; // between the edges of two servers of a small ring; a large one has less
-const LEAST_GAP = 22;
-const STEP = 132; // between the centres of two servers in a row
-const REACH = 84; // from a server to its clients
-const SHORE = 34; // from an outermost server to the edge of its island
-const SEA = 46; // between two islands
-const LABEL = 24; // of a server or a client
-const NEARLY = 40; // pixels: islands whose middles are no farther apart stand in the order of their servers
-const LARGEST = 1.8; // how much is enlarged at most
+const CLIENT_DISTANCE = 104; // from its server
+const SLOW_LINK_LENGTH = 200; // leaves room for the label
+const PARTITION_GAP = 34;
+const MAX_ROW = 7;
+const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
+const MAX_ROWS = 12;
+const MAX_SCALE = 1.6;
 
-/** Returns the places of servers and clients for a room of this size: {places: id → {x, y}, islands, scale}.
- *  *before*: the places that they have had, so that an island stays on its side. */
-export function arrange(cluster, width, height, before) {
-  const { clients, servers } = cluster;
-  const guests = {}; // server → the clients that ask it first
-  const alone = [];
-  for (const [client, connections] of Object.entries(clients)) {
-    if (connections?.length) guests[connections[0]] = [...(guests[connections[0]] ?? []), client];
-    else alone.push(client);
-  }
-  const dead = Object.keys(servers).filter((id) => !servers[id]);
-  const parts = [...partitions(cluster), ...dead.map((id) => [id])];
-  const islands = parts.map((part) => island(part, cluster, guests));
-  islands.push(...alone.map((client) => boxed({ members: [], places: { [client]: { x: 0, y: 0 } } })));
-  const where = (one) => {
-    const known = Object.keys(one.places).filter((id) => before[id]);
-    if (!known.length) return Number.POSITIVE_INFINITY;
-    return Math.round(known.reduce((sum, id) => sum + before[id].x, 0) / known.length / NEARLY);
-  };
-  const order = new Map(islands.map((one, index) => [one, [where(one), index]]));
-  islands.sort((a, b) => order.get(a)[0] - order.get(b)[0] || order.get(a)[1] - order.get(b)[1]);
-  return pack(islands, width, height);
+/** Returns {positions, scale} for a stage of this size, where positions maps ids to {x, y, isCrowded}.
+ *  `label` is the {width, height} of a node's label. */
+export function layOut(state, { width, height }, label) {
+  const clientsOf = (server) => [...state.clients.keys()].filter((id) => state.clients.get(id)?.[0] === server);
+  const dead = [...state.servers.keys()].filter((id) => !state.servers.get(id));
+  const partitions = [...state.partitions(), ...dead.map((id) => [id])].sort(([a], [b]) => a - b);
+  const blocks = partitions.map((members) => {
+    const isSlow = members.some((id) => state.servers.get(id)?.some((other) => state.shape(id, other)));
+    const spacing = Math.max(label.width + 18, isSlow ? SLOW_LINK_LENGTH : members.length > 3 ? 0 : 140);
+    const chain = asChain(members, state.servers);
+    if (chain) return row(chain, clientsOf, spacing, label);
+    return members.length > MAX_LABELLED_RING
+      ? crowdedRing(members, clientsOf)
+      : ring(members, clientsOf, spacing, label);
+  });
+  for (const id of clientsOf(undefined)) blocks.push([{ id, x: 0, y: -CLIENT_DISTANCE, isClient: true }]);
+  return pack(
+    blocks.map((nodes) => measure(nodes, label)),
+    width,
+    height,
+  );
 }
 
-function island(members, cluster, guests) {
-  const links = Object.fromEntries(members.map((id) => [id, (cluster.servers[id] ?? []).map(String)]));
-  const chain = inRow(members, links);
-  const places = {};
-  const outward = {};
-  if (chain) {
-    chain.forEach((id, index) => {
-      places[id] = { x: index * STEP, y: 0 };
-      outward[id] = -Math.PI / 2;
-    });
-  } else {
-    const gap = Math.max(LEAST_GAP, GAP - 4 * Math.max(0, members.length - 5));
-    const radius = (2 * SERVER + gap) / 2 / Math.sin(Math.PI / members.length);
-    members.forEach((id, index) => {
-      const angle = (2 * Math.PI * index) / members.length - Math.PI / 2;
-      places[id] = { x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
-      outward[id] = angle;
-    });
-  }
-  for (const id of members) {
-    const around = guests[id] ?? [];
-    const spread = Math.min(0.62, 2.4 / around.length);
-    around.forEach((client, index) => {
-      const angle = outward[id] + (index - (around.length - 1) / 2) * spread;
-      const reach = REACH + (around.length > 4 && index % 2 ? 44 : 0);
-      const place = { x: places[id].x + reach * Math.cos(angle), y: places[id].y + reach * Math.sin(angle) };
-      places[client] = { ...place, isAbove: place.y < places[id].y - 20 };
-    });
-  }
-  return boxed({ members, places });
-}
-
-/** Returns the servers in the order of their chain; null if they are none. */
-function inRow(members, links) {
+/** Returns the servers in the order of their chain, or null if they do not form a short one. */
+function asChain(members, links) {
   if (members.length < 3) return members;
-  const ends = members.filter((id) => links[id].length === 1);
-  if (ends.length !== 2 || members.some((id) => links[id].length > 2)) return null;
-  const row = [ends[0]];
-  while (row.length < members.length) row.push(links[row.at(-1)].find((id) => id !== row.at(-2)));
-  return row.length > 7 ? null : row;
+  const end = members.find((id) => links.get(id).length === 1);
+  if (!end || members.length > MAX_ROW || members.some((id) => links.get(id).length > 2)) return null;
+  const chain = [end];
+  while (chain.length < members.length) chain.push(links.get(chain.at(-1)).find((id) => id !== chain.at(-2)));
+  return chain;
 }
 
-/** Adds the box around an island. */
-function boxed(one) {
-  const all = Object.entries(one.places);
-  const edge = (id) => (one.members.includes(id) ? SERVER + SHORE : CLIENT + 8);
-  one.left = Math.min(...all.map(([id, { x }]) => x - edge(id)));
-  one.right = Math.max(...all.map(([id, { x }]) => x + edge(id)));
-  one.top = Math.min(...all.map(([id, { y, isAbove }]) => y - edge(id) - (isAbove ? LABEL : 0)));
-  one.bottom = Math.max(...all.map(([id, { y, isAbove }]) => y + edge(id) + (isAbove ? 0 : LABEL)));
-  return one;
+/** Returns an item's offset from the middle of a list. */
+const centred = (index, list) => index - (list.length - 1) / 2;
+
+function row(servers, clientsOf, spacing, label) {
+  const clientSpacing = label.width + 24;
+  let x = 0;
+  return servers.flatMap((id, position) => {
+    const clients = clientsOf(id);
+    const neighbours = position ? clientsOf(servers[position - 1]).length : 0;
+    x += Math.max(spacing, (clientSpacing * (clients.length + neighbours)) / 2);
+    const place = (client, index) => ({
+      id: client,
+      x: x + centred(index, clients) * clientSpacing,
+      y: -CLIENT_DISTANCE,
+      isClient: true,
+    });
+    return [{ id, x, y: 0 }, ...clients.map(place)];
+  });
 }
 
-/** Puts islands into rows, as large as they can be. */
-function pack(islands, width, height) {
-  let best = null;
-  for (let rows = 1; rows <= Math.max(1, Math.min(islands.length, 12)); rows++) {
-    const found = inRows(islands, rows, width, height);
-    if (!best || found.scale > best.scale * 1.08) best = found;
-  }
-  const places = {};
-  let y = (height / best.scale - best.height) / 2;
-  for (const row of best.rows) {
-    let x = (width / best.scale - row.width) / 2;
-    for (const one of row.islands) {
-      const middle = y + (row.height - (one.bottom - one.top)) / 2;
-      for (const [id, place] of Object.entries(one.places)) {
-        const [right, down] = [place.x - one.left + x, place.y - one.top + middle];
-        places[id] = { ...place, x: right * best.scale, y: down * best.scale };
+function onCircle(servers, spacing) {
+  const radius = spacing / 2 / Math.sin(Math.PI / servers.length);
+  return servers.map((id, index) => {
+    const angle = (2 * Math.PI * index) / servers.length - Math.PI / 2;
+    return { id, angle, x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
+  });
+}
+
+/** Places clients to the left and right of the ring, where they do not cover the labels below the servers. */
+function ring(servers, clientsOf, spacing, label) {
+  const nodes = onCircle(servers, Math.max(spacing, 112 + label.height));
+  const clientHeight = 2 * CLIENT_RADIUS + label.height + LINE_HEIGHT + 6;
+  const clients = [];
+  for (const server of [...nodes].sort((a, b) => a.y - b.y)) {
+    for (const [index, id] of clientsOf(server.id).entries()) {
+      const side = Math.abs(server.x) > 1 ? Math.sign(server.x) : (-1) ** index;
+      const client = { id, x: server.x + side * (label.width + 24), y: server.y, isClient: true };
+      const overlaps = (other) =>
+        Math.abs(other.x - client.x) < label.width &&
+        Math.abs(other.y - client.y) < (other.isClient || other.y < client.y ? clientHeight : 64);
+      while ([...nodes, ...clients].some(overlaps)) {
+        client.x += side * 8;
+        client.y += index ? 8 : 0;
       }
-      x += one.right - one.left + SEA;
+      clients.push(client);
     }
-    y += row.height + SEA;
   }
-  return { places, islands: islands.filter((one) => one.members.length).map((one) => one.members), scale: best.scale };
+  return [...nodes, ...clients];
 }
 
-function inRows(islands, count, width, height) {
-  const total = islands.reduce((sum, one) => sum + one.right - one.left + SEA, 0);
+function crowdedRing(servers, clientsOf) {
+  const nodes = onCircle(servers, 2 * SERVER_RADIUS + 10).flatMap((server) => {
+    const clients = clientsOf(server.id).map((id, index, all) => {
+      const angle = server.angle + centred(index, all) * Math.min(0.62, 2.4 / all.length);
+      const distance = all.length > 4 && index % 2 ? 120 : 76;
+      return { id, x: server.x + distance * Math.cos(angle), y: server.y + distance * Math.sin(angle), isClient: true };
+    });
+    return [server, ...clients];
+  });
+  return nodes.map((node) => ({ ...node, isCrowded: true }));
+}
+
+/** Returns the nodes with their bounding box. Labels are above clients and below servers. */
+function measure(nodes, label) {
+  const above = ({ isClient, isCrowded }) =>
+    (isClient ? CLIENT_RADIUS + LINE_HEIGHT + (isCrowded ? 0 : label.height) : SERVER_RADIUS) + 12;
+  const below = ({ isClient }) => (isClient ? CLIENT_RADIUS : SERVER_RADIUS + label.height) + 16;
+  const left = Math.min(...nodes.map(({ x }) => x)) - label.width / 2 - 10;
+  const right = Math.max(...nodes.map(({ x }) => x)) + label.width / 2 + 10;
+  const top = Math.min(...nodes.map((node) => node.y - above(node)));
+  const bottom = Math.max(...nodes.map((node) => node.y + below(node)));
+  return { nodes, left, top, bottom, width: right - left };
+}
+
+/** Arranges the boxes in the number of rows that allows the largest scale, preferring fewer rows. */
+function pack(boxes, width, height) {
+  let best = { rows: [], scale: 0 };
+  for (let count = 1; count <= Math.min(boxes.length, MAX_ROWS); count++) {
+    const rows = splitIntoRows(boxes, count);
+    const totalHeight = span(rows.map(({ top, bottom }) => bottom - top));
+    const scale = Math.min(MAX_SCALE, width / Math.max(...rows.map((one) => one.width + 12)), height / totalHeight);
+    if (scale > best.scale * 1.15) best = { rows, totalHeight, scale };
+  }
+  const { rows, totalHeight, scale } = best;
+  const positions = new Map();
+  let y = (height / scale - totalHeight) / 2;
+  for (const one of rows) {
+    let x = (width / scale - one.width) / 2;
+    for (const box of one.boxes) {
+      for (const node of box.nodes) {
+        positions.set(node.id, { ...node, x: (x + node.x - box.left) * scale, y: (y + node.y - one.top) * scale });
+      }
+      x += box.width + PARTITION_GAP;
+    }
+    y += one.bottom - one.top + PARTITION_GAP;
+  }
+  return { positions, scale };
+}
+
+const span = (sizes) => sizes.reduce((sum, size) => sum + size + PARTITION_GAP, -PARTITION_GAP);
+
+function splitIntoRows(boxes, count) {
+  const total = span(boxes.map(({ width }) => width));
   const rows = [];
   let filled = 0;
-  for (const one of islands) {
-    const index = Math.min(count - 1, Math.floor(((filled + (one.right - one.left) / 2) / total) * count));
-    rows[index] = [...(rows[index] ?? []), one];
-    filled += one.right - one.left + SEA;
+  for (const box of boxes) {
+    const index = Math.floor(((filled + box.width / 2) / total) * count);
+    rows[index] = [...(rows[index] ?? []), box];
+    filled += box.width + PARTITION_GAP;
   }
-  const made = rows.filter(Boolean).map((row) => ({
-    islands: row,
-    width: row.reduce((sum, one) => sum + one.right - one.left + SEA, -SEA),
-    height: Math.max(...row.map((one) => one.bottom - one.top)),
+  return rows.filter(Boolean).map((members) => ({
+    boxes: members,
+    width: span(members.map(({ width }) => width)),
+    top: Math.min(...members.map(({ top }) => top)),
+    bottom: Math.max(...members.map(({ bottom }) => bottom)),
   }));
-  const tall = made.reduce((sum, row) => sum + row.height + SEA, -SEA);
-  const wide = Math.max(0, ...made.map((row) => row.width));
-  return { rows: made, height: tall, scale: Math.min(LARGEST, width / wide, height / tall) };
 }

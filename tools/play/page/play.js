@@ -1,180 +1,238 @@
-// The page of `daadkvs play`: what its parts have to do with each other, and the notices over the picture.
+// The entry point of the page: connects its parts, sends the user's commands, and redraws after every change.
 
-import { connecting, Menu, offerCommands, offerEditing, offerOpening, offerSaving } from "./controls.js";
-import { byId, element } from "./elements.js";
-import { looksOf, Sea } from "./picture.js";
-import { ask, enter, listen, Refusal } from "./requests.js";
-import { announce, hint, Lines, offerTyping, showNext } from "./script.js";
-import { Past, Stage } from "./state.js";
-import { colours, showKeys, showStores } from "./stores.js";
+import { Caption } from "./caption.js";
+import { ClockFormat } from "./clocks.js";
+import { bindControls, download, renderControls } from "./controls.js";
+import { Dialogs } from "./dialogs.js";
+import { button, byId, element, shorten, update } from "./elements.js";
+import { renderExplanations } from "./explanations.js";
+import { Gestures } from "./gestures.js";
+import { Inspector } from "./inspector.js";
+import { Picture } from "./picture.js";
+import { Playback } from "./playback.js";
+import { RefusedError, request, subscribe } from "./requests.js";
+import { ScriptList } from "./script.js";
+import { renderKeys, renderStores } from "./stores.js";
+import { RUNNING, Timeline, WAITING } from "./timeline.js";
+import { renderWrites } from "./writes.js";
 
-const past = new Past();
-let chosen = null; // the key whose values are shown, if somebody has chosen one
-let isSlow = false; // whether the next line, if it doesn't wait for somebody (state 0), takes long
+const SLOW_MS = 500; // a command that takes longer is reported as running
+const FLASH_MS = 15_000;
 
-// -- what is done ---------------------------------------------------------------------------------------------
+let status = {}; // the latest update from the server
+let showsClocks = false;
+let selectedKey = null; // {key, line}: the user's choice, which holds until the next put or get
+let flash = null; // a temporary notice
+let isSlow = false;
+let slowTimer;
+let isRenderDue = false;
+let pending = Promise.resolve(); // requests are sent one at a time, to keep their order
 
-/** Carries out lines: after those that are there, or after the one that somebody looks back at. Returns whether it can. */
+const timeline = new Timeline();
+const picture = new Picture(byId("stage"));
+const playback = new Playback(timeline, (message) => picture.launch(message), scheduleRender);
+const script = new ScriptList((line) => playback.rewind(line));
+const dialogs = new Dialogs({ text: () => timeline.text, isUnsaved: () => status.unsaved, save });
+const inspector = new Inspector(run, () => {
+  picture.focus(inspector.id);
+  select(null);
+});
+const caption = new Caption({
+  advance,
+  render: scheduleRender,
+  showLessons: () => dialogs.showLessons(),
+  showSolution: () => dialogs.replaceScript("solution"),
+});
+
+// -- actions --------------------------------------------------------------------------------------------------
+
+/** Sends a request and returns whether it succeeded. A failure is shown next to the command field. */
+async function send(path, body) {
+  pending = pending
+    .then(() => request(path, body))
+    .then(
+      () => "",
+      (error) => error.message,
+    );
+  const failure = await pending;
+  Object.assign(byId("refusal"), { textContent: failure, hidden: !failure });
+  return !failure;
+}
+
+/** Executes commands at the end of the script, or after the earlier line that is selected. */
 async function run(lines) {
-  const after = stage.back === null ? null : stage.back + 1;
-  const before = text();
-  const isDone = await said(() => ask("do", { lines, after }));
-  if (isDone && after !== null) offer(before, after);
-  return isDone;
-}
-
-/** Asks the server; returns whether it has agreed. What it says against it is shown below the command. */
-async function said(request) {
-  const refusal = byId("refusal");
-  try {
-    await request();
-    refusal.hidden = true;
-    return true;
-  } catch (error) {
-    if (!(error instanceof Refusal)) return gone();
-    refusal.textContent = error.message;
-    refusal.hidden = false;
-    return false;
+  const after = playback.rewound === null ? null : playback.frame.line + 1;
+  const { text } = timeline;
+  flash = null;
+  if (after === null && !playback.isPaused) playback.skip();
+  const isAccepted = await send("do", { lines, after });
+  if (isAccepted && after !== null) {
+    const undo = () => send("write", { text }).then(() => showFlash(null));
+    showFlash({ text: `The lines after line ${after} were removed.`, label: "Undo", action: undo });
   }
+  return isAccepted;
 }
 
-const text = () => past.entries.map((entry) => `${entry.text}\n`).join("");
+/** Runs the next step of a lesson. A double click must not run two. */
+async function advance() {
+  if (status.isAdvancing) return;
+  status.isAdvancing = true;
+  if (!(await send("go-on"))) status.isAdvancing = false;
+}
 
-/** Lines that came after the one that somebody has gone on from are gone: they can be had back. */
-function offer(before, line) {
-  const back = () => {
-    byId("undo")?.remove();
-    said(() => ask("write", { text: before }));
-  };
-  byId("undo")?.remove();
-  const dropped = `This goes on from line ${line}; what came after it is gone. `;
-  byId("sea").append(
-    element("p", { id: "undo" }, dropped, element("button", { type: "button", onclick: back }, "bring it back")),
+function step() {
+  playback.step();
+  if (playback.isAtEnd && timeline.entries[timeline.done]?.state === WAITING) advance();
+}
+
+async function save() {
+  download(timeline.text);
+  await send("saved");
+  showFlash({ text: "Saved as script.txt." });
+}
+
+async function toggleGossip() {
+  const on = !status.gossip;
+  if (await send("gossip", { on })) showFlash(on ? null : { text: "The script was replayed without gossip." });
+}
+
+function toggleClocks() {
+  showsClocks = !showsClocks;
+  scheduleRender();
+}
+
+function select(id) {
+  inspector.select(id, currentView());
+  scheduleRender();
+}
+
+function showFlash(notice) {
+  flash = notice;
+  scheduleRender();
+  if (notice) setTimeout(() => flash === notice && showFlash(null), FLASH_MS);
+}
+
+// -- drawing --------------------------------------------------------------------------------------------------
+
+/** Returns the key to show: the user's choice, or else the key of the latest put, get or conflict. */
+function currentKey(entries, keys) {
+  const lastUse = entries.findLastIndex(({ key }) => key);
+  if (keys.includes(selectedKey?.key) && selectedKey.line >= lastUse) return selectedKey.key;
+  const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
+  const [conflict] = frames.flatMap(({ notes }) => notes.flatMap(({ conflicts = [] }) => conflicts));
+  return conflict ? timeline.write(conflict.incoming).key : entries[lastUse]?.key;
+}
+
+/** Returns everything that the parts of the page draw from. */
+function currentView() {
+  const { state } = playback.frame;
+  const { line } = playback.active ?? playback.frame;
+  const entries = timeline.entries.slice(0, line + 1);
+  const keys = timeline.keys(line);
+  const key = currentKey(entries, keys);
+  const command = entries.findLastIndex(({ type }) => type !== "skipped");
+  const format = new ClockFormat(state);
+  return { timeline, playback, status, state, line, command, keys, key, format, showsClocks, selected: inspector.id };
+}
+
+function scheduleRender() {
+  if (isRenderDue) return;
+  isRenderDue = true;
+  delete document.documentElement.dataset.shown;
+  requestAnimationFrame(render);
+}
+
+function render() {
+  isRenderDue = false;
+  const notice = currentNotice();
+  byId("notice").hidden = !notice;
+  update(
+    byId("notice"),
+    notice && [notice.text, notice.action && button(notice.label, () => currentNotice()?.action?.())],
   );
-  setTimeout(() => byId("undo")?.remove(), 20_000);
-}
-
-function gone() {
-  tell("The cluster has ended. Start daadkvs play again.");
-  return false;
-}
-
-const pairsOf = (name, pairs) => pairs.map(([one, other]) => `${name} ${one} ${other}`);
-
-const sea = new Sea(byId("sea"), {
-  cut: (pairs) => run(pairsOf("breakConnection", pairs)),
-  heal: (pairs) => run(pairsOf("createConnection", pairs)),
-  move(client, server) {
-    menu.close();
-    const connections = stage.now.clients[client];
-    const others = (connections ?? []).filter((other) => String(other) !== server);
-    const isThere = connections?.includes(Number(server));
-    const lines = others.map((other) => `breakConnection ${client} ${other}`);
-    if (!isThere) lines.unshift(connecting(stage.now, client, server));
-    if (lines.length) run(lines);
-  },
-  open: (id, spot) => (id === null ? menu.close() : menu.open(id, spot, stage.now, key())),
-});
-const menu = new Menu(byId("sea"), run, (id) => sea.focus(id));
-const lines = new Lines(byId("lines"), (line) => stage.look(line));
-lines.redraw = () => show();
-const stage = new Stage(past, sea, () => show());
-stage.colour = (version, name) => colours(past.value(version), past.values(name)).fill;
-
-// -- what is shown --------------------------------------------------------------------------------------------
-
-/** The key whose values are shown: the chosen one, or that of the last put or get. */
-function key() {
-  const keys = past.keys(stage.shown);
-  return keys.includes(chosen)
-    ? chosen
-    : (past.entries.slice(0, stage.shown + 1).findLast(({ f }) => f === "put" || f === "get")?.key ?? null);
-}
-
-function show() {
-  if (stage.waits && !stage.trouble) return showThen(); // a new cluster catches up with what is shown
-  const { now: cluster, shown } = stage;
-  const name = key();
-  stage.key = name;
-  const command = past.entries.slice(0, shown + 1).findLastIndex(({ f }) => f);
-  const entry = past.entries[command];
-  sea.draw(cluster, looksOf(cluster, past, name, entry));
-  byId("sea").classList.toggle("back", stage.back !== null);
-  menu.refresh(cluster, name);
-  const keys = past.keys(shown);
-  showStores(byId("stores"), cluster, past, keys, name);
-  showKeys(byId("keys"), keys, name, (one) => {
-    chosen = one;
-    show();
+  if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
+  const view = currentView();
+  const lessonStep = caption.render(view);
+  const isRewound = playback.rewound !== null;
+  byId("stage").classList.toggle("rewound", isRewound);
+  byId("stage").classList.toggle("waiting", isSlow);
+  picture.render(view);
+  inspector.render(view);
+  renderControls(view);
+  renderWrites(view);
+  renderExplanations(view, lessonStep?.first ?? 0);
+  renderStores(view);
+  renderKeys(view, (key) => {
+    selectedKey = { key, line: timeline.done - 1 };
+    scheduleRender();
   });
-  showThen();
-  showNext(past, stage);
-  hint(byId("hint"), past, stage);
-  announce(past, entry, command);
-  lines.draw(past, shown, command, stage.back !== null); // last, since it scrolls in the room that the others leave
-  document.documentElement.dataset.shown = shown + 1; // for tests
+  const released = timeline.entries.findLastIndex(({ state }) => state !== WAITING);
+  script.render(view, Math.max(released, lessonStep?.last ?? -1));
+  if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
-function showThen() {
-  const next = past.entries[past.done];
-  if (stage.trouble) {
-    const again = () => said(() => ask("write", { text: text() }));
-    tell(`The cluster has ended: ${stage.trouble}.`, "begin anew", again);
-  } else if (stage.waits && stage.kept > 1) tell(`A new cluster carries out lines 1 to ${stage.kept} again …`);
-  else if (stage.back !== null) tell(`After line ${stage.back + 1}.`, "back to now", () => stage.look(null));
-  else if (next?.state && isSlow) tell(`${next.text} is under way …`);
-  else tell("");
-}
-
-/** Says something above the picture, with a button for what can be done about it. */
-function tell(what, label, onclick) {
-  const place = byId("then");
-  place.hidden = !what;
-  if (place.dataset.what === what) return; // the button may be pressed just now
-  place.dataset.what = what;
-  place.replaceChildren(`${what} `, ...(label ? [element("button", { type: "button", onclick }, label)] : []));
-}
-
-// -- the tools ------------------------------------------------------------------------------------------------
-
-offerCommands(past, stage, run);
-offerSaving(text, tell);
-byId("solution").onclick = () => said(() => ask("solution"));
-byId("go-on").onclick = () => said(() => ask("go-on"));
-offerTyping(run);
-offerEditing(byId("edit"), byId("dialog"), text);
-
-document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape" && stage.back !== null) stage.look(null);
-});
-
-// -- the beginning --------------------------------------------------------------------------------------------
-
-const SLOW = 400; // milliseconds after which a command is said to be under way
-let timer;
-
-function hear(news) {
-  past.take(news);
-  stage.trouble = news.trouble;
-  clearTimeout(timer);
-  isSlow = false;
-  if (past.entries[past.done]?.state) {
-    timer = setTimeout(() => {
-      isSlow = true;
-      showThen();
-    }, SLOW);
+/** Returns the notice below the picture, as {text, label, action}, or null. */
+function currentNotice() {
+  if (status.trouble) {
+    const action = () => send("do", { lines: [] });
+    return { text: `The cluster has stopped: ${status.trouble}.`, label: "Restart", action };
   }
-  stage.take(news);
+  if (playback.replayed !== null) return { text: "Replaying the script in a new cluster…" };
+  if (playback.rewound !== null) {
+    return { text: `After line ${playback.frame.line + 1}.`, label: "Back to now", action: () => playback.skip() };
+  }
+  if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play." };
+  if (isSlow && playback.isAtEnd) return { text: `Running ${shorten(timeline.entries[timeline.done].text, 40)}…` };
+  return flash;
 }
+
+function showConnectionProblem(text) {
+  byId("connection").hidden = !text;
+  update(byId("connection"), text);
+}
+
+// -- updates from the server ----------------------------------------------------------------------------------
+
+function onHello({ report, lessons, commands }) {
+  byId("report").href = report;
+  Object.assign(dialogs, { lessons, commands });
+  update(
+    byId("commands"),
+    commands.map(([usage]) => element("option", { value: usage.split(" ")[0] })),
+  );
+}
+
+function onUpdate(latest) {
+  if (latest.opened !== status.opened) {
+    if (latest.lesson || latest.exercise) showsClocks = latest.clocks;
+    selectedKey = flash = inspector.id = null;
+    caption.dismissed = -1;
+    playback.isPaused = false;
+  }
+  status = latest;
+  document.title = `${latest.title} – Daadkvs`;
+  timeline.apply(latest);
+  clearTimeout(slowTimer);
+  isSlow = false;
+  slowTimer = setTimeout(() => {
+    isSlow = timeline.entries[timeline.done]?.state === RUNNING;
+    if (isSlow) scheduleRender();
+  }, SLOW_MS);
+  playback.follow(latest);
+}
+
+function onConnection(isConnected) {
+  showConnectionProblem(isConnected ? "" : "Connection lost. Retrying… Is daadkvs play still running?");
+}
+
+new Gestures(picture, run, select);
+bindControls(timeline, playback, dialogs, { run, save, step, toggleGossip, toggleClocks });
+addEventListener("keydown", ({ key }) => key === "Escape" && playback.rewound !== null && playback.skip());
+addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 
 try {
-  await enter();
-  const hello = await ask("hello");
-  byId("report").href = hello.report;
-  offerOpening(byId("open"), byId("dialog"), hello.lessons);
-  await listen(hear);
+  await subscribe({ onHello, onUpdate, onConnection });
 } catch (error) {
-  if (error instanceof Refusal) tell(`${error.message[0].toUpperCase()}${error.message.slice(1)}.`);
-  else if (error instanceof TypeError) gone();
-  else throw error;
+  if (!(error instanceof RefusedError)) throw error;
+  showConnectionProblem(`Not connected: ${error.message}`);
 }

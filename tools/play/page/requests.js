@@ -1,64 +1,85 @@
-// Requests to the server behind the page. It answers whoever has the secret of this start, from the page's address.
+// Requests to the web server, authenticated with the secret in the URL's fragment.
 
-let secret = "";
+const HEARTBEAT_MS = 60_000; // between the polls of a hidden tab, which keeps no connection open
+const RETRY_MS = 1000;
+const TIMEOUT_MS = 35_000; // longer than the server holds a poll
 
-/** Finds the secret. An address with a ticket works once; then the address gets the secret itself, for a reload. */
-export async function enter() {
+/** The server understood the request and refused it. */
+export class RefusedError extends Error {}
+
+/** The server could not be reached, or something else answered in its place. */
+export class ConnectionError extends Error {}
+
+/** Keeps the digits of ids that are too large for a JavaScript number. */
+const keepDigits = (_, value, context) =>
+  typeof value === "number" && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+
+/** Posts a request and returns the reply. Throws RefusedError or ConnectionError. */
+export async function request(path, body = {}, controller = new AbortController()) {
+  const timer = setTimeout(() => controller.abort(), TIMEOUT_MS);
+  let reply;
+  try {
+    const response = await fetch(`/${path}`, {
+      method: "POST",
+      headers: { "Daadkvs-Secret": location.hash.slice(1) },
+      body: body instanceof Blob ? body : JSON.stringify(body),
+      signal: controller.signal,
+    });
+    reply = JSON.parse(await response.text(), keepDigits);
+    if (!response.ok && !reply.refused) throw new Error(response.statusText);
+  } catch (cause) {
+    throw new ConnectionError("no connection to daadkvs play", { cause });
+  } finally {
+    clearTimeout(timer);
+  }
+  if (reply.refused) throw new RefusedError(reply.refused);
+  return reply;
+}
+
+/** Replaces a one-time ticket in the URL with the secret, so that reloading works. */
+async function redeemTicket() {
   const [, ticket] = location.hash.match(/^#ticket=(.+)/) ?? [];
-  if (ticket) {
-    secret = (await ask("ticket", { ticket })).secret;
-    history.replaceState(null, "", `#${secret}`);
-  } else {
-    secret = location.hash.slice(1);
-  }
+  if (ticket) history.replaceState(null, "", `#${(await request("ticket", { ticket })).secret}`);
 }
 
-/** Asks for something; returns the answer. Throws an Error with what the server says against it. */
-export async function ask(path, body = {}, signal = undefined) {
-  const raw = body instanceof Blob;
-  const response = await fetch(`/${path}`, {
-    method: "POST",
-    headers: { "Daadkvs-Secret": secret },
-    body: raw ? body : JSON.stringify(body),
-    signal,
-  });
-  const answer = await response.json();
-  if (answer.refused) throw new Refusal(answer.refused);
-  return answer;
-}
-
-/** The server has understood a request, and says no. */
-export class Refusal extends Error {}
-
-const SIGN = 60_000; // milliseconds between signs of a tab that nobody sees, which holds no connection open
-
-/** Calls *hear* with all news, as long as the server is there. A hidden tab only says that it is still open. */
-export async function listen(hear) {
+/** Polls for updates forever, retrying after failures. Throws RefusedError if the secret is wrong. */
+export async function subscribe({ onHello, onUpdate, onConnection }) {
   let seen = 0;
-  let waiting = null;
-  document.addEventListener("visibilitychange", () => document.hidden && waiting?.abort());
+  let isConnected = false;
+  let poll = null;
+  document.addEventListener("visibilitychange", () => document.hidden && poll?.abort());
   while (true) {
-    waiting = new AbortController();
+    poll = new AbortController();
     try {
-      const news = await ask("news", { seen, wait: !document.hidden }, waiting.signal);
-      if (news.revision !== seen) hear(news);
-      seen = news.revision;
+      if (!isConnected) {
+        await redeemTicket();
+        onHello(await request("hello"));
+      }
+      const update = await request("news", { seen, wait: isConnected && !document.hidden }, poll);
+      if (update.revision !== seen) onUpdate(update);
+      seen = update.revision;
+      isConnected = true;
     } catch (error) {
-      if (error.name !== "AbortError") throw error;
+      if (!(error instanceof ConnectionError)) throw error;
+      isConnected = false;
     }
-    if (document.hidden) await shownOrAfter(SIGN);
+    if (document.hidden) await sleep(HEARTBEAT_MS);
+    else {
+      onConnection(isConnected);
+      if (!isConnected) await sleep(RETRY_MS);
+    }
   }
 }
 
-/** Waits until the tab is shown, or for some time. */
-function shownOrAfter(milliseconds) {
-  return new Promise((go) => {
-    const end = () => {
+/** Waits for some time, or until the tab is shown or hidden. */
+function sleep(milliseconds) {
+  return new Promise((resolve) => {
+    const wake = () => {
       clearTimeout(timer);
-      document.removeEventListener("visibilitychange", end);
-      go();
+      document.removeEventListener("visibilitychange", wake);
+      resolve();
     };
-    const timer = setTimeout(end, milliseconds);
-    document.addEventListener("visibilitychange", end);
+    const timer = setTimeout(wake, milliseconds);
+    document.addEventListener("visibilitychange", wake);
   });
 }

@@ -1,0 +1,127 @@
+"""The requests that the page can make once it has the secret."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control import grammar
+from control.advice import suggest_fix
+from formats.text import clean
+from tools.play import goals, lessons
+from tools.play.live_cluster import Json
+from tools.play.live_script import LiveScript
+
+NEW_SCRIPT = b"""\
+joinServer 0
+joinServer 1
+joinServer 2
+joinServer 3
+joinServer 4
+joinClient 10 0
+joinClient 11 3
+"""
+
+LONG_POLL_SECONDS = 25.0
+
+UNTITLED = "Play session"
+
+
+class InputError(Exception):
+    """The user asked for something that cannot be done. The page shows the message."""
+
+
+class PlayApi:
+    """Applies the page's requests to a live script."""
+
+    def __init__(self, script: LiveScript, summaries: dict[str, str]) -> None:
+        """*summaries* has a line of help for each command."""
+        self.script = script
+        self._summaries = summaries
+        self._file_name = ""
+
+    @property
+    def title(self) -> str:
+        """The title of the current lesson or exercise, or else the name of the script's file."""
+        lines = self.script.lines()
+        if exercise := lessons.find_exercise(lines):
+            return f"{lessons.catalogue()[exercise.lesson].title}, exercise {exercise.number + 1}"
+        lesson = lessons.find_lesson(lines)
+        return lesson.title if lesson else self._file_name or UNTITLED
+
+    def open(self, data: bytes, file_name: str = "") -> None:
+        """Load the contents of a script file. Raises NotTextError."""
+        self.script.open(_split(clean(data).decode("utf-8", "replace")))
+        self._file_name = file_name
+
+    def contents(self) -> Json:
+        """Return the lessons and commands that the page offers."""
+        listed = [lesson for lesson in lessons.catalogue().values() if lesson.name not in lessons.UNLISTED]
+        return {
+            "lessons": [(lesson.name, lesson.title, len(lesson.exercises)) for lesson in listed],
+            "commands": [(grammar.usage(name), self._summaries[name]) for name in grammar.COMMANDS],
+        }
+
+    def handle(self, path: str, request: Any) -> Json | None:
+        """Return the reply to a request, or None if the path is unknown.
+
+        Raises InputError. A malformed request raises ValueError, TypeError, LookupError or AttributeError.
+        """
+        match path:
+            case "/news":
+                updates = self.script.updates(int(request["seen"]), LONG_POLL_SECONDS if request.get("wait") else 0.0)
+                return updates | self._describe()
+            case "/do":
+                after = request.get("after")
+                lines = [_validate(line) for line in request["lines"]]
+                self.script.insert(lines, None if after is None else max(0, int(after)))
+            case "/write":
+                self.script.edit(_split(str(request["text"])))
+            case "/go-on":
+                self.script.advance()
+            case "/gossip":
+                self.script.set_gossip(bool(request["on"]))
+            case "/saved":
+                self.script.mark_saved()
+            case "/lesson":
+                self.script.open(lessons.catalogue()[request["name"]].lines)
+            case "/exercise":
+                self.script.open(lessons.catalogue()[request["name"]].exercises[int(request["number"])].setup())
+            case "/solution":
+                exercise = lessons.find_exercise(self.script.lines())
+                if exercise is None:
+                    raise InputError("this script is not an exercise")
+                self.script.open(exercise.solution())
+            case "/new":
+                self.open(NEW_SCRIPT)
+            case _:
+                return None
+        return {}
+
+    def _describe(self) -> Json:
+        """Say whether the script is a lesson or an exercise, and how to present it."""
+        lines = self.script.lines()
+        lesson, exercise = lessons.find_lesson(lines), lessons.find_exercise(lines)
+        name = exercise.lesson if exercise else lesson.name if lesson else None
+        return {
+            "title": self.title,
+            "clocks": name in lessons.WITH_CLOCKS,
+            "lesson": lessons.is_lesson(lines),
+            "exercise": exercise
+            and {"task": exercise.task, "solved": goals.is_solved(exercise, self.script.executed())},
+        }
+
+
+def _split(text: str) -> list[str]:
+    """Split text into lines, replacing any lone surrogates."""
+    return text.encode("utf-8", "replace").decode().replace("\r\n", "\n").removesuffix("\n").split("\n")
+
+
+def _validate(text: str) -> str:
+    """Return a typed line without surrounding whitespace. Raises InputError, which keeps typos out of the script."""
+    (line,) = _split(text.strip(" \t\r\n"))
+    try:
+        grammar.parse(line.encode())
+    except grammar.CommandError as error:
+        advice = suggest_fix(line.encode())
+        raise InputError(f"{error}; {advice}" if advice else f"{error}") from error
+    return line

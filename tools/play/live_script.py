@@ -1,0 +1,275 @@
+"""A script that is executed while it is being written.
+
+Theory of operation
+-------------------
+Every action in the page is a line of the script. Editing an executed line, continuing from an earlier one, or switching
+gossip starts a new cluster, which replays the script from the start. Without gossip a script is deterministic, so the
+unchanged lines are replayed in one batch and keep their recorded changes. With gossip, or after an event such as an
+external kill, each line is observed again.
+
+An *entry* is a line and its result, in the form that the page receives. The first of its `changes` (see
+live_cluster.py) was made by the line itself; any others happened before the next line began. From these the page
+rebuilds the state of the cluster after any line.
+
+One worker thread executes the lines. Other threads call the public methods, of which only `updates` and `close` wait
+for the worker.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Sequence
+from functools import partial
+
+from daadkvs import DaadkvsError, Run
+from protocol.gossip_timer import INTERVAL_SECONDS
+from tools.play import lessons
+from tools.play.live_cluster import Json, LiveCluster
+
+POLL_SECONDS = 0.5
+"""How often an idle cluster is checked for deaths and gossip."""
+
+WAITING, QUEUED, RUNNING, DONE = range(4)
+"""The states of an entry. A lesson's lines are WAITING until the user continues."""
+
+HEADER = "# Made with daadkvs play"
+
+
+class LiveScript:
+    """The script, the result of each line, and the cluster that executes it."""
+
+    def __init__(self, gossip_interval: float) -> None:
+        """Start an empty cluster. With an interval of 0, gossip is off until it is switched on."""
+        self._gossips = gossip_interval > 0
+        self._gossip_interval = gossip_interval or INTERVAL_SECONDS
+        self._changed = threading.Condition()
+        self._entries: list[Json] = []
+        self._released = 0
+        """How many entries may be executed; the rest are WAITING."""
+        self._revision = 1
+        """Increases with every change. Each entry carries the revision in which it last changed."""
+        self._generation = 1
+        """How many clusters have been started."""
+        self._replayed = 0
+        """How many lines the current cluster shares with the previous one."""
+        self._opened = 0
+        """How many scripts have been opened."""
+        self._is_unsaved = False
+        self._failure = ""
+        """Why the cluster has stopped; empty while it runs."""
+        self._watchers = 0
+        self._run: Run | None = None
+        self._is_closed = False
+        self._worker = threading.Thread(target=self._work, daemon=True)
+        self._worker.start()
+
+    def close(self) -> None:
+        """Stop the cluster and wait until it is gone."""
+        with self._changed:
+            self._is_closed = True
+            self._changed.notify_all()
+            if self._run is not None:
+                self._run.close()
+        self._worker.join()
+
+    # -- reading ---------------------------------------------------------------------------------------------
+
+    @property
+    def is_watched(self) -> bool:
+        """Whether a page is waiting for updates."""
+        return self._watchers > 0
+
+    def updates(self, seen: int, timeout: float) -> Json:
+        """Return what has changed since revision *seen*, waiting up to *timeout* seconds for a change."""
+        with self._changed:
+            self._watchers += 1
+            self._changed.wait_for(lambda: self._revision > seen or self._is_closed, timeout)
+            self._watchers -= 1
+            return {
+                "revision": self._revision,
+                "age": self._generation,
+                "kept": self._replayed,
+                "trouble": self._failure,
+                "opened": self._opened,
+                "unsaved": self._is_unsaved,
+                "gossip": self._gossips,
+                "count": len(self._entries),
+                "entries": {index: {**entry} for index, entry in enumerate(self._entries) if entry["revision"] > seen},
+            }
+
+    def lines(self) -> list[str]:
+        """Return the text of the script."""
+        with self._changed:
+            return [entry["text"] for entry in self._entries]
+
+    def executed(self) -> list[Json]:
+        """Return the entries that are done."""
+        with self._changed:
+            return [entry for entry in self._entries if entry["state"] == DONE]
+
+    def report(self, path: str, title: str) -> None:
+        """Write the HTML report of the current cluster. Raises DaadkvsError."""
+        run = self._run
+        if run is None:
+            raise DaadkvsError("no cluster is running")
+        run.report(path, title=title)
+
+    # -- editing ---------------------------------------------------------------------------------------------
+
+    def open(self, lines: Sequence[str]) -> None:
+        """Load a script and add a header that says how to run it. A lesson stops after its setup."""
+        with self._changed:
+            lines = [self._header(), *(lines[1:] if lines[0].startswith(HEADER) else lines)]
+            self._opened += 1
+            self._is_unsaved = False
+            self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
+
+    def edit(self, lines: Sequence[str]) -> None:
+        """Replace the script and execute all of it."""
+        with self._changed:
+            self._is_unsaved |= lines != self.lines()
+            self._rewrite(lines, len(lines))
+
+    def insert(self, lines: Sequence[str], after: int | None = None) -> None:
+        """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
+        with self._changed:
+            self._is_unsaved = True
+            if after is None or after >= self._released:
+                self._splice(self._released, self._released, lines, self._released + len(lines))
+            else:
+                self._splice(after, len(self._entries), lines, after + len(lines))
+
+    def advance(self) -> None:
+        """Execute the next step of a lesson."""
+        with self._changed:
+            self._splice(self._released, self._released, [], lessons.next_stop(self.lines(), self._released))
+
+    def set_gossip(self, gossips: bool) -> None:
+        """Switch gossip on or off by replaying the script in a new cluster."""
+        with self._changed:
+            if gossips == self._gossips:
+                return
+            self._gossips = gossips
+            lines = [self._header() if line.startswith(HEADER) else line for line in self.lines()]
+            self._entries = []
+            self._restart(self._released)
+            self._splice(0, 0, lines, self._released)
+
+    def mark_saved(self) -> None:
+        """Record that the user has downloaded the script."""
+        with self._changed:
+            self._is_unsaved = False
+            self._publish()
+
+    # The caller of the following methods holds the lock.
+
+    def _header(self) -> str:
+        if self._gossips:
+            return f"{HEADER}, with gossip, so another run may print something else."
+        return f"{HEADER}. To replay it: ./master --gossip-interval 0 FILE"
+
+    def _rewrite(self, lines: Sequence[str], released: int) -> None:
+        shared = 0
+        while shared < min(released, len(self._entries)) and lines[shared] == self._entries[shared]["text"]:
+            shared += 1
+        self._splice(shared, len(self._entries), lines[shared:], released)
+
+    def _splice(self, start: int, end: int, lines: Sequence[str], released: int) -> None:
+        """Replace a range of lines, in a new cluster if any of them has been executed."""
+        if self._failure or any(entry["state"] >= RUNNING for entry in self._entries[start:end]):
+            self._restart(start)
+        self._entries[start:end] = map(_new_entry, lines)
+        self._released = released
+        self._publish()
+        for index, entry in enumerate(self._entries):
+            if entry["state"] < RUNNING:
+                entry.update(state=QUEUED if index < released else WAITING, revision=self._revision)
+
+    def _restart(self, replayed: int) -> None:
+        self._generation += 1
+        self._replayed, self._failure = replayed, ""
+        shared = self._entries[:replayed]
+        if self._gossips or any("events" in change for entry in shared for change in entry["changes"]):
+            self._entries[:replayed] = [_new_entry(entry["text"]) for entry in shared]
+        if self._run is not None:  # it may be busy with a slow command
+            threading.Thread(target=self._run.close, daemon=True).start()
+
+    def _publish(self) -> None:
+        self._revision += 1
+        self._changed.notify_all()
+
+    def _update(self, entry: Json, fields: Json) -> None:
+        self._publish()
+        entry.update(fields, revision=self._revision)
+
+    def _is_replaced(self, generation: int) -> bool:
+        return self._is_closed or self._generation != generation
+
+    def _has_work(self, generation: int, done: int) -> bool:
+        return self._is_replaced(generation) or done < self._released
+
+    # -- the worker thread -----------------------------------------------------------------------------------
+
+    def _work(self) -> None:
+        """Execute the script in one cluster after another."""
+        while not self._is_closed:
+            generation, failure = self._generation, ""
+            try:
+                self._run = run = Run(gossip_interval=self._gossip_interval if self._gossips else 0)
+                try:
+                    self._execute(LiveCluster(run), generation)
+                finally:
+                    threading.Thread(target=run.close).start()  # the next cluster need not wait
+            except DaadkvsError as error:
+                failure = str(error)
+            with self._changed:
+                self._run = None
+                if not self._is_replaced(generation):
+                    self._failure = failure
+                    self._publish()
+                self._changed.wait_for(partial(self._is_replaced, generation))
+
+    def _execute(self, cluster: LiveCluster, generation: int) -> None:
+        """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
+        done = self._replay(cluster, generation)
+        while True:
+            with self._changed:
+                self._changed.wait_for(partial(self._has_work, generation, done), POLL_SECONDS)
+                if self._is_replaced(generation):
+                    return
+                entry = self._entries[done] if done < self._released else None
+                if entry:
+                    self._update(entry, {"state": RUNNING})
+            # Gossip that came before a line must not be attributed to it.
+            should_observe = self._gossips if entry else self.is_watched
+            if done and should_observe and (change := cluster.observe()):
+                self._record(generation, done - 1, {}, change)
+            if entry:
+                (result,) = cluster.execute(done + 1, [entry["text"]])
+                self._record(generation, done, result, cluster.observe())
+                done += 1
+
+    def _record(self, generation: int, index: int, result: Json, change: Json) -> None:
+        with self._changed:
+            if not self._is_replaced(generation):
+                entry = self._entries[index]
+                self._update(entry, {**result, "state": DONE, "changes": [*entry["changes"], change]})
+
+    def _replay(self, cluster: LiveCluster, generation: int) -> int:
+        """Execute the lines whose changes are known from the previous cluster, and return their number."""
+        known = self.executed()
+        if not known or self._is_replaced(generation):
+            return 0
+        results = cluster.execute(1, [entry["text"] for entry in known])
+        change = cluster.observe()
+        with self._changed:
+            for entry, result in zip(known, results, strict=True):
+                if entry != entry | result:
+                    self._update(entry, result)
+        if "events" in change:
+            self._record(generation, len(known) - 1, {}, {**change, "messages": []})  # those have been shown
+        return len(known)
+
+
+def _new_entry(line: str) -> Json:
+    return {"text": line, "state": QUEUED, "changes": [], "revision": 0}

@@ -1,0 +1,88 @@
+// The dialogs for choosing a lesson, opening and editing a script, and help.
+
+import { button, byId, element } from "./elements.js";
+import { request } from "./requests.js";
+
+const GESTURES =
+  "Click a server or a client to control it. Click a link, or draw a line across several, to cut them. " +
+  "Click a dotted line to restore it. Drag a client to another server. Click a line of the script to go back to it.";
+
+export class Dialogs {
+  dialog = byId("dialog");
+  error = element("p", { class: "error", role: "alert" });
+  lessons = []; // [name, title, number of exercises]
+  commands = []; // [usage, summary]
+
+  /** `script` has the functions text, isUnsaved and save. */
+  constructor(script) {
+    this.script = script;
+  }
+
+  show(title, body, buttons = [], closeLabel = "Cancel") {
+    const close = button(closeLabel, () => this.dialog.close());
+    const heading = element("h2", { id: "dialog-title" }, title);
+    this.error.textContent = "";
+    this.dialog.close();
+    this.dialog.replaceChildren(heading, body, this.error, element("div", { class: "row" }, close, buttons));
+    this.dialog.showModal();
+  }
+
+  /** Sends a request, and closes the dialog unless it fails. */
+  async submit(path, body) {
+    try {
+      await request(path, body);
+      this.dialog.close();
+    } catch (error) {
+      if (!this.dialog.open) this.show("The script could not be opened", "", [], "Close");
+      this.error.textContent = error.message;
+    }
+  }
+
+  /** Sends a request that replaces the script, asking first if that would lose work. */
+  replaceScript(path, body) {
+    const replace = () => this.submit(path, body);
+    if (!this.script.isUnsaved()) return replace();
+    this.show("Save your script first?", element("p", {}, "It has unsaved changes, which will be lost."), [
+      button("Discard", replace),
+      button("Save", () => this.script.save().then(replace), { class: "main" }),
+    ]);
+  }
+
+  showLessons() {
+    const row = ([name, title, count]) => {
+      const exercise = (_, number) =>
+        button(`Exercise ${number + 1}`, () => this.replaceScript("exercise", { name, number }), {
+          "aria-label": `Exercise ${number + 1} of ${title}`,
+        });
+      const lesson = button(title, () => this.replaceScript("lesson", { name }));
+      return element("li", {}, lesson, Array.from({ length: count }, exercise));
+    };
+    this.show("Lessons", element("ul", {}, this.lessons.map(row)));
+  }
+
+  showOpen() {
+    const onchange = () => {
+      const [file] = picker.files;
+      if (file) this.replaceScript(`open?${encodeURIComponent(file.name)}`, file);
+    };
+    const picker = element("input", { type: "file", hidden: "", onchange });
+    this.show("Open a script", picker, [
+      button("New script", () => this.replaceScript("new")),
+      button("Choose a file…", () => picker.click(), { class: "main" }),
+    ]);
+  }
+
+  showEditor() {
+    const editor = element("textarea", { "aria-label": "Script", spellcheck: "false" }, this.script.text());
+    const run = () => this.submit("write", { text: editor.value });
+    this.show("Edit the script", editor, [button("Run", run, { class: "main" })]);
+  }
+
+  /** Explains one command, or all of them if `topic` is not a command. */
+  showHelp(topic = "") {
+    const matching = this.commands.filter(([usage]) => usage.split(" ")[0].toLowerCase() === topic.toLowerCase());
+    const item = ([usage, summary]) => [element("dt", {}, element("code", {}, usage)), element("dd", {}, summary)];
+    const list = element("dl", {}, (matching.length ? matching : this.commands).map(item));
+    this.show("Help", element("div", {}, list, element("p", {}, GESTURES)), [], "Close");
+  }
+}

@@ -1,0 +1,49 @@
+// Helpers that build DOM nodes and short texts. User data only ever becomes text nodes, never markup.
+
+export const byId = (id) => document.getElementById(id);
+
+const present = (children) => children.flat(2).filter(Boolean);
+
+function populate(node, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith("on")) node.addEventListener(name.slice(2), value);
+    else if (name.startsWith("--")) node.style.setProperty(name, value);
+    else if (value !== null) node.setAttribute(name, value);
+  }
+  node.append(...present(children));
+  return node;
+}
+
+/** Creates an element. Attributes may be listeners ("onclick") or CSS variables. Falsy children are skipped. */
+export function element(name, attributes = {}, ...children) {
+  return populate(document.createElement(name), attributes, children);
+}
+
+export function svgElement(name, attributes = {}, ...children) {
+  return populate(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
+}
+
+export function button(label, onclick, attributes = {}) {
+  return element("button", { type: "button", ...attributes, onclick }, label);
+}
+
+/** Replaces the children of a node only if they differ, which preserves focus and clicks in progress. */
+export function update(node, ...children) {
+  const copy = node.cloneNode();
+  copy.append(...present(children));
+  if (!copy.isEqualNode(node)) node.replaceChildren(...copy.childNodes);
+}
+
+export function shorten(text, limit = 14) {
+  const characters = [...text];
+  return characters.length > limit ? `${characters.slice(0, limit - 1).join("")}…` : text;
+}
+
+export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+const conjunction = new Intl.ListFormat("en-GB");
+
+/** Returns "server 1" or "servers 1 and 2", or only the number if there are many. */
+export function nameServers(ids) {
+  return ids.length > 5 ? count(ids.length, "server") : `server${ids.length > 1 ? "s" : ""} ${conjunction.format(ids)}`;
+}

@@ -1,0 +1,27 @@
+// Plane geometry on {x, y} points.
+
+export const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
+
+export const between = (a, b, fraction) => ({ x: a.x + (b.x - a.x) * fraction, y: a.y + (b.y - a.y) * fraction });
+
+export const pathThrough = (points) => `M${points.map(({ x, y }) => `${x} ${y}`).join("L")}`;
+
+/** Returns 1 or -1 for the side of the line pq on which r lies, or 0 if it is on the line. */
+const side = (p, q, r) => Math.sign((q.x - p.x) * (r.y - p.y) - (q.y - p.y) * (r.x - p.x));
+
+/** Returns whether the segments ab and cd intersect. */
+export const intersect = (a, b, c, d) => side(a, b, c) !== side(a, b, d) && side(c, d, a) !== side(c, d, b);
+
+/** Returns the corners of the convex hull, by the monotone chain algorithm. */
+export function convexHull(points) {
+  const half = (sorted) => {
+    const corners = [];
+    for (const point of sorted) {
+      while (corners.length > 1 && side(...corners.slice(-2), point) <= 0) corners.pop();
+      corners.push(point);
+    }
+    return corners.slice(0, -1);
+  };
+  const sorted = [...points].sort((a, b) => a.x - b.x || a.y - b.y);
+  return [...half(sorted), ...half(sorted.reverse())];
+}

@@ -1,0 +1,127 @@
+// Turns clicks, drags and keys in the picture into commands.
+
+import { SERVER_RADIUS } from "./cluster-layout.js";
+import { svgElement } from "./elements.js";
+import { distance, intersect, pathThrough } from "./geometry.js";
+
+const MIN_DRAG = 6; // pixels
+const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
+
+/** Returns the commands that cut a line, or restore it if it is broken. */
+const toggle = ({ pairs, isBroken }) =>
+  pairs.map((pair) => `${isBroken ? "create" : "break"}Connection ${pair.join(" ")}`);
+
+export class Gestures {
+  /** `run` executes a list of commands. `select` is called with the id of a node, or with null. */
+  constructor(picture, run, select) {
+    Object.assign(this, { picture, run, select });
+    picture.svg.addEventListener("pointerdown", (event) => this.onPress(event));
+    picture.svg.addEventListener("mousedown", (event) => event.preventDefault()); // leave the focus to `select`
+    picture.svg.addEventListener("keydown", (event) => this.onKey(event));
+  }
+
+  point({ clientX, clientY }) {
+    const { left, top } = this.picture.svg.getBoundingClientRect();
+    return { x: clientX - left, y: clientY - top };
+  }
+
+  onPress(press) {
+    const { svg, lines, view } = this.picture;
+    if (press.button || !press.isPrimary || !view) return;
+    const start = this.point(press);
+    const id = press.target.closest("[data-id]")?.dataset.id ?? null;
+    const line = lines.find(({ node }) => node.contains(press.target));
+    const listeners = new AbortController();
+    const on = (type, listener) => svg.addEventListener(type, listener, { signal: listeners.signal });
+    let drag = null; // {move(point), commands(point), end()}
+    const end = () => {
+      listeners.abort();
+      drag?.end();
+    };
+    svg.setPointerCapture(press.pointerId);
+    on("pointermove", (event) => {
+      if (!drag && !view.state.servers.has(id) && distance(start, this.point(event)) > MIN_DRAG) {
+        drag = id === null ? this.startCut(start) : this.startMove(id);
+      }
+      drag?.move(this.point(event));
+    });
+    on("pointercancel", end);
+    on("pointerup", (event) => {
+      const commands = drag ? drag.commands(this.point(event)) : line && toggle(line);
+      end();
+      if (!commands) this.select(id);
+      else if (commands.length) this.run(commands);
+    });
+  }
+
+  /** Starts a stroke that cuts every link it crosses. */
+  startCut(start) {
+    const { picture } = this;
+    const stroke = picture.layers.overlay.appendChild(svgElement("path", { class: "stroke" }));
+    const crosses = (line, point) => !line.isBroken && intersect(start, point, ...picture.ends(line));
+    return {
+      move(point) {
+        stroke.setAttribute("d", pathThrough([start, point]));
+        for (const line of picture.lines) line.node.classList.toggle("crossed", crosses(line, point));
+      },
+      commands: (point) => picture.lines.filter((line) => crosses(line, point)).flatMap(toggle),
+      end() {
+        stroke.remove();
+        for (const { node } of picture.lines) node.classList.remove("crossed");
+      },
+    };
+  }
+
+  /** Starts dragging a client. The server on which it is dropped becomes its only one. */
+  startMove(client) {
+    const { picture } = this;
+    const reach = (SERVER_RADIUS + 16) * picture.scale;
+    const serverAt = (point) =>
+      picture.view.state.running.find((id) => distance(picture.positions.get(id), point) < reach);
+    const highlight = (server) => {
+      for (const [id, node] of picture.nodes) node.classList.toggle("drop-target", id === server);
+    };
+    picture.dragged = client;
+    return {
+      move(point) {
+        picture.positions.set(client, point);
+        picture.place();
+        highlight(serverAt(point));
+      },
+      commands(point) {
+        const { state } = picture.view;
+        const server = serverAt(point);
+        if (!server) return [];
+        const connections = state.clients.get(client) ?? [];
+        const cuts = connections.filter((id) => id !== server).map((id) => `breakConnection ${client} ${id}`);
+        return connections.includes(server) ? cuts : [state.connectCommand(client, server), ...cuts];
+      },
+      end() {
+        highlight(null);
+        picture.dragged = null;
+        picture.settle();
+      },
+    };
+  }
+
+  onKey(event) {
+    const { id } = event.target.dataset;
+    if (id === undefined || event.ctrlKey || event.altKey || event.metaKey) return;
+    if (event.key === "Enter" || event.key === " ") this.select(id);
+    else if (event.key in DIRECTIONS) this.picture.focus(this.neighbour(id, DIRECTIONS[event.key]));
+    else return;
+    event.preventDefault();
+  }
+
+  /** Returns the nearest node in a direction, or `id` itself if there is none. */
+  neighbour(id, [right, down]) {
+    const here = this.picture.targets.get(id);
+    let best = { id, cost: Infinity };
+    for (const [other, { x, y }] of this.picture.targets) {
+      const ahead = (x - here.x) * right + (y - here.y) * down;
+      const cost = ahead + 2 * Math.abs((x - here.x) * down + (y - here.y) * right);
+      if (ahead > 1 && cost < best.cost) best = { id: other, cost };
+    }
+    return best.id;
+  }
+}

@@ -1,0 +1,125 @@
+// The controls of the selected server or client, docked at the top of the panel.
+
+import { swatch } from "./colours.js";
+import { button, byId, element, nameServers, shorten, update } from "./elements.js";
+
+const DEFAULT_KEY = "colour";
+const SUGGESTED_VALUES = ["gold", "skyblue", "tomato", "lightgreen", "orchid", "orange"];
+
+const field = (name) =>
+  element("input", { name, required: "", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+
+export class Inspector {
+  id = null;
+  box = byId("inspector");
+  title = element("span");
+  details = element("div");
+  key = field("key");
+  value = field("value");
+
+  /** `run` executes a list of commands. `onClose` is called when the user dismisses the inspector. */
+  constructor(run, onClose) {
+    this.run = run;
+    Object.assign(this.key, { pattern: "\\s*\\S+\\s*", title: "A key is one word" });
+    this.form = element(
+      "form",
+      { onsubmit: (event) => this.put(event) },
+      element("label", {}, "Key", this.key),
+      button("Get", () => this.key.reportValidity() && run([`get ${this.id} ${this.key.value.trim()}`])),
+      element("label", {}, "Value", this.value),
+      element("button", { type: "submit", class: "main" }, "Put"),
+    );
+    const close = button("×", onClose, { "aria-label": "Close" });
+    this.box.append(element("h2", {}, this.title, close), this.form, this.details);
+    this.box.addEventListener("keydown", (event) => {
+      if (event.key !== "Escape") return;
+      event.stopPropagation();
+      onClose();
+    });
+  }
+
+  /** Shows the controls of a node and moves the focus there. With null, hides them. */
+  select(id, view) {
+    this.id = id;
+    this.render(view);
+    if (this.id === null) return;
+    this.key.value = view.key ?? DEFAULT_KEY;
+    if (this.form.hidden) this.details.querySelector("button").focus();
+    else this.suggestValue();
+  }
+
+  /** Fills in an unused value and selects it, so that Put works at once and typing replaces it. */
+  suggestValue(previous) {
+    const used = new Set([previous, ...this.view.timeline.entries.map(({ value }) => value)]);
+    this.value.value = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${this.view.timeline.entries.length}`;
+    this.value.focus();
+    this.value.select();
+  }
+
+  put(event) {
+    event.preventDefault();
+    const value = this.value.value.trim();
+    this.run([`put ${this.id} ${this.key.value.trim()} ${value}`]);
+    this.suggestValue(value);
+  }
+
+  render(view) {
+    this.view = view;
+    const isServer = view.state.servers.has(this.id);
+    const peers = (isServer ? view.state.servers : view.state.clients).get(this.id);
+    if (peers === undefined) this.id = null;
+    this.box.hidden = this.id === null;
+    if (this.box.hidden) return;
+    this.form.hidden = isServer;
+    update(this.title, `${isServer ? "Server" : "Client"} ${this.id}${peers ? "" : " is not running"}`);
+    const buttons = () => [...this.details.querySelectorAll("button")];
+    const focused = buttons().indexOf(document.activeElement);
+    update(this.details, isServer ? this.server(peers) : this.client(peers ?? []));
+    if (focused >= 0) (buttons()[focused] ?? buttons()[0])?.focus();
+  }
+
+  server(links) {
+    const { id } = this;
+    const { state, key } = this.view;
+    if (!links) return this.action("Restart", [`joinServer ${id}`]);
+    const others = state.running.filter((other) => other !== id);
+    const cuts = links.map((other) => `breakConnection ${id} ${other}`);
+    const actions = [this.action("Kill", [`killServer ${id}`]), links.length > 0 && this.action("Cut all links", cuts)];
+    return [
+      element("div", { class: "row" }, actions),
+      this.version("Holds", { version: state.held(id, key) }),
+      element("p", {}, links.length ? `Linked to ${nameServers(links)}.` : "Isolated: it has no links."),
+      this.linkButtons(others, links),
+    ];
+  }
+
+  client(connections) {
+    const { state, key } = this.view;
+    const servers = [...state.servers.keys()].filter((id) => state.servers.get(id) || connections.includes(id));
+    return [
+      this.version("Has seen", state.seen(this.id, key)),
+      element("p", {}, connections.length ? `Asks server ${connections.join(", then ")}.` : "Not connected."),
+      this.linkButtons(servers, connections),
+    ];
+  }
+
+  version(verb, { version, clock } = {}) {
+    const { timeline, format, showsClocks } = this.view;
+    if (!version || !showsClocks) return null;
+    const write = timeline.write(version);
+    const entries = element("span", { class: "clock" }, format.text(clock ?? write.clock, Infinity));
+    return element("p", {}, `${verb} ${shorten(write.key)}: `, swatch(write), " ", entries);
+  }
+
+  linkButtons(servers, linked) {
+    const toggle = (server) =>
+      linked.includes(server)
+        ? this.action(`Cut ${server}`, [`breakConnection ${this.id} ${server}`], "outlined")
+        : this.action(`Link ${server}`, [this.view.state.connectCommand(this.id, server)]);
+    return element("div", { class: "chips" }, servers.map(toggle));
+  }
+
+  action(label, commands, kind = null) {
+    return button(label, () => this.run(commands), { title: commands.join("\n"), class: kind });
+  }
+}

@@ -1,0 +1,158 @@
+// Plays the frames of the timeline, with pause, single step and speed. The cluster itself never waits for this.
+
+import { START } from "./timeline.js";
+
+const TRAVEL_MS = 650; // of a message on an ordinary link
+const MAX_DELAY_MS = 3000; // of a slow link's delay, at most this much is added
+const READING_MS = 450; // after a frame with messages
+const COMMAND_MS = 350; // for a lesson's command without messages
+const MAX_BACKLOG = 40; // outside lessons, lines beyond this many are skipped
+
+/** Returns how long a message is shown. Slow links are exaggerated, since 50 ms would go unnoticed. */
+function travelTime(state, { from, to }) {
+  const shape = state.shape(from, to);
+  if (!shape) return TRAVEL_MS;
+  const unit = { us: 0.001, ms: 1, s: 1000 }[shape.delay.match(/[a-z]+$/)];
+  return 2 * TRAVEL_MS + Math.min(MAX_DELAY_MS, Number.parseFloat(shape.delay) * unit);
+}
+
+export class Playback {
+  position = -1; // the index of the last frame that has been played
+  rewound = null; // the index of an earlier frame that the user has selected
+  active = null; // the frame whose messages are in flight
+  speed = 1;
+  isPaused = false;
+  isLesson = false;
+  isBusy = false;
+  replayed = null; // the number of lines that a new cluster is still replaying
+  #generation = 0;
+  #steps = 0; // frames to play in spite of the pause
+  #jumps = 0; // a jump cancels the frame in progress
+
+  /** `launch(message)` draws a message and returns {move(progress), remove()}. `render()` redraws the page. */
+  constructor(timeline, launch, render) {
+    Object.assign(this, { timeline, launch, render });
+  }
+
+  get index() {
+    return this.rewound ?? this.position;
+  }
+
+  get frame() {
+    return this.timeline.frames[this.index] ?? START;
+  }
+
+  /** The index of the last line whose output may be shown. */
+  get finished() {
+    return this.frame.line - (this.frame.isFinal ? 0 : 1);
+  }
+
+  get isAtEnd() {
+    return this.position >= this.timeline.frames.length - 1;
+  }
+
+  /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. */
+  follow({ age, kept, lesson }) {
+    const { frames, done } = this.timeline;
+    this.isLesson = lesson;
+    if (!this.#generation) this.#jump(frames.length - 1);
+    else if (age !== this.#generation) {
+      this.#jump(-1);
+      this.replayed = kept;
+    }
+    this.#generation = age;
+    if (this.replayed !== null && done >= this.replayed) {
+      this.#jump(frames.findLastIndex(({ line, isGossip }) => line < this.replayed && !isGossip));
+      this.replayed = null;
+    }
+    if (!lesson && !this.isPaused && done - this.frame.line > MAX_BACKLOG && this.rewound === null) this.skip();
+    this.#play();
+  }
+
+  setPaused(isPaused) {
+    this.isPaused = isPaused;
+    this.#steps = 0;
+    this.#play();
+  }
+
+  /** Plays one frame and pauses. From an earlier line, this plays the script again from there. */
+  step() {
+    if (this.rewound !== null) this.#jump(this.rewound);
+    this.isPaused = true;
+    this.#steps = 1;
+    this.#play();
+  }
+
+  /** Jumps to the present. */
+  skip() {
+    this.#jump(this.timeline.frames.length - 1);
+    this.render();
+  }
+
+  /** Shows the cluster after an earlier line. */
+  rewind(line) {
+    const { entries, frames, done } = this.timeline;
+    this.#jump(frames.length - 1);
+    if (entries.slice(line + 1, done).some(({ type }) => type !== "skipped")) this.rewound = this.timeline.endOf(line);
+    this.render();
+  }
+
+  #jump(position) {
+    this.#jumps++;
+    this.#steps = 0;
+    Object.assign(this, { position, rewound: null, active: null });
+  }
+
+  get #isFrozen() {
+    return this.isPaused && !this.#steps;
+  }
+
+  async #play() {
+    this.render();
+    if (this.isBusy) return;
+    this.isBusy = true;
+    while (!this.isAtEnd && this.replayed === null && this.rewound === null) {
+      const frame = this.timeline.frames[this.position + 1];
+      const isComment = this.timeline.entries[frame.line].type === "skipped";
+      if (!frame.legs.length && (isComment || frame.isGossip)) this.position++;
+      else if (this.#isFrozen) break;
+      else await this.#playFrame(frame);
+    }
+    this.isBusy = false;
+    this.render();
+  }
+
+  async #playFrame(frame) {
+    const jumps = this.#jumps;
+    const isCancelled = () => jumps !== this.#jumps;
+    this.active = frame;
+    this.render();
+    for (const leg of frame.legs) {
+      const flights = leg.map(async (message) => {
+        const sprite = this.launch(message);
+        await this.#elapse(travelTime(frame.state, message), isCancelled, sprite.move);
+        sprite.remove();
+      });
+      await Promise.all(flights);
+      if (isCancelled()) return;
+    }
+    this.active = null;
+    this.position++;
+    this.#steps = 0;
+    const rest = frame.legs.length ? READING_MS : this.isLesson ? COMMAND_MS : 0;
+    this.render();
+    await this.#elapse(rest, () => isCancelled() || this.isPaused);
+  }
+
+  /** Waits for some animation time, which follows the speed and stands still during a pause. */
+  async #elapse(duration, isOver, onProgress) {
+    let last = performance.now();
+    for (let elapsed = 0; elapsed < duration && !isOver(); ) {
+      onProgress?.(elapsed / duration);
+      await new Promise(requestAnimationFrame);
+      const now = performance.now();
+      if (!this.#isFrozen) elapsed += (now - last) * this.speed;
+      last = now;
+    }
+  }
+}

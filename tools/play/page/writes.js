@@ -1,0 +1,39 @@
+// The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins.
+
+import { areConcurrent } from "./clocks.js";
+import { swatch } from "./colours.js";
+import { byId, element, shorten, update } from "./elements.js";
+
+const RECENT = 5; // older writes are listed only while a server holds them
+const MAX_NAMES = 4;
+
+export function renderWrites({ timeline, playback, state, format, key, showsClocks }) {
+  const versions = (timeline.writes.get(key) ?? []).filter((version) => version <= playback.frame.line + 1);
+  const held = new Set(state.running.map((id) => state.held(id, key)));
+  const all = versions.filter((version) => timeline.clocks.has(version)).map((version) => timeline.write(version));
+  byId("writes").hidden = !showsClocks || !all.length;
+  if (byId("writes").hidden) return;
+  const listed = all.filter(({ version }, index) => held.has(version) || index >= all.length - RECENT);
+  const rows = listed.map((write) => {
+    const rivals = all.filter(({ clock }) => areConcurrent(clock, write.clock)).map(({ value }) => shorten(value, 10));
+    const remark = rivals.length > MAX_NAMES ? `${rivals.length} writes` : rivals.join(", ") || "–";
+    return { label: swatch(write), clock: write.clock, remark };
+  });
+  const { value, version } = all.at(-1);
+  const hasWon = all.length > 1 && held.size === 1 && held.has(version);
+  const winner = [element("em", {}, shorten(value)), ` has won: it has the latest timestamp (line ${version}).`];
+  const hasRivals = rows.some(({ remark }) => remark !== "–");
+  const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
+  update(
+    byId("writes"),
+    element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope)),
+    format.table(rows, "concurrent with"),
+    hasWon && element("p", {}, winner),
+    hasRivals &&
+      element(
+        "p",
+        { class: "faint" },
+        "Concurrent: each clock is ahead in some entry. The store compares only timestamps, whose order extends happened-before.",
+      ),
+  );
+}
