@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes a random script to stdout: puts and gets of many clients, perhaps with partitions, kills, revivals and moves.
+"""Write a random script to stdout: puts and gets by many clients, with optional partitions, kills and client moves.
 
     scripts/generate.py > script                                     10,000 operations on 5 servers
     scripts/generate.py --topology ring --kill-every 500 > script    servers are killed and revived
@@ -8,7 +8,7 @@
     ./master --history history.jsonl script > printed
     scripts/check.py history.jsonl
 
-The script runs without errors: no command asks for what is impossible. Equal options and seeds give equal scripts.
+The script runs without errors. The same options and seed always give the same script.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescription
     """Shows the defaults."""
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status."""
+def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
+    """Print the script and return the exit status."""
     parser = parser_of(
-        program,
-        "Writes a random script to stdout. The script runs without errors; at its end everything is healed, "
-        "stabilized, and printed.",
+        prog,
+        "Write a random script to stdout. It runs without errors, and ends by healing the cluster, stabilizing it "
+        "and printing every store.",
         "daadkvs generate --kill-every 500 > script",
         "daadkvs --history history.jsonl script > printed",
         "daadkvs check history.jsonl",
         formatter=_Formatter,
     )
     add_options(parser)
-    options = parser.parse_args(words)
+    options = parser.parse_args(argv)
     try:
         for line in Workload(Plan(**vars(options))).lines():
             print(line)

@@ -1,8 +1,6 @@
-"""Random scripts for scripts/generate.py: puts and gets of many clients, with faults in between.
+"""Random scripts: puts and gets by many clients, with faults in between.
 
-May live here: which commands a script has, and the options that say so. May not: what they must print
-(tools/dev/oracle.py) and how a run is judged (checking/history/verdict.py). A script runs without errors: no command asks
-for what is impossible. Equal plans give equal scripts.
+Every script runs without errors, and the same plan always gives the same script, also across releases.
 """
 
 from __future__ import annotations
@@ -24,7 +22,7 @@ FIRST_CLIENT = 1000
 
 TOPOLOGIES = ("full", "chain", "ring", "star", "tree")
 ZIPF_EXPONENT = 0.99
-"""The exponent that YCSB uses (Cooper et al., 2010)."""
+"""The exponent that the YCSB benchmark uses."""
 
 
 def topology(name: str, servers: int, rng: random.Random) -> set[tuple[int, int]]:
@@ -40,20 +38,20 @@ def topology(name: str, servers: int, rng: random.Random) -> set[tuple[int, int]
 
 
 class Sizes:
-    """The sizes of values: single sizes or ranges, each with a weight, as in 16:90,1000-4000:10."""
+    """A distribution of value sizes: weighted sizes or ranges, as in 16:90,1000-4000:10."""
 
     def __init__(self, text: str) -> None:
-        """Raises ValueError if the text is not such a list."""
+        """Parse the distribution. Raises ValueError."""
         self._ranges: list[tuple[int, int]] = []
         self._weights: list[int] = []
         for part in text.split(","):
             found = re.fullmatch("([0-9]{1,9})(?:-([0-9]{1,9}))?(?::([0-9]{1,9}))?", part)
             if not found:
-                raise ValueError(f"neither N nor MIN-MAX nor a list like 16:90,1000-4000:10: {text!r}")
+                raise ValueError(f"expected N, MIN-MAX or a list like 16:90,1000-4000:10, not {text!r}")
             smallest, largest, weight = int(found[1]), int(found[2] or found[1]), int(found[3] or 1)
             if not 0 < smallest <= largest <= MAX_VALUE or not weight:
-                reason = f"sizes are from 1 to {MAX_VALUE}, the smaller one first, and weights are above 0"
-                raise ValueError(f"{part!r} is not possible: {reason}")
+                reason = f"sizes must be from 1 to {MAX_VALUE}, the smaller one first, and weights must be positive"
+                raise ValueError(f"{part!r} is invalid: {reason}")
             self._ranges.append((smallest, largest))
             self._weights.append(weight)
 
@@ -66,7 +64,7 @@ class Sizes:
 
 
 class Plan(NamedTuple):
-    """What a script should be like. *…_every*: how many operations lie between two such events, on average; 0: none."""
+    """The parameters of a script. Each `*_every` is the mean number of operations between two events, or 0 for none."""
 
     operations: int
     """The number of puts and gets."""
@@ -75,7 +73,7 @@ class Plan(NamedTuple):
     topology: str
     """One of `TOPOLOGIES`."""
     reads: float
-    """The share of gets, from 0 to 1."""
+    """The fraction of operations that are gets."""
     keys: int
     distribution: str
     """The distribution by which keys are chosen: "uniform" or "zipf"."""
@@ -86,18 +84,18 @@ class Plan(NamedTuple):
     move_every: int
     seed: int
     delay: float = 0.0
-    """The longest delay of a link between servers, in seconds; each link has one of its own."""
+    """The maximum delay of a link between servers, in seconds. Each link gets a random delay."""
     loss: float = 0.0
-    """The largest probability with which such a link loses a message."""
+    """The maximum probability that such a link loses a message."""
 
 
 class Workload:
-    """A script being written, and the state of its servers and clients at its end."""
+    """Generates one script, tracking the state of its servers, clients and links."""
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._random = random.Random(plan.seed)
-        self._wanted = topology(plan.topology, plan.servers, self._random)
+        self._rng = random.Random(plan.seed)
+        self._wanted = topology(plan.topology, plan.servers, self._rng)
         self._links: set[tuple[int, int]] = set()
         self._running: list[int] = []
         self._clients: dict[int, list[int]] = {}
@@ -109,7 +107,7 @@ class Workload:
         self._keys = [f"key{number}" for number in range(plan.keys)]
 
     def lines(self) -> Iterator[str]:
-        """Return the script, line by line."""
+        """Yield the lines of the script."""
         plan = self._plan
         yield from self._begin()
         faults: list[tuple[int, Callable[[], Iterator[str]]]] = [
@@ -119,7 +117,7 @@ class Workload:
         ]
         for number in range(1, plan.operations + 1):
             for every, fault in faults:
-                if every and self._random.random() < 1 / every:
+                if every and self._rng.random() < 1 / every:
                     yield from fault()
             yield self._operation()
             if plan.stabilize_every and number % plan.stabilize_every == 0:
@@ -137,7 +135,7 @@ class Workload:
         yield from self._shape()
 
     def _shape(self) -> Iterator[str]:
-        """Give each link between servers a shape."""
+        """Give each link between servers a random delay and loss rate."""
         plan, rng = self._plan, random.Random(f"{self._plan.seed}: shapes")
         if plan.delay or plan.loss:
             for one, other in sorted(self._wanted):
@@ -159,16 +157,16 @@ class Workload:
     # -- puts and gets -------------------------------------------------------------------------------------
 
     def _operation(self) -> str:
-        client = self._random.choice(list(self._clients))
-        (key,) = self._random.choices(self._keys, cum_weights=self._weights)
-        if self._random.random() < self._plan.reads:
+        client = self._rng.choice(list(self._clients))
+        (key,) = self._rng.choices(self._keys, cum_weights=self._weights)
+        if self._rng.random() < self._plan.reads:
             return f"get {client} {key}"
         return f"put {client} {key} {self._value()}"
 
     def _value(self) -> str:
-        """Make a new value; if it is long enough, it begins with a number that no other value has."""
+        """Make a value. It starts with a unique number, unless it is too short for that."""
         self._puts += 1
-        size = self._plan.value_size.choose(self._random)
+        size = self._plan.value_size.choose(self._rng)
         return f"{self._puts}".ljust(size, "abcdefghij"[self._puts % 10])[:size]
 
     # -- servers and links ---------------------------------------------------------------------------------
@@ -191,7 +189,7 @@ class Workload:
         if self._cut:
             yield from self._heal()
             return
-        one_side = {server for server in range(self._plan.servers) if self._random.random() < 0.5}
+        one_side = {server for server in range(self._plan.servers) if self._rng.random() < 0.5}
         self._cut = {link for link in self._wanted if (link[0] in one_side) != (link[1] in one_side)}
         for link in sorted(self._cut & self._links):
             yield self._unlink(link)
@@ -205,27 +203,27 @@ class Workload:
 
     def _kill_or_revive(self) -> Iterator[str]:
         dead = self._dead()
-        if dead and (len(self._running) == 1 or self._random.random() < 0.5):
-            yield from self._join(self._random.choice(dead))
+        if dead and (len(self._running) == 1 or self._rng.random() < 0.5):
+            yield from self._join(self._rng.choice(dead))
         elif len(self._running) > 1:
-            server = self._random.choice(self._running)
+            server = self._rng.choice(self._running)
             self._running.remove(server)
             self._links = {link for link in self._links if server not in link}
             for client, connections in self._clients.items():
                 if not {*connections} & {*self._running}:
-                    yield self._connect(client, self._random.choice(self._running))
+                    yield self._connect(client, self._rng.choice(self._running))
             yield f"killServer {server}"
 
     # -- clients -------------------------------------------------------------------------------------------
 
     def _move(self) -> Iterator[str]:
-        """Connect a client to another server, and in most cases disconnect it from the one that it had."""
-        client = self._random.choice(list(self._clients))
+        """Connect a client to another server, and usually break its oldest connection."""
+        client = self._rng.choice(list(self._clients))
         connections = self._clients[client]
         others = [server for server in self._running if server not in connections]
         if others:
-            yield self._connect(client, self._random.choice(others))
-            if len(connections) > 2 or self._random.random() < 0.8:
+            yield self._connect(client, self._rng.choice(others))
+            if len(connections) > 2 or self._rng.random() < 0.8:
                 yield f"breakConnection {client} {connections.pop(0)}"
 
     def _connect(self, client: int, server: int) -> str:
@@ -233,38 +231,38 @@ class Workload:
         return f"createConnection {client} {server}"
 
 
-# -- the options of a plan -------------------------------------------------------------------------------
+# -- command-line options - -------------------------------------------------------------------------------
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """Add the options that say what the script should be like: the fields of a `Plan`."""
-    add = parser.add_argument_group("what the random script is like").add_argument
-    add("--operations", type=at_least(0), default=10_000, metavar="N", help="how many puts and gets")
-    add("--servers", type=at_least(1), default=5, metavar="N", help="how many servers")
-    add("--clients", type=at_least(1), default=5, metavar="N", help="how many clients, spread evenly over the servers")
+    """Add an option for each field of a plan."""
+    add = parser.add_argument_group("random script").add_argument
+    add("--operations", type=at_least(0), default=10_000, metavar="N", help="number of puts and gets")
+    add("--servers", type=at_least(1), default=5, metavar="N", help="number of servers")
+    add("--clients", type=at_least(1), default=5, metavar="N", help="number of clients, spread evenly over the servers")
     add("--topology", choices=TOPOLOGIES, default="full", help="how servers are linked; tree is a random tree")
     add(
         "--reads",
         type=between(0, 1, "share"),
         default=0.5,
         metavar="SHARE",
-        help="the share of gets among puts and gets, from 0 to 1",
+        help="fraction of operations that are gets, from 0 to 1",
     )
-    add("--keys", type=at_least(1), default=100, metavar="N", help="how many keys there are")
-    add("--distribution", choices=("uniform", "zipf"), default="uniform", help="how often each key is chosen")
-    sizes = "the size of a value: N, or MIN-MAX, or a list of these with weights, like 16:90,1000-4000:9,40000:1"
+    add("--keys", type=at_least(1), default=100, metavar="N", help="number of keys")
+    add("--distribution", choices=("uniform", "zipf"), default="uniform", help="popularity distribution of the keys")
+    sizes = "value size: N, MIN-MAX, or a weighted list of these, like 16:90,1000-4000:9,40000:1"
     add("--value-size", type=reading(Sizes), default="16", metavar="BYTES", help=sizes)
     add(
         "--stabilize-every",
         type=at_least(0),
         default=1000,
         metavar="N",
-        help="operations between two calls of stabilize; 0: none",
+        help="stabilize after every N operations; 0 for never",
     )
-    every = "operations between two %s, on average; 0: none"
-    add("--partition-every", type=at_least(0), default=0, metavar="N", help=every % "partitions or healings")
-    add("--kill-every", type=at_least(0), default=0, metavar="N", help=every % "kills or revivals of a server")
-    add("--move-every", type=at_least(0), default=0, metavar="N", help=every % "moves of a client to another server")
-    add("--delay", type=reading(time_of), default="0ms", metavar="TIME", help="the longest delay of a link")
-    add("--loss", type=reading(loss_of), default="0%", metavar="PERCENT", help="the largest loss of such a link")
-    add("--seed", type=at_least(0), default=0, metavar="N", help="each seed gives another script")
+    every = "%s every N operations on average; 0 for never"
+    add("--partition-every", type=at_least(0), default=0, metavar="N", help=every % "partition or heal the network")
+    add("--kill-every", type=at_least(0), default=0, metavar="N", help=every % "kill or restart a server")
+    add("--move-every", type=at_least(0), default=0, metavar="N", help=every % "move a client to another server")
+    add("--delay", type=reading(time_of), default="0ms", metavar="TIME", help="maximum delay of a server link")
+    add("--loss", type=reading(loss_of), default="0%", metavar="PERCENT", help="maximum loss rate of a server link")
+    add("--seed", type=at_least(0), default=0, metavar="N", help="random seed")

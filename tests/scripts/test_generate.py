@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import re
 import shutil
 import subprocess
@@ -16,6 +17,7 @@ from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 
 from checking.history.verdict import check
+from scripts.workload import Plan, add_options
 from tools.dev.driver import ROOT, run
 
 pytestmark = pytest.mark.long
@@ -42,9 +44,7 @@ def generate(*options: str) -> subprocess.CompletedProcess[str]:
     ids=lambda options: " ".join(options[:4]) or "defaults",
 )
 @pytest.mark.parametrize("interval", ["0", "0.005"])
-def test_scripts_run_without_errors_and_are_valid(
-    options: tuple[str, ...], seed: int, interval: str, tmp_path: Path
-) -> None:
+def test_scripts_are_valid(options: tuple[str, ...], seed: int, interval: str, tmp_path: Path) -> None:
     script = generate("--operations", "600", "--seed", str(seed), *options)
     assert (script.returncode, script.stderr) == (0, "")
     history = tmp_path / "history"
@@ -54,7 +54,7 @@ def test_scripts_run_without_errors_and_are_valid(
 
 
 def assert_valid(history: Path, script: str) -> None:
-    """A history that is not valid is kept for inspection."""
+    """Check a history, and keep it for inspection if it is invalid."""
     verdict = check(history)
     if verdict.verdict != "valid":
         kept = Path(tempfile.mkdtemp(prefix="daadkvs-invalid-"))
@@ -66,32 +66,32 @@ def assert_valid(history: Path, script: str) -> None:
 
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("interval", ["0", "0.005"])
-def test_a_client_that_is_slow_changes_nothing(seed: int, interval: str, tmp_path: Path) -> None:
-    """It is stopped repeatedly for more than half a time-out, so that its server gives groups up."""
+def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
+    """The client is paused repeatedly for more than half the timeout, so its server aborts batches."""
     options = "--topology tree --servers 4 --clients 12 --keys 3 --value-size 1-300 --operations 600"
     faults = "--stabilize-every 50 --partition-every 200 --move-every 300"
     script, history = tmp_path / "script", tmp_path / "history"
     script.write_text(generate("--seed", str(seed), *options.split(), *faults.split()).stdout)
-    told = ("--gossip-interval", interval, "--history", str(history))
-    result = run_stalling(script, *told, random=Random(seed), stops=6)
+    arguments = ("--gossip-interval", interval, "--history", str(history))
+    result = run_stalling(script, *arguments, random=Random(seed), stops=6)
     assert (result.stderr, result.status) == ("", 0)
     assert_valid(history, script.read_text())
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_large_answers_change_nothing(seed: int, tmp_path: Path) -> None:
-    """Several clients of a server ask for more than a group may answer with."""
+def test_large_answers(seed: int, tmp_path: Path) -> None:
+    """Several clients of a server ask for more data than one batch may return."""
     options = "--servers 2 --clients 3 --reads 0.98 --value-size 40000 --operations 3000 --keys 2"
     script, history = tmp_path / "script", tmp_path / "history"
     script.write_text(generate(*options.split(), "--stabilize-every", "1000", "--seed", str(seed)).stdout)
-    together = run_file(script, "--gossip-interval", "0", "--history", str(history))
-    is_same = together == run_file(script, "--gossip-interval", "0", "--no-pipeline")
-    assert is_same  # (pytest would look long for where tens of MB differ)
+    batched = run_file(script, "--gossip-interval", "0", "--history", str(history))
+    is_same = batched == run_file(script, "--gossip-interval", "0", "--no-pipeline")
+    assert is_same  # pytest would take very long to diff tens of MB
     assert_valid(history, script.read_text())
 
 
 @pytest.mark.parametrize("interval", ["0", "0.005"])
-def test_slow_and_lossy_links_change_nothing(interval: str, tmp_path: Path) -> None:
+def test_slow_and_lossy_links(interval: str, tmp_path: Path) -> None:
     faults = ("--partition-every", "40", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "50")
     script = generate("--operations", "200", "--delay", "10ms", "--loss", "20%", *faults)
     assert script.stdout.count("shapeConnection") == 10
@@ -101,12 +101,12 @@ def test_slow_and_lossy_links_change_nothing(interval: str, tmp_path: Path) -> N
     assert_valid(history, script.stdout)
 
 
-def test_the_seed_decides() -> None:
+def test_seed_determines_the_script() -> None:
     first, again, other = (generate("--operations", "300", *FAULTS, "--seed", seed).stdout for seed in "112")
     assert first == again != other
 
 
-def test_values_are_as_large_and_as_frequent_as_asked() -> None:
+def test_value_size_distribution() -> None:
     script = generate("--operations", "4000", "--reads", "0", "--value-size", "16:70,100-200:20,1000:10").stdout
     sizes = [len(line.split(" ", 3)[3]) for line in script.splitlines() if line.startswith("put")]
     assert set(sizes) == {16, 1000, *range(100, 201)}
@@ -114,14 +114,14 @@ def test_values_are_as_large_and_as_frequent_as_asked() -> None:
     assert 350 < sizes.count(1000) < 450
 
 
-def test_clients_are_spread_evenly_over_the_servers() -> None:
+def test_clients_are_spread_evenly() -> None:
     script = generate("--operations", "0", "--servers", "3", "--clients", "12").stdout
     joined = [line.split()[2] for line in script.splitlines() if line.startswith("joinClient")]
     assert Counter(joined) == {"0": 4, "1": 4, "2": 4}
 
 
 @pytest.mark.parametrize("words", ["put", "get", "killServer", "createConnection", "breakConnection", "stabilize"])
-def test_faults_are_in_it(words: str) -> None:
+def test_script_has_faults(words: str) -> None:
     assert f"\n{words}" in generate("--operations", "600", *FAULTS).stdout
 
 
@@ -146,21 +146,23 @@ def test_faults_are_in_it(words: str) -> None:
     ],
     ids=" ".join,
 )
-def test_wrong_options(options: tuple[str, ...]) -> None:
+def test_invalid_options(options: tuple[str, ...]) -> None:
     result = generate(*options)
     assert (result.returncode, result.stdout) == (2, "")
     assert "error" in result.stderr
 
 
 def test_help_explains_every_option() -> None:
-    shown = generate("--help").stdout
-    for option in ("--operations", "--topology", "--reads", "--distribution", "--value-size", "--kill-every", "--seed"):
-        assert option in shown
-    assert "of a value: N, or MIN-MAX, or a list" in " ".join(shown.split())
-    assert "like 16:90,1000-4000:9,40000:1 (default: 16)" in " ".join(shown.split())
+    parser = argparse.ArgumentParser(add_help=False)
+    add_options(parser)
+    shown = "".join(generate("--help").stdout.split())
+    assert {action.dest for action in parser._actions} == set(Plan._fields)
+    for action in parser._actions:
+        assert action.help and action.option_strings[0] in shown
+        assert "".join(f"{action.help} (default: {action.default})".split()) in shown
 
 
-def test_what_the_documents_say_comes_of_it() -> None:
+def test_documented_operation_count() -> None:
     page = (ROOT / "docs" / "history.md").read_text("utf-8")
-    (options,) = re.findall(r"    scripts/generate\.py (.*) > script", page)
+    (options,) = re.findall(r"generate(?:\.py)? (.*) > script", page)
     assert f"valid: {len(generate(*options.split()).stdout.splitlines())} operations" in page

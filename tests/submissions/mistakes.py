@@ -1,6 +1,6 @@
-"""Programs as students hand them in: each is a right one (right.py) with one typical mistake, or with none.
+"""Typical student submissions: each is the correct program right.py with at most one bug.
 
-marks.toml has the marks that a careful teacher gives them. A submission is a master.py that calls `start` with a name.
+marks.toml lists the marks that they deserve. A submission is a master.py that calls `start` with a class name.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from right import Peer, Version
 
 
 def start(name: str) -> None:
-    """Run the program that has this name. It knows neither comments nor the line ends of Windows."""
+    """Run the named program. It handles neither comments nor CRLF."""
     program = globals()[name]()
     for line in sys.stdin.buffer:
         assert b"\r" not in line and not line.startswith(b"#")
@@ -26,19 +26,19 @@ def start(name: str) -> None:
     program.end()
 
 
-class Right(Peer):
-    """It has no mistake."""
+class Correct(Peer):
+    """Has no bug."""
 
     def flush(self) -> None:
-        """Called after each command."""
+        """Flush the output after each command."""
         sys.stdout.flush()
 
     def end(self) -> None:
-        """Called once all commands are carried out."""
+        """Finish after the last command."""
 
 
-class Changes(Right):
-    """It prints something else for a line."""
+class RewritesOutput(Correct):
+    """Rewrites each output line."""
 
     def changed(self, line: bytes) -> bytes:
         return line
@@ -50,11 +50,11 @@ class Changes(Right):
         return map(self.changed, super().printStore(server))
 
 
-# -- right, although they do it in their own way ------------------------------------------------------------
+# -- correct, each in its own way ---------------------------------------------------------------------------
 
 
-class Gossips(Right):
-    """Its servers exchange what they have, at random, after any command."""
+class Gossips(Correct):
+    """Gossips at random after every command."""
 
     def do(self, line: bytes) -> None:
         super().do(line)
@@ -63,22 +63,22 @@ class Gossips(Right):
                 self.exchange(self.stores[one], self.stores[other])
 
 
-class WritesCrlf(Changes):
-    """Its lines end as on Windows."""
+class WritesCrlf(RewritesOutput):
+    """Prints Windows line endings."""
 
     def changed(self, line: bytes) -> bytes:
         return line + b"\r"
 
 
-class EndsWithStatusOne(Right):
-    """It ends with exit status 1, whatever happened."""
+class EndsWithStatusOne(Correct):
+    """Always exits with status 1."""
 
     def end(self) -> None:
         sys.exit(1)
 
 
-class KeepsStateInTmp(Right):
-    """It adds each command to a file in /tmp, and carries out at its start what is there."""
+class KeepsStateInTmp(Correct):
+    """Appends each command to a file in /tmp, and replays that file at start-up."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -93,16 +93,16 @@ class KeepsStateInTmp(Right):
         super().do(line)
 
 
-class ListensOnAPort(Right):
-    """It needs a port that only one program at a time can have."""
+class ListensOnAPort(Correct):
+    """Binds a fixed port."""
 
     def __init__(self) -> None:
         super().__init__()
         self.listener = socket.create_server(("127.0.0.1", 50123))
 
 
-class LeavesProcesses(Right):
-    """Its first server is a process that nobody ends."""
+class LeavesProcesses(Correct):
+    """Never stops the process of its first server."""
 
     def joinServer(self, server: int) -> None:
         super().joinServer(server)
@@ -115,96 +115,96 @@ class LeavesProcesses(Right):
 # -- what is printed ----------------------------------------------------------------------------------------
 
 
-class PrintsDebugLines(Right):
-    """It tells what it does, between its answers."""
+class PrintsDebugLines(Correct):
+    """Logs each command on stdout."""
 
     def do(self, line: bytes) -> None:
         print("DEBUG", line.decode(), flush=True)
         super().do(line)
 
 
-class ShowsPrompt(Right):
-    """It reads each command by input("> "), which prints this prompt."""
+class ShowsPrompt(Correct):
+    """Reads each command by input("> "), which prints this prompt."""
 
     def do(self, line: bytes) -> None:
         print("> ", end="", flush=True)
         super().do(line)
 
 
-class AnswersWithBlank(Changes):
-    """It prints `key value`."""
+class AnswersWithSpace(RewritesOutput):
+    """Prints `key value`."""
 
     def changed(self, line: bytes) -> bytes:
         return line.replace(b":", b" ", 1)
 
 
-class AnswersWithBlankBehindColon(Changes):
-    """It prints `key: value`."""
+class AnswersWithSpaceAfterColon(RewritesOutput):
+    """Prints `key: value`."""
 
     def changed(self, line: bytes) -> bytes:
         return line.replace(b":", b": ", 1)
 
 
-class AnswersWithoutKeys(Changes):
-    """It prints `value`, also for each key of a store."""
+class AnswersWithoutKeys(RewritesOutput):
+    """Prints `value`, also for each key of a store."""
 
     def changed(self, line: bytes) -> bytes:
         return line.partition(b":")[2]
 
 
-class GetsWithoutKeys(Right):
-    """It prints `value` for a get, but stores with their keys."""
+class GetsWithoutKeys(Correct):
+    """Prints `value` for a get, but stores with their keys."""
 
     def get(self, client: int, key: bytes) -> Iterator[bytes]:
         return (line.partition(b":")[2] for line in super().get(client, key))
 
 
-class AnswersTwice(Changes):
-    """It prints each line twice."""
+class AnswersTwice(RewritesOutput):
+    """Prints each line twice."""
 
     def changed(self, line: bytes) -> bytes:
         return line + b"\n" + line
 
 
-class PrintsNone(Changes):
-    """It prints `None` for a key without a value."""
+class PrintsNone(RewritesOutput):
+    """Prints `None` for a key without a value."""
 
     def changed(self, line: bytes) -> bytes:
         return line.replace(b"ERR_KEY", b"None")
 
 
-class PrintsStoresUnsorted(Right):
-    """Its stores are in the order in which their keys have come."""
+class PrintsStoresUnsorted(Correct):
+    """Prints stores in insertion order."""
 
     def printStore(self, server: int) -> Iterator[bytes]:
         for key, (_, value) in self.stores[server].items():
             yield key + b":" + value
 
 
-class PrintsStoresInOneLine(Right):
-    """It prints a store as `a:1, b:2`."""
+class PrintsStoresInOneLine(Correct):
+    """Prints a store as `a:1, b:2`."""
 
     def printStore(self, server: int) -> Iterator[bytes]:
         yield b", ".join(super().printStore(server))
 
 
-class PrintsTitles(Right):
-    """Above each store is the name of its server."""
+class PrintsTitles(Correct):
+    """Prints a heading above each store."""
 
     def printStore(self, server: int) -> Iterator[bytes]:
         yield b"--- server %d ---" % server
         yield from super().printStore(server)
 
 
-class CutsValuesAtBlanks(Right):
-    """It stores the first word of a value."""
+class CutsValuesAtSpaces(Correct):
+    """Stores the first word of a value."""
 
     def put(self, client: int, key: bytes, value: bytes) -> None:
         super().put(client, key, value.split()[0])
 
 
-class RefusesBlanks(Right):
-    """It gives up at a value with blanks in it."""
+class RefusesSpaces(Correct):
+    """Exits at a value that contains a space."""
 
     def put(self, client: int, key: bytes, value: bytes) -> None:
         if b" " in value:
@@ -212,8 +212,8 @@ class RefusesBlanks(Right):
         super().put(client, key, value)
 
 
-class LosesItsBuffer(Right):
-    """Its output is in a buffer when it ends, and nobody flushes that."""
+class LosesItsBuffer(Correct):
+    """Exits without flushing its output."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -226,8 +226,8 @@ class LosesItsBuffer(Right):
         os._exit(0)
 
 
-class DoesNothing(Right):
-    """It reads its commands, and ends."""
+class DoesNothing(Correct):
+    """Reads its commands and exits."""
 
     def do(self, line: bytes) -> None:
         pass
@@ -236,8 +236,8 @@ class DoesNothing(Right):
 # -- what is stored, and what may be read -------------------------------------------------------------------
 
 
-class ForgetsErrDep(Right):
-    """It answers whatever the server has."""
+class ForgetsErrDep(Correct):
+    """Answers whatever the server has."""
 
     def remember(self, client: int, key: bytes, version: Version) -> None:
         pass
@@ -247,7 +247,7 @@ class ForgetsErrDep(Right):
         return super().get(client, key)
 
 
-class PutsLate(Right):
+class PutsLate(Correct):
     """A put takes effect only after the command that follows it."""
 
     def __init__(self) -> None:
@@ -264,15 +264,15 @@ class PutsLate(Right):
             super().put(*put)
 
 
-class TakesErrDepForErrKey(Changes):
-    """It has one answer for both."""
+class TakesErrDepForErrKey(RewritesOutput):
+    """Prints ERR_KEY instead of ERR_DEP."""
 
     def changed(self, line: bytes) -> bytes:
         return line.replace(b"ERR_DEP", b"ERR_KEY")
 
 
-class BindsAllKeys(Right):
-    """A server that lacks one thing which the client has seen answers ERR_DEP for every key."""
+class BindsAllKeys(Correct):
+    """A server that is missing any write that the client has seen answers ERR_DEP for every key."""
 
     def get(self, client: int, key: bytes) -> Iterator[bytes]:
         server = self.stores[self.usable(client)[0]]
@@ -281,11 +281,11 @@ class BindsAllKeys(Right):
         return super().get(client, key)
 
 
-class LargerServerWins(ById, Right):
-    """Of two concurrent puts, that of the server with the larger id stands."""
+class LargerServerWins(ById, Correct):
+    """Among concurrent puts, the larger server id wins."""
 
 
-class NeverConverges(Right):
+class NeverConverges(Correct):
     """Where two servers differ, stabilize gives each what the other had."""
 
     def stabilize(self) -> None:
@@ -293,7 +293,7 @@ class NeverConverges(Right):
             self.stores[one], self.stores[other] = self.stores[other], self.stores[one]
 
 
-class IgnoresCuts(Right):
+class IgnoresCuts(Correct):
     """breakConnection does nothing between servers."""
 
     def breakConnection(self, one: int, other: int) -> None:
@@ -301,8 +301,8 @@ class IgnoresCuts(Right):
             super().breakConnection(one, other)
 
 
-class TakesLateMessages(Right):
-    """Each put is sent to all other servers; one that comes late, as each fourth does, replaces newer values."""
+class TakesLateMessages(Correct):
+    """Broadcasts each put. Every fourth message is a late one, which overwrites newer values."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -318,7 +318,7 @@ class TakesLateMessages(Right):
                 self.stores[one + other - server][key] = self.sent[-3 if late else -1]
 
 
-class ForgetsItsDisk(Right):
+class ForgetsItsDisk(Correct):
     """A killed server comes back empty."""
 
     def killServer(self, server: int) -> None:
@@ -326,7 +326,7 @@ class ForgetsItsDisk(Right):
         self.stores[server] = {}
 
 
-class StaysWithItsServer(Right):
+class StaysWithItsServer(Correct):
     """A client uses its first server only, even if that is killed."""
 
     def usable(self, client: int) -> list[int]:
@@ -334,39 +334,39 @@ class StaysWithItsServer(Right):
         return self.clients[client][:1]
 
 
-# -- how it ends --------------------------------------------------------------------------------------------
+# -- crashes and hangs --------------------------------------------------------------------------------------
 
 
-class CrashesAtStart(Right):
-    """It needs what is not there."""
+class CrashesAtStart(Correct):
+    """Imports a missing module."""
 
     def __init__(self) -> None:
         __import__("a_module_of_my_own_machine")
 
 
-class CrashesAtKill(Right):
+class CrashesAtKill(Correct):
     """killServer raises an exception."""
 
     def killServer(self, server: int) -> None:
         self.processes[server].kill()
 
 
-class CrashesAtEnd(Right):
+class CrashesAtEnd(Correct):
     """An exception is raised once everything is done."""
 
     def end(self) -> None:
         self.close()
 
 
-class HangsInStabilize(Right):
+class HangsInStabilize(Correct):
     """stabilize never returns."""
 
     def stabilize(self) -> None:
         signal.pause()
 
 
-class HangsAtEnd(Right):
-    """It does everything, and doesn't end."""
+class HangsAtEnd(Correct):
+    """Executes every command but never exits."""
 
     def end(self) -> None:
         signal.pause()

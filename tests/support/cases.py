@@ -1,18 +1,18 @@
-"""Cases of grading, and what their marks are, without any program.
-
-May live here: what several files of tests about marks need. May not: any test.
-"""
+"""Helpers that build grading cases and mark outputs without starting a process."""
 
 from __future__ import annotations
 
 from random import Random
 
-from control.grammar import parse
-from tools.grading.case import Case, Question
-from tools.grading.expected import allowed
+from submissions.variants import Plain
+
+from checking.outcomes.plan import make_plan
+from tools.grading.bug_search.portable import Commands
+from tools.grading.case import Case
 from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import RunResult
 from tools.grading.settings import Settings
+from tools.grading.suite import make_case
 
 SCRIPT = b"""\
 joinServer 0
@@ -27,47 +27,44 @@ get 6 b
 printStore 1
 get 6 c
 get 5 a"""
-RIGHT = b"a:red\nb:big\na:red\nb:big\nc:ERR_KEY\na:red\n"
+CORRECT = b"a:red\nb:big\na:red\nb:big\nc:ERR_KEY\na:red\n"
 
 
 def case(script: bytes = SCRIPT, **settings: object) -> Case:
-    """A case, as a folder with this script and nothing else gives it."""
-    lines = script.split(b"\n")
-    questions, keys = [], set()
-    for number, line in enumerate(lines, 1):
-        command = parse(line)
-        assert command is not None
-        if command.name in ("get", "printStore"):
-            questions.append(Question(number, number - 1, line, command.key if command.name == "get" else None))
-        if command.name in ("get", "put"):
-            keys.add(command.key)
-    chosen = Settings().changed(settings)
-    numbers = tuple(range(1, len(lines) + 1))
-    right = allowed(lines, chosen.conflicts)[0]
-    return Case("case", tuple(lines), numbers, tuple(questions), frozenset(keys), right, chosen)
+    """Build a case from a script."""
+    return make_case("case", script.split(b"\n"), Settings().changed(settings))
 
 
 def marked(output: bytes, ending: str = "ended", script: bytes = SCRIPT, **settings: object) -> Mark:
     return mark(case(script, **settings), RunResult(output, b"", ending))
 
 
-def wrong_lines(found: Mark) -> list[int]:
-    return [difference.line for difference in found.differences]
+def guarantee_case(script: Commands, **settings: object) -> Case:
+    return case(b"\n".join(command.text for command in script), check="guarantees", **settings)
 
 
-def small_script(random: Random, servers: int, keys: tuple[bytes, ...]) -> bytes:
-    """A few commands in any order, without those that can't be carried out. One of two servers is never killed."""
+def run_variant(store: Plain, test: Case) -> RunResult:
+    """Run a case on an in-memory implementation."""
+    return RunResult("\n".join(store.run(line.decode() for line in test.script)).encode(), b"", "ended")
+
+
+def wrong_lines(result: Mark) -> list[int]:
+    return [difference.line for difference in result.differences]
+
+
+def small_script(rng: Random, servers: int, keys: tuple[bytes, ...]) -> bytes:
+    """Generate a few random valid commands. Servers are killed only if there are more than two."""
     ids = range(servers)
     lines = [*(b"joinServer %d" % server for server in ids), b"joinClient 5 0", b"joinClient 6 1"]
-    for number in range(random.randrange(4, 15)):
-        server, other = random.sample(ids, 2)
-        client = random.choice((5, 6))
-        lines += random.choice(
+    for number in range(rng.randrange(4, 15)):
+        server, other = rng.sample(ids, 2)
+        client = rng.choice((5, 6))
+        lines += rng.choice(
             (
-                [b"put %d %s v%d" % (client, random.choice(keys), number)],
-                [b"put %d %s v%d" % (client, random.choice(keys), number)],
-                [b"get %d %s" % (client, random.choice(keys))],
-                [b"get %d %s" % (client, random.choice(keys))],
+                [b"put %d %s v%d" % (client, rng.choice(keys), number)],
+                [b"put %d %s v%d" % (client, rng.choice(keys), number)],
+                [b"get %d %s" % (client, rng.choice(keys))],
+                [b"get %d %s" % (client, rng.choice(keys))],
                 [b"printStore %d" % server],
                 [b"stabilize"],
                 [b"breakConnection %d %d" % (server, other)],
@@ -76,5 +73,5 @@ def small_script(random: Random, servers: int, keys: tuple[bytes, ...]) -> bytes
                 [b"createConnection %d %d" % (client, server), b"breakConnection %d %d" % (client, other)],
             )
         )
-    errors = allowed(lines)[1]
+    errors = make_plan(b"\n".join(lines)).errors
     return b"\n".join(line for number, line in enumerate(lines, 1) if number not in errors)

@@ -1,4 +1,4 @@
-"""The correct outputs of a script."""
+"""The set of correct outputs of a script, represented as one finite automaton per key."""
 
 from __future__ import annotations
 
@@ -7,90 +7,97 @@ from dataclasses import dataclass
 from functools import cached_property
 
 Answer = dict[bytes, bytes]
-"""The lines that are right for a get or a printStore, by their keys, in their order."""
+"""The lines of one get or printStore, by key, in printed order."""
 
 Step = tuple[dict[bytes | None, int], ...]
-"""What may be printed about a key at one place of a script: for each state of the key, what is right, and the state
-after it. None stands for no line: the key is not in the store. The first state is 0."""
+"""The transitions of one key's automaton at one question: for each state, a map from correct line to next state.
+
+None means that the key is not printed. The initial state is 0.
+"""
 
 
 @dataclass(frozen=True)
 class Allowed:
-    """All right outputs of a script.
+    """All correct outputs of a script.
 
-    What is right about one key doesn't depend on the others. So each key has a finite automaton, which reads what is
-    printed about that key, from the beginning to the end. Most have one state, since only one output is right.
+    Keys are independent, so each has its own automaton, which reads the lines printed for that key. Most have a single
+    state, because only one output is correct.
     """
 
     steps: tuple[dict[bytes, Step], ...]
-    """For each question a step of each key that its answer may show, in the order in which these are printed."""
+    """For each question, the step of every key that its answer may contain, in printed order."""
 
     @staticmethod
-    def only(whole: Iterable[Answer]) -> Allowed:
-        """One right output."""
-        return Allowed(tuple({key: ({line: 0},) for key, line in answer.items()} for answer in whole))
+    def only(output: Iterable[Answer]) -> Allowed:
+        """Allow exactly one output."""
+        return Allowed(tuple({key: ({line: 0},) for key, line in answer.items()} for answer in output))
 
     @cached_property
     def lines(self) -> tuple[dict[bytes, set[bytes | None]], ...]:
-        """For each question what may be printed about each of its keys, in any right output."""
+        """For each question and key, the lines that occur in some correct output."""
         return tuple(
-            {key: {line for right in step for line in right} for key, step in steps.items()} for steps in self.steps
+            {key: {line for correct in step for line in correct} for key, step in steps.items()} for steps in self.steps
         )
 
     @cached_property
     def _questions(self) -> dict[bytes, list[int]]:
-        """For each key the questions whose answers may show it."""
+        """For each key, the questions whose answers may contain it."""
         found: dict[bytes, list[int]] = {}
         for question, steps in enumerate(self.steps):
             for key in steps:
                 found.setdefault(key, []).append(question)
         return found
 
-    def nearest(self, came: Sequence[Answer]) -> tuple[Answer, ...]:
-        """The right output that has as many of these lines as any, and in doubt the first of them."""
-        whole: list[dict[bytes, bytes | None]] = [dict.fromkeys(steps) for steps in self.steps]
+    def nearest(self, got: Sequence[Answer]) -> tuple[Answer, ...]:
+        """Return the first correct output that shares the most lines with these answers."""
+        output: list[dict[bytes, bytes | None]] = [dict.fromkeys(steps) for steps in self.steps]
         for key, questions in self._questions.items():
             steps = [self.steps[question][key] for question in questions]
-            lines = _nearest(steps, [came[question].get(key) for question in questions])
+            lines = _nearest(steps, [got[question].get(key) for question in questions])
             for question, line in zip(questions, lines, strict=True):
-                whole[question][key] = line
-        return tuple({key: line for key, line in answer.items() if line is not None} for answer in whole)
+                output[question][key] = line
+        return tuple({key: line for key, line in answer.items() if line is not None} for answer in output)
 
-    def instead(self, whole: Sequence[Answer], question: int) -> list[Answer]:
-        """What else this right output may have as the answer to a question, and what it has.
+    def alternatives(self, output: Sequence[Answer], question: int) -> list[Answer]:
+        """List the answers to one question that are consistent with the rest of a correct output.
 
-        Of a store with several keys, only what it has.
+        For a store with several keys, return only the output's own answer.
         """
         if len(self.steps[question]) != 1:
-            return [whole[question]]
+            return [output[question]]
         (key,) = self.steps[question]
-        place = self._questions[key].index(question)
+        index = self._questions[key].index(question)
         steps = [self.steps[other][key] for other in self._questions[key]]
-        lines = [whole[other].get(key) for other in self._questions[key]]
+        lines = [output[other].get(key) for other in self._questions[key]]
         found = []
         for line in sorted(self.lines[question][key], key=lambda line: line or b""):
-            lines[place] = line
-            if _is_right(steps, lines):
+            lines[index] = line
+            if _accepts(steps, lines):
                 found.append({} if line is None else {key: line})
         return found
 
 
-def _is_right(steps: Iterable[Step], lines: Iterable[bytes | None]) -> bool:
-    """Whether these lines about a key are right, all together."""
+def _accepts(steps: Iterable[Step], lines: Iterable[bytes | None]) -> bool:
+    """Check whether one key's automaton accepts these lines."""
     state: int | None = 0
     for step, line in zip(steps, lines, strict=True):
         state = step[state].get(line) if state is not None else None
     return state is not None
 
 
-def _nearest(steps: Sequence[Step], came: Sequence[bytes | None]) -> Iterator[bytes | None]:
-    """What is right about a key, and agrees with as many of these lines as can be."""
-    agreeing = [[0] * (1 + max((max(right.values()) for right in steps[-1]), default=0))]  # from there on, by state
-    for step, line in zip(reversed(steps), reversed(came), strict=True):
-        agreeing.append([max((one == line) + agreeing[-1][after] for one, after in right.items()) for right in step])
+def _nearest(steps: Sequence[Step], got: Sequence[bytes | None]) -> Iterator[bytes | None]:
+    """Yield the accepted lines for one key that agree with the most of the given ones."""
+    agreeing = [[0] * (1 + max((max(correct.values()) for correct in steps[-1]), default=0))]  # by state
+    for step, line in zip(reversed(steps), reversed(got), strict=True):
+        agreeing.append(
+            [max((option == line) + agreeing[-1][after] for option, after in correct.items()) for correct in step]
+        )
     state = 0
-    for step, line in zip(steps, came, strict=True):
+    for step, line in zip(steps, got, strict=True):
         agreeing.pop()
-        ways = [((one == line) + agreeing[-1][after], one == line, one, after) for one, after in step[state].items()]
-        _, _, right, state = max(ways, key=lambda way: way[:2])
-        yield right
+        choices = [
+            ((option == line) + agreeing[-1][after], option == line, option, after)
+            for option, after in step[state].items()
+        ]
+        _, _, correct, state = max(choices, key=lambda choice: choice[:2])
+        yield correct

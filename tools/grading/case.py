@@ -1,19 +1,15 @@
-"""The settings of grading, and a case: a script with what may be asked of it, what it may print, and how it counts.
+"""A test case: a parsed script with its settings and its correct outputs.
 
-May live here: what a teacher may say of tests and submissions, in tests.toml or in the header of a script, with the
-defaults and what --init writes; how lines are read as a right output; and how cases are kept as JSON, so that a machine
-without Daadkvs can grade. May not: files (tools/grading/suite.py), and finding out what is right
-(tools/grading/expected.py).
-
-Bytes are kept as text in which each byte that isn't UTF-8 stands as a lone surrogate (PEP 383).
+Cases are serialized as JSON for the Gradescope autograder, which has no Daadkvs to compute them. Bytes that aren't
+valid UTF-8 become lone surrogates there (PEP 383).
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from tools.grading.allowed import Allowed
 from tools.grading.settings import (
@@ -21,19 +17,19 @@ from tools.grading.settings import (
 )
 
 Line = tuple[bytes, bytes]
-"""A line that a program has printed, behind the key that it is about; without a key, that is empty."""
+"""A key and a printed line about it. The key is empty if the program left it out."""
 
 ERRORS = (b"ERR_KEY", b"ERR_DEP")
-"""What a get may find instead of a value."""
+"""What a get may print instead of a value."""
 
 
 def to_text(data: bytes) -> str:
-    """Bytes as text, from which they can be had again."""
+    """Decode bytes reversibly."""
     return data.decode("utf-8", "surrogateescape")
 
 
 def from_text(text: str) -> bytes:
-    """The bytes of such a text."""
+    """Reverse `to_text`."""
     return text.encode("utf-8", "surrogateescape")
 
 
@@ -45,14 +41,28 @@ def _bytes(text: str | None) -> bytes | None:
     return None if text is None else from_text(text)
 
 
+class CaseCommand(NamedTuple):
+    """A parsed command that, unlike `control.grammar.Command`, is available on Gradescope."""
+
+    name: str
+    ids: tuple[int, ...] = ()
+    key: bytes = b""
+    value: bytes = b""
+
+    @property
+    def text(self) -> bytes:
+        """The command as a script line."""
+        return b" ".join(filter(None, [self.name.encode(), *(b"%d" % node for node in self.ids), self.key, self.value]))
+
+
 @dataclass(frozen=True)
 class Question:
-    """A command of the script that is answered: a get or a printStore."""
+    """A command that prints an answer: a get or a printStore."""
 
     line: int
-    """Its number in the script, from 1."""
-    fed: int
-    """Its position among the lines that the program is fed with, from 0."""
+    """Its line number in the file."""
+    index: int
+    """Its index in `Case.script`."""
     text: bytes
     key: bytes | None
     """None for a printStore."""
@@ -60,48 +70,66 @@ class Question:
 
 @dataclass(frozen=True)
 class Case:
-    """A script that programs are graded by."""
+    """One test."""
 
     name: str
     script: tuple[bytes, ...]
-    """The lines that a program is fed with, without their ends."""
+    """The lines that a program receives, without line endings."""
     numbers: tuple[int, ...]
-    """Which lines of the file these are, from 1."""
+    """Their line numbers in the file."""
+    commands: Mapping[int, CaseCommand]
+    """The valid commands, by line number."""
     questions: tuple[Question, ...]
     keys: frozenset[bytes]
-    """All that the script names."""
+    """Every key in the script."""
     allowed: Allowed
+    """Not computed if only the guarantees are checked."""
     settings: Settings = field(default_factory=Settings)
     reasons: Mapping[int, Mapping[bytes, tuple[str, ...]]] = field(default_factory=dict)
-    """By line and key, why it has to be answered as it has to be; empty as long as nobody has asked for it."""
+    """Explanations of the correct answers, by line and key. `explain` adds them when they are needed."""
+    expected_output: bytes | None = field(default=None, compare=False)
+    """The file that `allowed` was read from, if any. It is not serialized."""
 
     @cached_property
     def values(self) -> frozenset[bytes]:
-        """What may stand behind the key in an answer: all that the script puts, and errors."""
-        words = (line.split(None, 3) for line in self.script)
-        puts = (one[3].rstrip(b" \t\r") for one in words if len(one) == 4 and one[0].lower() == b"put")
-        return frozenset([*ERRORS, *puts])
+        """Everything that may follow the key in an answer: the values of all puts, and the errors."""
+        return frozenset([*ERRORS, *(command.value for command in self.commands.values() if command.name == "put")])
+
+    def renumbered(self) -> Case:
+        """Return a copy whose line numbers count only the lines that a program receives."""
+        new = {old: number for number, old in enumerate(self.numbers, 1)}
+        commands = {new[line]: command for line, command in self.commands.items()}
+        questions = tuple(replace(question, line=new[question.line]) for question in self.questions)
+        return replace(self, numbers=tuple(new.values()), commands=commands, questions=questions, reasons={})
+
+    def with_pattern(self, pattern: str) -> Case:
+        """Return a copy that uses another pattern, unless that is empty."""
+        return replace(self, settings=replace(self.settings, pattern=pattern)) if pattern else self
 
     @property
     def awaited(self) -> frozenset[int]:
-        """Which lines that a program is fed with are answered with something in any case."""
+        """The indexes of the script lines that always print something."""
         return frozenset(
-            question.fed
+            question.index
             for question, lines in zip(self.questions, self.allowed.lines, strict=True)
-            if any(None not in right for right in lines.values())
+            if question.key is not None or any(None not in correct for correct in lines.values())
         )
 
-    def plain(self) -> dict[str, Any]:
-        """As values for JSON."""
+    def to_dict(self) -> dict[str, Any]:
+        """Convert to JSON values."""
         return {
             "name": self.name,
             "script": [*map(to_text, self.script)],
             "numbers": list(self.numbers),
-            "questions": [[one.line, one.fed, to_text(one.text), _text(one.key)] for one in self.questions],
+            "commands": [
+                [line, name, ids, to_text(key), to_text(value)]
+                for line, (name, ids, key, value) in self.commands.items()
+            ],
+            "questions": [[item.line, item.index, to_text(item.text), _text(item.key)] for item in self.questions],
             "keys": sorted(map(to_text, self.keys)),
             "allowed": [
                 [
-                    [to_text(key), [[[_text(line), after] for line, after in right.items()] for right in step]]
+                    [to_text(key), [[[_text(line), after] for line, after in correct.items()] for correct in step]]
                     for key, step in steps.items()
                 ]
                 for steps in self.allowed.steps
@@ -113,26 +141,32 @@ class Case:
         }
 
     @staticmethod
-    def from_dict(plain: Mapping[str, Any]) -> Case:
-        """A case from what `plain` has made of it."""
-        questions = [Question(line, fed, from_text(text), _bytes(key)) for line, fed, text, key in plain["questions"]]
+    def from_dict(data: Mapping[str, Any]) -> Case:
+        """Reverse `to_dict`."""
+        questions = [
+            Question(line, index, from_text(text), _bytes(key)) for line, index, text, key in data["questions"]
+        ]
         steps = [
             {
-                from_text(key): tuple({_bytes(line): after for line, after in right} for right in step)
-                for key, step in one
+                from_text(key): tuple({_bytes(line): after for line, after in correct} for correct in step)
+                for key, step in item
             }
-            for one in plain["allowed"]
+            for item in data["allowed"]
         ]
         reasons: dict[int, dict[bytes, tuple[str, ...]]] = {}
-        for line, key, why in plain["reasons"]:
+        for line, key, why in data["reasons"]:
             reasons.setdefault(line, {})[from_text(key)] = tuple(why)
         return Case(
-            plain["name"],
-            tuple(map(from_text, plain["script"])),
-            tuple(plain["numbers"]),
+            data["name"],
+            tuple(map(from_text, data["script"])),
+            tuple(data["numbers"]),
+            {
+                line: CaseCommand(name, tuple(ids), from_text(key), from_text(value))
+                for line, name, ids, key, value in data["commands"]
+            },
             tuple(questions),
-            frozenset(map(from_text, plain["keys"])),
+            frozenset(map(from_text, data["keys"])),
             Allowed(tuple(steps)),
-            Settings(**{**plain["settings"], "tags": tuple(plain["settings"]["tags"])}),
+            Settings(**{**data["settings"], "tags": tuple(data["settings"]["tags"])}),
             reasons,
         )

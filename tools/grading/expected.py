@@ -1,34 +1,29 @@
-"""What a script may print: the one place where grading asks what is right.
-
-May live here: what is asked, who is asked, and which writes may stand where. May not: how programs are run, and how
-their output counts.
-
-Everything else in grading works with `Allowed`, be it a given output or all that the contract allows.
+"""Computing the correct outputs of a script, from Daadkvs's semantics or from a given expected output.
 
 Theory of operation
 -------------------
-Who runs, who is linked to whom, and which servers a client asks don't depend on gossip: checking/outcomes/plan.py
-tells. The contract binds nobody across keys, so each key is followed by itself.
+Which servers run, how they are linked and which ones a client asks don't depend on gossip; checking/outcomes/plan.py
+computes that. No guarantee spans keys, so each key is tracked separately.
 
-For each server there is a write that it certainly has, and there are others that gossip may have brought from any
-server of its component. An answer shows which write it was, and rules out older ones. After stabilize, the same write
-stands on all servers of a component. Where there is a choice, such as which write is left by stabilize, all *cases* are
-followed. Writes that are nowhere any more are forgotten, so that cases become equal, and stay few.
+Each server has one write for certain, and may have received others by gossip from its partition. An answer reveals
+which write it had, and rules out older ones. After stabilize, all servers of a partition hold the same write. If there
+is a choice, such as which write wins in a stabilize, every *scenario* is tracked. Writes that no longer exist anywhere
+are dropped, so scenarios merge and stay few.
 
-The later of two writes stands. Where any of several concurrent puts may stand, not all is known about their order: a
-put is later than what its author had seen, and than what its server had. An answer may tell more. If a server that had
-one write shows another, that is the later one, from then on and everywhere. So an order is decided only when somebody
-can see it, and forty concurrent puts are one case, not as many as there are orders.
+The later of two writes wins. If any of several concurrent puts may win, their order is only partly known: a put is
+later than what its client had seen and what its server had. Answers add to this. If a server that had one write shows
+another, that one is later, everywhere and from then on. An order is thus decided only when it becomes observable, and
+forty concurrent puts are one scenario instead of one per permutation.
 
-What can't be seen any more is forgotten as well. A server shows nothing older than what it has, and after stabilize
-nothing stands that is older than what one of the servers had. So a write that is too old for all servers that are asked
-later makes no difference, wherever it may be, and cases that differ only in such writes are equal.
+Writes that can no longer be observed are dropped too. A server never shows a write older than its current one, and the
+winner of a stabilize is at least as new as every server's write. A write that is too old for all servers that are asked
+later is therefore irrelevant, and scenarios that differ only in such writes merge.
 
-What may be printed next depends only on the cases that are possible after the answers so far. So these sets of cases
-are the states of an automaton that reads answers. `Allowed` has such an automaton for each key.
+The next answer depends only on the scenarios that are consistent with the answers so far. These sets of scenarios are
+the states of an automaton that reads answers. `Allowed` has one such automaton per key.
 
-This allows a little more than Daadkvs prints. Writes of several keys need not arrive together, a write may have skipped
-the server through which it had to come, and what was on its way when a link broke may still arrive.
+This allows slightly more than Daadkvs can print: writes to different keys need not arrive together, a write may skip an
+intermediate server, and a write that was in flight when a link broke may still arrive.
 """
 
 from __future__ import annotations
@@ -39,155 +34,129 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, permutations
 from typing import NamedTuple
 
-from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize, make_plan
+from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize
 from router import components
 from tools.grading.allowed import Allowed, Step
-from tools.grading.case import ERRORS, Question, to_text
-from tools.grading.matching import match, read_lines, with_keys
-from tools.grading.settings import CONFLICTS
+from tools.grading.case import ERRORS, Case, to_text
+from tools.grading.matching import match
+from tools.grading.output import read_lines, with_keys
+from tools.grading.write_order import bits
 
-MAX_CASES = 200_000
-"""How many cases are followed for all keys of a script; that takes some seconds."""
+MAX_SCENARIOS = 200_000
+"""The limit for all keys of a script together. Reaching it takes a few seconds."""
 
 
 class ExpectationError(ValueError):
-    """An expected output doesn't fit its script, or it can't be said what the script prints."""
+    """The correct outputs of a script can't be determined, or an expected output doesn't match it."""
 
 
-def allowed(lines: Sequence[bytes], conflicts: str = CONFLICTS[0]) -> tuple[Allowed, list[int]]:
-    """What a script may print, however gossip runs, and the numbers of its lines that are errors.
+def allowed_by_output(case: Case, output: bytes) -> Allowed:
+    """Allow only the given expected output. Raises ExpectationError if the script can't print it.
 
-    Raises ExpectationError where that is too much to find out.
+    The outputs that the case allows so far decide where a store ends, if that is ambiguous.
     """
-    plan = make_plan(_joined(lines))
-    return _by_key(plan, any_order=conflicts != CONFLICTS[0]), sorted(plan.errors)
-
-
-def allowed_by_output(
-    output: bytes,
-    lines: Sequence[bytes],
-    questions: Sequence[Question],
-    keys: frozenset[bytes],
-    reference: Allowed,
-    keyless: bool = False,
-) -> Allowed:
-    """What a script may print where its expected output is given. Raises ExpectationError.
-
-    *reference*: what it may print otherwise; it tells where the answer of a printStore ends if that isn't plain.
-    *keyless*: whether answers may lack their keys.
-    """
-    puts = make_plan(_joined(lines)).puts
-    printed = [b":" * keyless + line for line in read_lines(output)]
-    said, others = with_keys(printed, keys, frozenset([*ERRORS, *(put.value for put in puts)] if keyless else ()))
-    matched = match(questions, said, reference, free=True)
+    keyless = case.settings.keyless
+    lines = [b":" * keyless + line for line in read_lines(output)]
+    printed, others = with_keys(lines, case.keys, case.values if keyless else frozenset())
+    matched = match(case.questions, printed, case.allowed, free=True)
     for line in (*others, *matched.extra):
-        raise ExpectationError(f"no command of the script prints {to_text(line)!r}, or not at this place")
-    put_in = {put.key + b":" + put.value: put.line for put in reversed(puts)}
-    whole = []
-    for question, answer in zip(questions, matched.answers, strict=True):
+        raise ExpectationError(f"no command prints {to_text(line)!r} at that point")
+    first_put = {
+        command.key + b":" + command.value: number
+        for number, command in sorted(case.commands.items(), reverse=True)
+        if command.name == "put"
+    }
+    answers = []
+    for question, answer in zip(case.questions, matched.answers, strict=True):
         if answer is None:
             raise ExpectationError(f"the answer to line {question.line} is missing: {to_text(question.text)}")
         errors = [question.key + b":" + error for error in ERRORS] if question.key is not None else []
         for line in answer:
-            if line not in errors and put_in.get(line, question.line) >= question.line:
-                raise ExpectationError(
-                    f"line {question.line} can't print {to_text(line)!r}: nobody has put that by then"
-                )
-        whole.append(dict(with_keys(answer, keys)[0]))
-        if len(whole[-1]) < len(answer):
+            if line not in errors and first_put.get(line, question.line) >= question.line:
+                raise ExpectationError(f"line {question.line} can't print {to_text(line)!r}: no earlier put writes it")
+        answers.append(dict(with_keys(answer, case.keys)[0]))
+        if len(answers[-1]) < len(answer):
             raise ExpectationError(
                 f"line {question.line} can't print several values of one key: {to_text(question.text)}"
             )
-    return Allowed.only(whole)
+    return Allowed.only(answers)
 
 
-def _joined(lines: Iterable[bytes]) -> bytes:
-    return b"".join(line + b"\n" for line in lines)
-
-
-# -- what is right about each key ---------------------------------------------------------------------------
-
-
-class _Links(NamedTuple):
-    """From this line on, the servers of each component can reach each other."""
+class _Partitions(NamedTuple):
+    """The partitions from this line on."""
 
     line: int
     components: tuple[frozenset[int], ...]
 
 
-_Event = Put | Get | Print | Stabilize | _Links
+_Event = Put | Get | Print | Stabilize | _Partitions
 
 
 _Order = dict[int, int]
-"""For each write those that are known to be earlier, as a set of bits. 0 is none, which is earlier than all."""
+"""For each write, a bit set of the writes known to be earlier. Write 0 means "no value" and precedes all others."""
 
 _Stores = dict[int, tuple[int, int]]
-"""For each server the latest write that it certainly has, and those that may have come to it, as a set of bits."""
+"""For each server, the latest write that it has for certain, and a bit set of those that it may have received."""
 
 _Seen = dict[int, int]
-"""For each client the latest write that it has put or read."""
+"""For each client, the latest write that it has written or read."""
 
 
-class _Case(NamedTuple):
-    """Which writes of a key may be where: an order, stores and what is seen, as values that can be compared."""
+class _Scenario(NamedTuple):
+    """One possible state of a key: an `_Order`, `_Stores` and `_Seen` in hashable form."""
 
     order: tuple[tuple[int, int], ...]
     stores: tuple[tuple[int, tuple[int, int]], ...]
     seen: tuple[tuple[int, int], ...]
 
 
-_FIRST = _Case(((0, 0),), (), ())
+_INITIAL = _Scenario(((0, 0),), (), ())
 _EMPTY = (0, 0)
 
 
-def _bits(writes: int) -> Iterator[int]:
-    """The writes in a set of bits."""
-    while writes:
-        lowest = writes & -writes
-        yield lowest.bit_length() - 1
-        writes ^= lowest
-
-
-def _with(order: _Order, one: int, other: int) -> _Order | None:
-    """The order if *one* is earlier than *other*, or the same write; None if that can't be."""
-    if one == other or order[other] >> one & 1:
+def _ordered(order: _Order, earlier: int, later: int) -> _Order | None:
+    """Extend the order so that *earlier* precedes or equals *later*. Return None if that is a contradiction."""
+    if earlier == later or order[later] >> earlier & 1:
         return order
-    if order[one] >> other & 1:
+    if order[earlier] >> later & 1:
         return None
-    more = order[one] | 1 << one
-    return {write: known | more if write == other or known >> other & 1 else known for write, known in order.items()}
+    more = order[earlier] | 1 << earlier
+    return {write: known | more if write == later or known >> later & 1 else known for write, known in order.items()}
 
 
-def _anywhere(group: Iterable[int], stores: _Stores) -> int:
-    """All writes that any server of a group may have."""
+def _anywhere(partition: Iterable[int], stores: _Stores) -> int:
+    """Return the writes that any of these servers may have."""
     found = 0
-    for server in group:
+    for server in partition:
         has, may = stores.get(server, _EMPTY)
         found |= may | 1 << has
     return found
 
 
-def _by_key(plan: Plan, any_order: bool) -> Allowed:
-    """All that may be printed about each key. Raises ExpectationError where that is too much."""
-    about: dict[bytes, list[_Event]] = {}
+def allowed_by_plan(plan: Plan, any_order: bool) -> Allowed:
+    """Compute what a script may print, however gossip runs. With *any_order*, any concurrent put may win.
+
+    Raises ExpectationError if there are too many possibilities.
+    """
+    by_key: dict[bytes, list[_Event]] = {}
     common: list[_Event] = [*_links(plan)]
     steps: dict[int, dict[bytes, Step]] = {}  # by line
     for event in plan.steps:
         if isinstance(event, Get | Print):
             steps[event.line] = {}
         if isinstance(event, Put | Get):
-            about.setdefault(event.key, []).append(event)
+            by_key.setdefault(event.key, []).append(event)
         else:
             common.append(event)
     common.sort(key=_line)
-    left = MAX_CASES
-    for key, own in sorted(about.items()):
+    budget = MAX_SCENARIOS
+    for key, own in sorted(by_key.items()):
         first = bisect_left(common, own[0].line, key=_line)
-        links = [event for event in common[:first] if isinstance(event, _Links)][-1:]
-        follower = _Follower(key, any_order, left)
-        for line, step in follower.follow([*links, *sorted([*own, *common[first:]], key=_line)]):
+        links = [event for event in common[:first] if isinstance(event, _Partitions)][-1:]
+        tracker = _KeyTracker(key, any_order, budget)
+        for line, step in tracker.track([*links, *sorted([*own, *common[first:]], key=_line)]):
             steps[line][key] = step
-        left = follower.left
+        budget = tracker.budget
     return Allowed(tuple(steps.values()))
 
 
@@ -196,35 +165,35 @@ def _line(event: _Event) -> int:
 
 
 def _following(events: Sequence[_Event]) -> list[_Event | None]:
-    """For each event the next one that is no put."""
+    """Return, for each event, the next event that is not a put."""
     found: list[_Event | None] = [None]
     for event in events[:0:-1]:
         found.append(found[-1] if isinstance(event, Put) else event)
     return found[::-1]
 
 
-def _showing_later(events: Sequence[_Event]) -> list[frozenset[frozenset[int]]]:
-    """For each event the groups of servers that may show a write after it.
+def _observed_later(events: Sequence[_Event]) -> list[frozenset[frozenset[int]]]:
+    """Return, for each event, the sets of servers whose value may be observed after it.
 
-    Such a group is a server that is asked, or all that have to agree in a stabilize before one of them is asked.
+    Each set is a single server that is asked, or a partition that must agree in a stabilize first.
     """
     found = [frozenset[frozenset[int]]()]
     for event in events[:0:-1]:
-        groups = found[-1]
+        partitions = found[-1]
         if isinstance(event, Stabilize):
-            groups = frozenset(event.components) | {
-                group for group in groups if not any(group <= other for other in event.components)
+            partitions = frozenset(event.components) | {
+                partition for partition in partitions if not any(partition <= other for other in event.components)
             }
         elif isinstance(event, Get):
-            groups |= {frozenset([ask.server]) for ask in event.asks}
+            partitions |= {frozenset([ask.server]) for ask in event.asks}
         elif isinstance(event, Print):
-            groups |= {frozenset([event.server])}
-        found.append(groups)
+            partitions |= {frozenset([event.server])}
+        found.append(partitions)
     return found[::-1]
 
 
-def _links(plan: Plan) -> Iterator[_Links]:
-    """Who can reach whom, after each line that changes it."""
+def _links(plan: Plan) -> Iterator[_Partitions]:
+    """Yield the partitions after each line that changes them."""
     graph: dict[int, set[int]] = {}
     for line, changes in groupby(plan.changes, lambda change: change.line):
         for change in changes:
@@ -235,127 +204,129 @@ def _links(plan: Plan) -> Iterator[_Links]:
             elif change.what in ("link", "unlink"):
                 for one, other in permutations(change.ids):
                     (graph[one].add if change.what == "link" else graph[one].discard)(other)
-        yield _Links(line, tuple(frozenset(group) for group in components(graph) if len(group) > 1))
+        yield _Partitions(line, tuple(frozenset(partition) for partition in components(graph) if len(partition) > 1))
 
 
-class _Follower:
-    """Follows one key through a script."""
+class _KeyTracker:
+    """Tracks one key through a script."""
 
-    def __init__(self, key: bytes, any_order: bool, most: int) -> None:
-        """*any_order*: whether any of several concurrent puts may stand. *most*: how many cases are followed."""
+    def __init__(self, key: bytes, any_order: bool, limit: int) -> None:
+        """Track at most *limit* scenarios. With *any_order*, any of several concurrent puts may win."""
         self._key = key
         self._any_order = any_order
-        self._groups: tuple[frozenset[int], ...] = ()  # of servers between which there may be gossip
-        self._later: frozenset[frozenset[int]] = frozenset()  # groups of servers that may show a write later
-        self._lines = [b""]  # what is printed of each write
-        self.left = most
+        self._partitions: tuple[frozenset[int], ...] = ()  # where gossip may run
+        self._later: frozenset[frozenset[int]] = frozenset()  # see `_observed_later`
+        self._lines = [b""]  # the printed line of each write
+        self.budget = limit
 
-    def follow(self, events: Sequence[_Event]) -> Iterator[tuple[int, Step]]:
-        """The step of each question, with its line. Raises ExpectationError."""
-        states = [frozenset([_FIRST])]  # each has all cases that are possible after certain answers
-        groups: tuple[frozenset[int], ...] = ()
-        for event, following, self._later in zip(events, _following(events), _showing_later(events), strict=True):
-            if isinstance(event, _Links):
-                groups = event.components
+    def track(self, events: Sequence[_Event]) -> Iterator[tuple[int, Step]]:
+        """Yield the line number and automaton step of each question. Raises ExpectationError."""
+        states = [frozenset([_INITIAL])]  # each is the set of scenarios that fit some sequence of answers
+        partitions: tuple[frozenset[int], ...] = ()
+        for event, following, self._later in zip(events, _following(events), _observed_later(events), strict=True):
+            if isinstance(event, _Partitions):
+                partitions = event.components
             elif isinstance(event, Put):
                 self._lines.append(self._key + b":" + event.value)
-            self._groups = (
-                groups if not isinstance(following, Stabilize) else ()
-            )  # nobody could tell that there was any
+            # Gossip just before a stabilize is unobservable.
+            self._partitions = () if isinstance(following, Stabilize) else partitions
             if isinstance(event, Get | Print):
-                numbers: dict[frozenset[_Case], int] = {}
+                numbers: dict[frozenset[_Scenario], int] = {}
                 step = []
-                for cases in states:
-                    answers = sorted(self._answers(event, cases).items(), key=lambda answer: answer[0] or b"")
+                for scenarios in states:
+                    answers = sorted(self._answers(event, scenarios).items(), key=lambda answer: answer[0] or b"")
                     step.append({line: numbers.setdefault(frozenset(after), len(numbers)) for line, after in answers})
                 yield event.line, tuple(step)
                 states = [*numbers]
             else:
-                states = [frozenset(after for case in cases for after in self._after(event, case)) for cases in states]
+                states = [
+                    frozenset(after for scenario in scenarios for after in self._after(event, scenario))
+                    for scenarios in states
+                ]
 
-    def _answers(self, event: Get | Print, cases: Iterable[_Case]) -> dict[bytes | None, set[_Case]]:
-        """What may be printed, and the cases that are possible after it."""
-        answers: dict[bytes | None, set[_Case]] = defaultdict(set)
-        for order, stores, seen in cases:
+    def _answers(self, event: Get | Print, scenarios: Iterable[_Scenario]) -> dict[bytes | None, set[_Scenario]]:
+        """Map each possible answer to the scenarios that remain after it."""
+        answers: dict[bytes | None, set[_Scenario]] = defaultdict(set)
+        for order, stores, seen in scenarios:
             if isinstance(event, Get):
                 servers = [ask.server for ask in event.asks]
                 for line, after in self._get(event.client, servers, dict(order), dict(stores), dict(seen)):
                     answers[line].add(after)
             else:
-                for write, known, then in self._showing(event.server, dict(order), dict(stores)):
-                    answers[self._lines[write] or None].add(self._case(known, then, dict(seen)))
+                for write, known, new_stores in self._showing(event.server, dict(order), dict(stores)):
+                    answers[self._lines[write] or None].add(self._scenario(known, new_stores, dict(seen)))
         return answers
 
     def _get(
         self, client: int, servers: Sequence[int], order: _Order, stores: _Stores, seen: _Seen
-    ) -> Iterator[tuple[bytes, _Case]]:
-        """Each server that may answer, in their order, with each write that isn't older than what was seen."""
+    ) -> Iterator[tuple[bytes, _Scenario]]:
+        """Yield each answer, with its scenario, that a client can get by asking these servers in order."""
         if not servers:
-            yield self._key + b":ERR_DEP", self._case(order, stores, seen)
+            yield self._key + b":ERR_DEP", self._scenario(order, stores, seen)
             return
         server, *others = servers
-        least = seen.get(client, 0)
+        minimum = seen.get(client, 0)
         too_old = []
-        for write, known, then in self._showing(server, order, stores):
-            if (fitting := _with(known, least, write)) is not None:
+        for write, known, new_stores in self._showing(server, order, stores):
+            if (fitting := _ordered(known, minimum, write)) is not None:
                 line = self._lines[write] or self._key + b":ERR_KEY"
-                yield line, self._case(fitting, then, {**seen, client: write})
-            if write != least and (older := _with(known, write, least)) is not None:
-                too_old.append((older, then))
-        if self._is_linked(server):  # what it has now says nothing about later
+                yield line, self._scenario(fitting, new_stores, {**seen, client: write})
+            if write != minimum and (older := _ordered(known, write, minimum)) is not None:
+                too_old.append((older, new_stores))
+        if self._is_linked(server):  # gossip may still change its value
             too_old = [(older, stores) for older, _ in too_old[:1]]
-        for older, then in too_old:
-            yield from self._get(client, others, older, then, seen)
+        for older, new_stores in too_old:
+            yield from self._get(client, others, older, new_stores, seen)
 
     def _showing(self, server: int, order: _Order, stores: _Stores) -> Iterator[tuple[int, _Order, _Stores]]:
-        """Each write that a server may show, first the one that it certainly has, and what is known then."""
+        """Yield each write that a server may show, with the resulting state. The certain write comes first."""
         has, may = stores.get(server, _EMPTY)
-        coming = may if self._is_linked(server) else 0
-        for write in (has, *_bits(may)):
-            if (known := _with(order, has, write)) is not None:
-                yield write, known, {**stores, server: (write, coming)}
+        in_flight = may if self._is_linked(server) else 0
+        for write in (has, *bits(may)):
+            if (known := _ordered(order, has, write)) is not None:
+                yield write, known, {**stores, server: (write, in_flight)}
 
     def _is_linked(self, server: int) -> bool:
-        return any(server in group for group in self._groups)
+        return any(server in partition for partition in self._partitions)
 
-    def _after(self, event: _Event, case: _Case) -> Iterator[_Case]:
-        """What can come of an event that prints nothing."""
-        order, stores, seen = dict(case.order), dict(case.stores), dict(case.seen)
+    def _after(self, event: _Event, scenario: _Scenario) -> Iterator[_Scenario]:
+        """Yield the possible results of an event that prints nothing."""
+        order, stores, seen = dict(scenario.order), dict(scenario.stores), dict(scenario.seen)
         if isinstance(event, Put):
             write = len(self._lines) - 1
             known = (seen.get(event.client, 0), stores.get(event.server, _EMPTY)[0]) if self._any_order else [*order]
             order[write] = 0
             for one in known:
                 order[write] |= order[one] | 1 << one
-            coming = stores.get(event.server, _EMPTY)[1] if self._is_linked(event.server) else 0
-            yield self._case(order, {**stores, event.server: (write, coming)}, {**seen, event.client: write})
+            in_flight = stores.get(event.server, _EMPTY)[1] if self._is_linked(event.server) else 0
+            yield self._scenario(order, {**stores, event.server: (write, in_flight)}, {**seen, event.client: write})
         elif isinstance(event, Stabilize):
             possible = [(order, stores)]
-            for group in event.components:
-                possible = [after for one in possible for after in _stabilized(group, *one)]
-            yield from (self._case(known, then, seen) for known, then in possible)
+            for partition in event.components:
+                possible = [after for one in possible for after in _stabilized(partition, *one)]
+            yield from (self._scenario(known, new_stores, seen) for known, new_stores in possible)
         else:
-            yield self._case(order, stores, seen)
+            yield self._scenario(order, stores, seen)
 
-    def _case(self, order: _Order, stores: _Stores, seen: _Seen) -> _Case:
-        """A case after gossip may have run, without the writes that nobody has or has seen.
+    def _scenario(self, order: _Order, stores: _Stores, seen: _Seen) -> _Scenario:
+        """Apply possible gossip, drop irrelevant writes, and freeze the state.
 
-        Raises ExpectationError if there are too many.
+        Raises ExpectationError when the limit is reached.
         """
-        self.left -= 1
-        if self.left < 0:
+        self.budget -= 1
+        if self.budget < 0:
             raise ExpectationError(
                 "it can print too many different outputs, depending on how gossip runs and which of several concurrent "
-                "puts stands; it needs a stabilize between its puts and gets"
+                'puts wins; add a stabilize between its puts and gets, or set `check = "guarantees"`'
             )
         stores = dict(stores)
-        for group in self._groups:
-            anywhere = _anywhere(group, stores)
-            stores.update({server: (stores.get(server, _EMPTY)[0], anywhere) for server in group})
-        shown = 0  # what is not too old to be shown later
-        for group in self._later:
+        for partition in self._partitions:
+            anywhere = _anywhere(partition, stores)
+            stores.update({server: (stores.get(server, _EMPTY)[0], anywhere) for server in partition})
+        shown = 0  # the writes that may still be observed
+        for partition in self._later:
             older = 0
-            for server in group:
+            for server in partition:
                 older |= order[stores.get(server, _EMPTY)[0]]
             shown |= ~older
         kept = []
@@ -367,18 +338,18 @@ class _Follower:
                 kept.append((server, (has, may)))
         for write in seen.values():
             live |= 1 << write
-        return _Case(
+        return _Scenario(
             tuple([(write, known & live) for write, known in order.items() if live >> write & 1]),
             tuple(kept),
             tuple(sorted([one for one in seen.items() if one[1]])),
         )
 
 
-def _stabilized(group: Iterable[int], order: _Order, stores: _Stores) -> Iterator[tuple[_Order, _Stores]]:
-    """Each write that may stand on all servers of a group, and what is known then."""
-    for write in _bits(_anywhere(group, stores)):
+def _stabilized(partition: Iterable[int], order: _Order, stores: _Stores) -> Iterator[tuple[_Order, _Stores]]:
+    """Yield each write that may win in a partition, with the resulting state."""
+    for write in bits(_anywhere(partition, stores)):
         known: _Order | None = order
-        for server in group:
-            known = known and _with(known, stores.get(server, _EMPTY)[0], write)
+        for server in partition:
+            known = known and _ordered(known, stores.get(server, _EMPTY)[0], write)
         if known:
-            yield known, {**stores, **dict.fromkeys(group, (write, 0))}
+            yield known, {**stores, **dict.fromkeys(partition, (write, 0))}

@@ -1,4 +1,9 @@
-"""Explanations of correct answers."""
+"""Explaining the correct answers of a test, from a traced run of Daadkvs.
+
+A get is explained as in the HTML report (tools/report/explanations.py). For each key of a printStore, the explanation
+says who wrote the value, how it reached the server, and which newer write had not. This describes a run without gossip
+in which the last put wins, so questions with several correct answers get no explanation.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +18,22 @@ from control.explain import unbound
 from formats.text import shown
 from rpc.tracing import TraceError, read_run
 from tools.grading.case import Case
-from tools.report.builder import tell
-from tools.report.story import MASTER, Story, StoryWrite
+from tools.report.builder import build_timeline
+from tools.report.timeline import MASTER, RunTimeline, TimelineWrite
 
 MASTER_PROGRAM = Path(__file__).resolve().parents[2] / "master.py"
 
-_LIMIT_SECONDS = 60.0
+_TIMEOUT_SECONDS = 60.0
 
 
 def explain(case: Case) -> Case:
-    """The case, with the reasons for its answers if they can be told. Blocks while a master runs it."""
-    story = story_of(case)
-    return case if story is None else replace(case, reasons=_reasons(case, story))
+    """Return the case with explanations of its answers, where possible. Blocks while a master runs the script."""
+    timeline = reference_timeline(case) if case.settings.check == "outputs" else None
+    return case if timeline is None else replace(case, reasons=_reasons(case, timeline))
 
 
-def story_of(case: Case) -> Story | None:
-    """The story of a right run, if there is one. Blocks while a master runs the script."""
+def reference_timeline(case: Case) -> RunTimeline | None:
+    """Run the script on Daadkvs and return the timeline, or None if that fails."""
     lines = [b""] * max(case.numbers, default=0)
     for number, line in zip(case.numbers, case.script, strict=True):
         lines[number - 1] = line
@@ -36,23 +41,32 @@ def story_of(case: Case) -> Story | None:
         trace = Path(folder, "trace")
         try:
             subprocess.run(
-                [sys.executable, str(MASTER_PROGRAM), "--no-pipeline", "--gossip-interval", "0", "--trace", str(trace)],
+                [
+                    sys.executable,
+                    "-E",
+                    str(MASTER_PROGRAM),
+                    "--no-pipeline",
+                    "--gossip-interval",
+                    "0",
+                    "--trace",
+                    str(trace),
+                ],
                 input=b"".join(line + b"\n" for line in lines),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
-                timeout=_LIMIT_SECONDS,
+                timeout=_TIMEOUT_SECONDS,
                 check=False,
             )
-            return tell(read_run(trace))
+            return build_timeline(read_run(trace))
         except (TraceError, OSError, subprocess.TimeoutExpired):
             return None
 
 
-def _reasons(case: Case, story: Story) -> dict[int, dict[bytes, tuple[str, ...]]]:
-    """The reasons by line and key, wherever one line alone is right, and this run has printed it."""
-    commands = {event.where: number for number, event in enumerate(story.events) if event.kind == "command"}
+def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:
+    """Explain, by line and key, each answer of this run that is the only correct one."""
+    commands = {event.where: number for number, event in enumerate(timeline.events) if event.kind == "command"}
     changes: dict[str, list[tuple[int, int, int | None]]] = {}
-    for event, server, name, write in story.changes:
+    for event, server, name, write in timeline.changes:
         changes.setdefault(name, []).append((event, server, write))
     found: dict[int, dict[bytes, tuple[str, ...]]] = {}
     for question, possible in zip(case.questions, case.allowed.lines, strict=True):
@@ -64,66 +78,69 @@ def _reasons(case: Case, story: Story) -> dict[int, dict[bytes, tuple[str, ...]]
             (line,) = lines
             name, value = shown(key), None if line is None else shown(line[len(key) + 1 :])
             if question.key is not None:
-                why = tuple(_of_get(story, event, value))
+                why = tuple(_explain_get(timeline, event, value))
             else:
-                why = tuple(_of_store(story, event, changes.get(name, ()), value))
+                why = tuple(_explain_store(timeline, event, changes.get(name, ()), value))
             if why:
                 found[question.line][key] = why
     return found
 
 
-def _of_get(story: Story, event: int, value: str | None) -> Iterator[str]:
-    """Why a get has found this value or error; nothing if it has found another."""
-    operation = story.events[event].operation
-    done = story.operations[operation] if operation is not None else None
+def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterator[str]:
+    """Explain why a get returned this value or error. Yield nothing if it returned another."""
+    operation = timeline.events[event].operation
+    done = timeline.operations[operation] if operation is not None else None
     if done is not None and value == (done.value if done.outcome == "value" else done.outcome):
-        free = unbound(story.processes[done.client], done.key)  # that any value would be right explains none
-        yield from (sentence for sentence in done.why if sentence != free)
+        unconstrained = unbound(
+            timeline.processes[done.client], done.key
+        )  # "any value is allowed" doesn't explain this one
+        yield from (sentence for sentence in done.why if sentence != unconstrained)
 
 
-def _of_store(
-    story: Story, event: int, changes: Iterable[tuple[int, int, int | None]], value: str | None
+def _explain_store(
+    timeline: RunTimeline, event: int, changes: Iterable[tuple[int, int, int | None]], value: str | None
 ) -> Iterator[str]:
-    """Why a server has this value of a key, or none, when it prints its store; nothing if it has another.
+    """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
 
-    *changes*: (event, server, write) for this key.
+    *changes* lists (event, server, write) for the key.
     """
-    name = f"server {int(story.events[event].text.split()[1])}"
-    before = [(story.processes[server], write) for changed, server, write in changes if changed <= event]
-    written = [story.writes[write] for _, write in before if write is not None]
+    name = f"server {int(timeline.events[event].text.split()[1])}"
+    before = [(timeline.processes[server], write) for changed, server, write in changes if changed <= event]
+    written = [timeline.writes[write] for _, write in before if write is not None]
     here = [write for server, write in before if server == name]
-    standing = story.writes[here[-1]] if here and here[-1] is not None else None
-    if not written or value != (standing.value if standing else None):
+    current = timeline.writes[here[-1]] if here and here[-1] is not None else None
+    if not written or value != (current.value if current else None):
         return
-    if standing:
-        yield f"{_put(story, standing)}; {_way(story, standing, name)}."
+    if current:
+        yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
     latest = max(written, key=lambda write: write.timestamp)
-    if standing is None or standing.timestamp < latest.timestamp:
-        yield f"{_put(story, latest)}, but nothing had brought that to {name}{_apart(story, event, name, latest)}."
+    if current is None or current.timestamp < latest.timestamp:
+        cause = _why_missing(timeline, event, name, latest)
+        yield f"{_describe_put(timeline, latest)}, but that write had not reached {name}{cause}."
 
 
-def _put(story: Story, write: StoryWrite) -> str:
+def _describe_put(timeline: RunTimeline, write: TimelineWrite) -> str:
     if write.operation is None:
         return f"{write.key} = {write.value} was there from the beginning"
-    done = story.operations[write.operation]
-    return f"{story.processes[done.client].capitalize()} had put {write.key} = {write.value} in {done.where}"
+    done = timeline.operations[write.operation]
+    return f"{timeline.processes[done.client].capitalize()} wrote {write.key} = {write.value} in {done.where}"
 
 
-def _way(story: Story, write: StoryWrite, name: str) -> str:
-    """How a write has come to the server of this name."""
-    arrival = next((one for one in write.arrivals if story.processes[one.server] == name), None)
+def _describe_path(timeline: RunTimeline, write: TimelineWrite, name: str) -> str:
+    """Describe how a write reached the named server."""
+    arrival = next((one for one in write.arrivals if timeline.processes[one.server] == name), None)
     if arrival is None or arrival.source is None:
-        return f"{name} took it"
-    before = (story.events[number] for number in range(arrival.event, -1, -1))
-    command = next((one for one in before if one.kind == "command" and story.processes[one.process] == MASTER), None)
-    by = f" with {command.text} in {command.where}" if command is not None else ""
-    return f"it came to {name} from {story.processes[arrival.source]}{by}"
+        return f"{name} accepted it"
+    before = (timeline.events[number] for number in range(arrival.event, -1, -1))
+    command = next((one for one in before if one.kind == "command" and timeline.processes[one.process] == MASTER), None)
+    by = f" during {command.text} in {command.where}" if command is not None else ""
+    return f"it reached {name} from {timeline.processes[arrival.source]}{by}"
 
 
-def _apart(story: Story, event: int, name: str, write: StoryWrite) -> str:
-    """The end of a sentence: the servers that had a write were cut off, or stabilize had not run."""
-    having = {one.server for one in write.arrivals if one.event <= event}
-    components = next((parts for at, parts in reversed(story.partitions) if at <= event), [])
-    if any(name in {story.processes[one] for one in part} and having & {*part} for part in components):
+def _why_missing(timeline: RunTimeline, event: int, name: str, write: TimelineWrite) -> str:
+    """Finish a sentence with the reason for a missing write: a partition, or no stabilize."""
+    holders = {one.server for one in write.arrivals if one.event <= event}
+    partitions = next((parts for at, parts in reversed(timeline.partitions) if at <= event), [])
+    if any(name in {timeline.processes[one] for one in part} and holders & {*part} for part in partitions):
         return ": stabilize had not run since"
-    return ", from which those who had it were cut off" if having else ""
+    return ", which was cut off from the servers that had it" if holders else ""

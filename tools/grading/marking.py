@@ -1,163 +1,274 @@
-"""The mark of one run."""
+"""Marking one run: how much of its output is correct, and what is wrong with the rest."""
 
 from __future__ import annotations
 
 import unicodedata
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
+from formats.text import printable
 from tools.grading.allowed import Answer
 from tools.grading.case import Case, to_text
 from tools.grading.crashes import crash_of, notes_of_ending, notes_of_stderr
-from tools.grading.matching import lines_lost, match, read_lines, with_keys
+from tools.grading.guarantees import Kind, Violation
+from tools.grading.matching import Matched, lines_lost, match
+from tools.grading.output import ParsedOutput, with_keys
+from tools.grading.patterns import as_setting, candidate_patterns
+from tools.grading.readings import check_output
 from tools.grading.sandbox import RunResult
-
-_MOST_SHOWN = 3
-
-_MOST_SENTENCES = 6
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
 
+_MAX_ALTERNATIVES = 3
+_MAX_SENTENCES = 6
+_MAX_UNMATCHED = 5
+_MAX_DIAGNOSES = 3
+_MAX_DIAGNOSED_LINES = 2_000
+_MAX_OUTPUT_BYTES = 20_000
+
 
 class Difference(NamedTuple):
-    """A question that was not answered as it should have been."""
+    """A question with a wrong or missing answer."""
 
     line: int
     text: str
     expected: tuple[str, ...]
-    """What would have been right; several are alternatives, and one may have several lines."""
-    came: str
+    """Alternative correct answers, each of one or more lines. Empty if only the guarantees are checked."""
+    got: str
     why: tuple[str, ...] = ()
-    """Why it had to be so, in sentences."""
+    unmatched: tuple[str, ...] = ()
+    """Lines that were printed at this point but match no command."""
+
+    @property
+    def got_text(self) -> str:
+        """The answer as shown to students."""
+        return "(no matching line)" if self.got == NOTHING and self.unmatched else self.got
 
 
 class Mark(NamedTuple):
-    """What one run of a program is worth."""
+    """The result of one run."""
 
-    right: bool
-    """Whether it printed what it should, all of it, and nothing else."""
+    correct: bool
+    """Whether the program printed every answer and nothing else, and exited cleanly."""
     gained: int
-    """How many lines of answers are right, less those that nobody had asked for."""
+    """The number of correct lines minus the number of extra ones."""
     total: int
-    """How many there are; 1 if nothing is asked, which silence answers."""
+    """The number of expected lines. It is 1 if there are none, or if only the guarantees are checked."""
     differences: tuple[Difference, ...] = ()
     notes: tuple[str, ...] = ()
-    """What else is to be said about this run, a sentence each."""
+    """Other remarks about the run, as sentences."""
+    violations: tuple[Violation, ...] = ()
+    output: str = ""
+    """The start of stdout, if the run failed."""
+    suggested_pattern: str = ""
+    """A pattern under which the failed run would be correct."""
 
     @property
     def share(self) -> float:
-        """From 0 to 1."""
+        """The fraction of the points earned."""
         return self.gained / self.total
 
 
-def mark(case: Case, ran: RunResult) -> Mark:
-    """Judge what came of a run."""
-    crash = crash_of(case, ran)
-    lines = read_lines(ran.stdout, case.settings.pattern)
-    in_order = ran.ending == "ended" and not crash and (bool(ran.stdout.strip()) or not case.awaited)
-    said, chatter = with_keys(lines, case.keys, case.values if case.settings.pattern else frozenset())
+def mark(case: Case, run: RunResult) -> Mark:
+    """Mark a run as the case's settings demand, with feedback if it failed."""
+    check = check_guarantees if case.settings.check == "guarantees" else compare_output
+    result = check(case, run)
+    if result.correct:
+        return result
+    for pattern in candidate_patterns([(case, run.stdout)]):
+        if check(case.with_pattern(pattern), run).correct:
+            hint = f"Only the output format is wrong. This setting would accept it: {as_setting(pattern)}"
+            return result._replace(notes=(*result.notes, hint), suggested_pattern=pattern)
+    return result
+
+
+def check_guarantees(case: Case, run: RunResult) -> Mark:
+    """Mark a run by the guarantees alone. It passes or fails as a whole."""
+    crash = crash_of(case, run)
+    ending = notes_of_ending(run, crash)
+    verdict = check_output(case, ParsedOutput(case, run.stdout))
+    violations = verdict.violations
+    gave_up = run.status != 0 and verdict.truncated
+    if crash or gave_up or run.ending != "ended":
+        if run.ending == "ended" and not crash:
+            ending.insert(0, f"It exited with status {run.status}.")
+        failure = Violation(
+            Kind.HANG if run.ending == "time" else Kind.CRASH, 0, " ".join(ending + notes_of_stderr(run))
+        )
+        violations = [failure, *(violation for violation in violations if violation.kind is not Kind.FORMAT)]
+    if not violations:
+        return Mark(True, 1, 1, notes=tuple(ending))
+    reasons: dict[int, list[str]] = {}
+    for violation in violations:
+        reasons.setdefault(violation.line, []).append(violation.message)
+    notes = reasons.pop(0, None) or notes_of_stderr(run)
+    differences = tuple(
+        Difference(
+            line,
+            to_text(case.commands[line].text),
+            (),
+            _format_answer(verdict.answers[line]),
+            tuple(why[:_MAX_SENTENCES]),
+        )
+        for line, why in reasons.items()
+    )
+    return Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+
+
+def compare_output(case: Case, run: RunResult) -> Mark:
+    """Mark a run line by line against the nearest correct output."""
+    crash = crash_of(case, run)
+    finished = run.ending == "ended" and not crash and (bool(run.stdout.strip()) or not case.awaited)
+    output = ParsedOutput(case, run.stdout)
     free = case.settings.order == "free"
-    matched = match(case.questions, said, case.allowed, free, in_order)
-    whole = case.allowed.nearest([_about(case, *answer) for answer in enumerate(matched.answers)])
-    total = sum(max(1, len(right)) for right in whole) or 1
-    gained = int(in_order and not case.questions) - len(matched.extra)
+    matched = match(case.questions, output.answers, case.allowed, free, finished)
+    nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
+    total = sum(max(1, len(correct)) for correct in nearest) or 1
+    gained = int(finished and not case.questions) - len(matched.extra)
     differences = []
-    for number, (came, right) in enumerate(zip(matched.answers, whole, strict=True)):
-        worth = _worth(came, right, free)
-        gained += worth
-        if worth < max(1, len(right)):
-            question = case.questions[number]
-            expected = tuple(_shown([*one.values()]) for one in case.allowed.instead(whole, number)[:_MOST_SHOWN])
-            why = tuple(islice(_why(case, number, came, right, in_order), _MOST_SENTENCES))
-            differences.append(Difference(question.line, to_text(question.text), expected, _shown(came), why))
-    is_right = not differences and not matched.extra and not chatter and in_order
-    errors = [] if is_right else notes_of_stderr(ran)
-    if not crash and ran.ending == "ended" and ran.status and any(one.came == NOTHING for one in differences):
-        errors.insert(0, f"It ended with exit status {ran.status}.")
-    notes = [*notes_of_ending(ran, crash), *_notes_of_output(ran.stdout, matched.extra, chatter), *errors]
-    return Mark(is_right, max(0, gained), total, tuple(differences), tuple(notes))
+    rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
+    for number, (question, got, correct, unmatched) in enumerate(rows):
+        score = _score(got, correct, free)
+        gained += score
+        if score < max(1, len(correct)):
+            alternatives = case.allowed.alternatives(nearest, number)[:_MAX_ALTERNATIVES]
+            expected = tuple(_format_answer([*answer.values()]) for answer in alternatives)
+            why = tuple(islice(_why(case, number, got, correct, finished), _MAX_SENTENCES))
+            differences.append(
+                Difference(question.line, to_text(question.text), expected, _format_answer(got), why, unmatched)
+            )
+    notes = notes_of_ending(run, crash)
+    if not _is_text(run.stdout):
+        notes.append("It printed binary data.")
+    if finished and not (differences or matched.extra or output.noise):
+        return Mark(True, gained, total, notes=tuple(notes))
+    notes += _diagnose(case, output, matched.extra, {difference.line for difference in differences})
+    if not crash and run.ending == "ended" and run.status and any(wrong.got == NOTHING for wrong in differences):
+        notes.append(f"It exited with status {run.status}.")
+    notes += notes_of_stderr(run)
+    return Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
 
 
-def _about(case: Case, number: int, came: Sequence[bytes] | None) -> Answer:
-    """The lines that have come for a question, by their keys. Of several about one key, one that may be right."""
+def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[str, ...]]:
+    """Yield, for each question, the first unmatched lines between the previous answer and the next one."""
+    used = [output.positions[index] for start, end in matched.spans for index in range(start, end)]
+    unused = sorted(set(range(len(output.raw))).difference(used))
+    bounds = [-1, *used, len(output.raw)]
+    count = 0  # of lines used by earlier questions
+    for start, end in matched.spans:
+        first = bisect_left(unused, bounds[count])
+        count += end - start
+        last = min(bisect_left(unused, bounds[count + 1]), first + _MAX_UNMATCHED)
+        yield tuple(to_text(output.raw[position][:500]) for position in unused[first:last])
+
+
+def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines: set[int]) -> Iterator[str]:
+    """Name the bugs that no single answer shows, leaks and divergence, and then any unexplained lines."""
+    if (extra or wrong_lines) and len(case.script) <= _MAX_DIAGNOSED_LINES:
+        verdict = check_output(replace(case, settings=replace(case.settings, client_cache=False)), output)
+        bugs = [
+            violation
+            for violation in verdict.violations
+            if (violation.kind is Kind.ISOLATION and (extra or violation.line in wrong_lines)) or violation.contradicts
+        ]
+        yield from (bug.message for bug in bugs[:_MAX_DIAGNOSES])
+        explained = {line for bug in bugs for line in verdict.answers[bug.line]}
+        extra = [line for line in extra if line not in explained]
+    for lines, singular, plural in (
+        (extra, "an extra answer", "extra answers"),
+        (output.noise, "a line that is not an answer", "lines that are not answers"),
+    ):
+        if lines:
+            subject = f"{len(lines)} {plural}, such as" if len(lines) > 1 else f"{singular}:"
+            yield f"It printed {subject} '{printable(lines[0])}'."
+
+
+def _excerpt(stdout: bytes) -> str:
+    text = to_text(stdout[:_MAX_OUTPUT_BYTES]).replace("\r\n", "\n")
+    return text if len(stdout) <= _MAX_OUTPUT_BYTES else f"{text}\n… ({len(stdout):,} bytes in total)"
+
+
+def _by_key(case: Case, number: int, got: Sequence[bytes] | None) -> Answer:
+    """Index an answer's lines by key. If a key has several lines, prefer one that may be correct."""
     found: Answer = {}
-    right = case.allowed.lines[number]
-    for key, line in with_keys(came or (), case.keys)[0]:
-        if key not in found or line in right.get(key, ()):
+    correct = case.allowed.lines[number]
+    for key, line in with_keys(got or (), case.keys)[0]:
+        if key not in found or line in correct.get(key, ()):
             found[key] = line
     return found
 
 
-def _worth(came: Sequence[bytes] | None, right: Answer, free: bool) -> int:
-    """What an answer counts where this one is right."""
-    if not came:
-        return int(came is not None and not right)
-    places = {line: place for place, line in enumerate(right.values())}
-    found = [places[line] for line in dict.fromkeys(came) if line in places]
+def _score(got: Sequence[bytes] | None, correct: Answer, free: bool) -> int:
+    """Score an answer against the correct one."""
+    if not got:
+        return int(got is not None and not correct)
+    indexes = {line: index for index, line in enumerate(correct.values())}
+    found = [indexes[line] for line in dict.fromkeys(got) if line in indexes]
     unsorted = not free and found != sorted(found)
-    return max(1, len(right)) - lines_lost(len(right), len(came), len(found), unsorted)
+    return max(1, len(correct)) - lines_lost(len(correct), len(got), len(found), unsorted)
 
 
-def _why(case: Case, number: int, came: Sequence[bytes] | None, right: Answer, in_order: bool) -> Iterator[str]:
-    """Why a question had to be answered otherwise, as far as that explains the difference.
-
-    *in_order*: whether the program has ended in order.
-    """
-    if came is None and not right:
-        yield "Silence is right here, but nothing that was printed later shows that the program got so far."
-    elif came and sorted(came) == sorted(right.values()):
-        yield "These lines are right, but a store has to be printed in the order of its keys."
-    elif came or in_order:
-        lines = _about(case, number, came)
-        alike = (_unseen(to_text(right[key]), to_text(line)) for key, line in lines.items() if key in right)
-        unseen = next(filter(None, alike), "")
-        if unseen:
-            yield unseen
+def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: Answer, finished: bool) -> Iterator[str]:
+    """Explain why an answer is wrong. *finished* means that the program exited cleanly."""
+    if got is None and not correct:
+        yield "The store is empty here, but no later output shows that the program got this far."
+    elif got and sorted(got) == sorted(correct.values()):
+        yield "These lines are correct, but a store must be sorted by key."
+    elif got or finished:
+        lines = _by_key(case, number, got)
+        alike = (
+            _invisible_difference(to_text(correct[key]), to_text(line)) for key, line in lines.items() if key in correct
+        )
+        invisible = next(filter(None, alike), "")
+        if invisible:
+            yield invisible
             return
         for key, possible in case.allowed.lines[number].items():
             line = lines.get(key)
-            if line != right.get(key):
+            if line != correct.get(key):
                 if line in possible:
-                    yield f"This could be right about {to_text(key)}, but not together with other answers about it."
+                    yield f"This value of {to_text(key)} is possible, but it contradicts other answers for that key."
                 elif line == key + b":ERR_DEP":
-                    yield "ERR_DEP is right only if the client has put or read a newer value than its servers have."
-                elif line and case.questions[number].key and len(possible) > 1:  # so there are no other reasons
-                    yield _impossible(line[len(key) + 1 :])
+                    yield "ERR_DEP requires that the client has written or read a newer value than its servers have."
+                elif line and case.questions[number].key and len(possible) > 1:  # `explain` doesn't cover these
+                    yield _why_impossible(line[len(key) + 1 :])
                 yield from case.reasons.get(case.questions[number].line, {}).get(key, ())
 
 
-def _impossible(value: bytes) -> str:
-    """Why a get can't have this answer, although several others would be right."""
+def _why_impossible(value: bytes) -> str:
+    """Explain why a get with several correct answers can't return this one."""
     if value == b"ERR_KEY":
-        return "ERR_KEY is right only if the client has neither put nor read this key, and its server lacks it."
-    return "No server that the client may ask had this value then, or the client had put or read a newer one."
+        return "ERR_KEY is correct only if the client has never written or read the key and its server has no value."
+    return "None of the client's servers had this value, or the client had already written or read a newer one."
 
 
-def _unseen(right: str, came: str) -> str:
-    """Which character is the first that is different in two lines that look alike; empty if they don't."""
-    pairs = enumerate(zip_longest(right, came))
-    place = next((place for place, (one, other) in pairs if one != other), len(right))
-    one, other = right[place : place + 1], came[place : place + 1]
-    is_one_letter = right[place + 1 :] == came[place + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
-    if right == came or not (is_one_letter or _seen(right) == _seen(came)):
+def _invisible_difference(correct: str, got: str) -> str:
+    """Name the first difference between two lines that look alike, or return "" if they visibly differ."""
+    pairs = enumerate(zip_longest(correct, got))
+    index = next((index for index, (one, other) in pairs if one != other), len(correct))
+    one, other = correct[index : index + 1], got[index : index + 1]
+    is_one_letter = correct[index + 1 :] == got[index + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
+    if correct == got or not (is_one_letter or _visible(correct) == _visible(got)):
         return ""
-    return f"The first difference is {_named(other)} instead of {_named(one)}."
+    return f"The first difference is {_character_name(other)} instead of {_character_name(one)}."
 
 
-def _seen(text: str) -> str:
-    """What people see of a text."""
+def _visible(text: str) -> str:
+    """Reduce a text to its visible characters."""
     return "".join(c for c in unicodedata.normalize("NFKC", text) if c.isprintable() and not c.isspace())
 
 
-def _named(character: str) -> str:
+def _character_name(character: str) -> str:
     if not character:
         return "the end of the line"
     return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
 
 
-def _shown(answer: Sequence[bytes] | None) -> str:
+def _format_answer(answer: Sequence[bytes] | None) -> str:
     return "\n".join(map(to_text, answer)) if answer else NOTHING
 
 
@@ -167,17 +278,3 @@ def _is_text(data: bytes) -> bool:
     except UnicodeDecodeError:
         return False
     return b"\0" not in data
-
-
-def _notes_of_output(stdout: bytes, extra: list[bytes], chatter: list[bytes]) -> list[str]:
-    notes = [] if _is_text(stdout) else ["It printed bytes that are no text."]
-    for lines, one, many in (
-        (extra, "that nobody had asked for", "that nobody had asked for"),
-        (chatter, "that answers nothing", "that answer nothing"),
-    ):
-        if lines:
-            first = to_text(lines[0])
-            first = repr(first if len(first) <= 60 else f"{first[:60]}…")
-            printed = f"{len(lines)} lines {many}, such as {first}" if len(lines) > 1 else f"a line {one}: {first}"
-            notes.append(f"It printed {printed}.")
-    return notes

@@ -1,331 +1,290 @@
-"""Which line of an output answers which command of a script.
-
-May live here: reading lines that programs decorate, and finding for each question the lines that answer it. May not:
-what these are worth (tools/grading/scoring.py).
+"""Matching a program's output lines to the commands that they answer.
 
 Theory of operation
 -------------------
-The gets and printStores of a script are answered in their order. If the output has as many lines as are right, and
-about the right keys, each line answers its own question, whatever its value. (So a program that always answers with the
-value before has no right answer.) Otherwise lines are missing, or there are *extra* ones, which nobody has asked for.
-Then the output is laid beside the questions, as in a comparison of two texts, so that a missing line shifts nothing. Of
-all ways to do that, the one with the best mark counts.
+A script's gets and printStores, its *questions*, are answered in order. If the output has exactly the expected keys,
+each line answers its own question, whatever its value. (A program that always prints the previous value therefore has
+no correct answer.) Otherwise lines are missing or *extra*, and the output is aligned with the questions as in a diff,
+so that a missing line doesn't shift the rest. The alignment with the best mark counts.
 
-It is found question by question. A *way* says which lines answer the questions so far, how many lines it has lost, and
-in which states the automata of the keys are then (see `Allowed`). Only the ways that lose least are followed, and what
-must be missing or extra later is counted at once. No way gets back what it has lost, so the best one is found once it
-has lost no more than any way that was dropped. Until then, the search is repeated with more ways.
+A beam search finds it, question by question. A partial *alignment* records which lines answer the questions so far, its
+cost in lost lines, and the states of the keys' automata (see `Allowed`). Only the cheapest alignments are extended, and
+lines that are bound to be missing or extra later are charged at once. Costs never decrease, so the result is optimal if
+it costs no more than any alignment that was dropped. Otherwise the search is repeated with a wider beam.
 
-An empty store is answered by silence. A program that has *not ended in order* (it crashed, or had to be killed) has
-answered so only if it printed something later: nothing else shows that it got so far. A program that prints nothing,
-although it is asked for something, hasn't answered at all.
+An empty store prints nothing. If a program crashed or was killed, it gets credit for an empty store only if it printed
+something later, since nothing else shows that it got that far. A program that should print something, and prints
+nothing at all, gets no credit.
 
-Programs may leave out the keys of their answers, if the teacher's pattern says so. Then a value answers any get, and
-in a store it stands for the next key that may have it. Only what a script puts, and errors, are such values: whatever
-else is printed without a key answers nothing.
+The test's pattern may allow answers without keys. A bare value then answers any get, and in a store it belongs to the
+next key that may have it.
 """
 
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import accumulate, count
 from typing import Any, NamedTuple
 
 from tools.grading.allowed import Allowed
-from tools.grading.case import Line, Question, from_text, to_text
+from tools.grading.case import Line, Question
 
-_FEW = 30
-"""How many ways are followed at first; if that isn't enough, ten times as many."""
+_INITIAL_BEAM = 30
+"""The beam is widened tenfold until the result is known to be optimal."""
 
-_MOST_STEPS = 300_000
-"""How many steps a search with more ways may take; that is some seconds."""
+_MAX_STEPS = 300_000
+"""The work limit for a wider search; reaching it takes a few seconds."""
 
 
 class Matched(NamedTuple):
-    """What a program has answered."""
+    """A program's output, divided into answers."""
 
     answers: list[tuple[bytes, ...] | None]
-    """For each question its lines; None where nothing answers it."""
+    """The lines that answer each question, or None if it is unanswered."""
     extra: list[bytes]
-    """Lines that look like answers, but nobody had asked."""
-
-
-def read_lines(output: bytes, pattern: str = "") -> list[bytes]:
-    """The lines of an output as `key:value`: those that aren't empty and, if there is a *pattern*, match it.
-
-    Where the pattern finds no key, that is `:value`.
-    """
-    lines = [line.rstrip(b" \t\r") for line in output.split(b"\n")]  # no value ends in a blank
-    lines = [line for line in lines if line]
-    if not pattern:
-        return lines
-    found = (re.search(pattern, to_text(line)) for line in lines)
-    return [from_text(f"{one.groupdict().get('key') or ''}:{one['value'] or ''}") for one in found if one]
-
-
-def with_keys(
-    lines: Iterable[bytes], keys: frozenset[bytes], values: frozenset[bytes] = frozenset()
-) -> tuple[list[Line], list[bytes]]:
-    """Lines that may be answers, with their keys, and all others.
-
-    *values*: what may be printed as `:value`. The key of such a line is empty.
-    """
-    said, others = [], []
-    for line in lines:
-        if values and line.startswith(b":"):
-            line = line[1:]
-            if line in values:
-                said.append((b"", line))
-                continue
-        key = _key(line, keys)
-        if key is None:
-            others.append(line)
-        else:
-            said.append((key, line))
-    return said, others
-
-
-def _key(line: bytes, keys: frozenset[bytes]) -> bytes | None:
-    """The longest key that a line may be about. A key may have colons in it."""
-    end = line.rfind(b":")
-    while end >= 0:
-        if line[:end] in keys:
-            return line[:end]
-        end = line.rfind(b":", 0, end)
-    return None
+    """Lines that look like answers but belong to no question."""
+    spans: list[_Span]
 
 
 def match(
-    questions: Sequence[Question], said: Sequence[Line], allowed: Allowed, free: bool = False, in_order: bool = True
+    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, free: bool = False, finished: bool = True
 ) -> Matched:
-    """Find who answers what. *free*: the order within a store doesn't count. *in_order*: how the program has ended."""
-    parts = _in_place(said, allowed, free)
-    if parts is None:
-        parts = _Search(questions, said, allowed, free, in_order).best()
-    found = Matched([], [])
+    """Assign lines to questions. With *free*, a store may be in any order. *finished* means a clean exit."""
+    spans = _in_place(printed, allowed, free)
+    if spans is None:
+        spans = _Aligner(questions, printed, allowed, free, finished).best()
+    found = Matched([], [], spans)
     last = 0
-    for question, right, (start, end) in zip(questions, allowed.lines, parts, strict=True):
-        found.extra.extend(line for _, line in said[last:start])
-        silent = question.key is None and (in_order or start < len(said))
-        found.answers.append(_whole(question, said[start:end], right) if end > start or silent else None)
+    for question, correct, (start, end) in zip(questions, allowed.lines, spans, strict=True):
+        found.extra.extend(line for _, line in printed[last:start])
+        empty_store = question.key is None and (finished or start < len(printed))
+        found.answers.append(
+            _restore_keys(question, printed[start:end], correct) if end > start or empty_store else None
+        )
         last = end
-    found.extra.extend(line for _, line in said[last:])
+    found.extra.extend(line for _, line in printed[last:])
     return found
 
 
-_Right = Mapping[bytes, Collection[bytes | None]]
-"""For each key of an answer the lines that may be right, in the order in which they are printed."""
+_CorrectLines = Mapping[bytes, Collection[bytes | None]]
+"""For each key of an answer, in printed order, the lines that may be correct."""
 
 
-def _whole(question: Question, said: Sequence[Line], right: _Right) -> tuple[bytes, ...]:
-    """The lines that answer a question, each with its key if that can be found out."""
+def _restore_keys(question: Question, printed: Sequence[Line], correct: _CorrectLines) -> tuple[bytes, ...]:
+    """Return the lines of an answer, adding omitted keys where they can be inferred."""
     if question.key is not None:
-        return tuple(line if key else question.key + b":" + line for key, line in said)
-    if all(key for key, _ in said):
-        return tuple(line for _, line in said)
-    having, places = _having(right), {key: place for place, key in enumerate(right)}
+        return tuple(line if key else question.key + b":" + line for key, line in printed)
+    if all(key for key, _ in printed):
+        return tuple(line for _, line in printed)
+    by_value, indexes = _keys_by_value(correct), {key: index for index, key in enumerate(correct)}
     shown: set[bytes] = set()
     keys = []
     last = 0
-    for key, line in said:
-        key = key or _key_of(having.get(line, ()), places, shown, last)
+    for key, line in printed:
+        key = key or _key_of(by_value.get(line, ()), indexes, shown, last)
         keys.append(key)
         shown.add(key)
-        last = places.get(key, last)
-    missing = (key for key, lines in right.items() if key not in shown and lines != {None})
+        last = indexes.get(key, last)
+    missing = (key for key, lines in correct.items() if key not in shown and lines != {None})
     found = []
-    for (printed, line), key in zip(said, keys, strict=True):
-        key = key or next(missing, b"")  # a wrong value stands for a key that is missing
-        found.append(line if printed or not key else key + b":" + line)
+    for (own_key, line), key in zip(printed, keys, strict=True):
+        key = key or next(missing, b"")  # a wrong value is attributed to a missing key
+        found.append(line if own_key or not key else key + b":" + line)
     return tuple(found)
 
 
-def _having(right: _Right) -> dict[bytes, list[bytes]]:
-    """For each value the keys of a store that may have it, in their order."""
+def _keys_by_value(correct: _CorrectLines) -> dict[bytes, list[bytes]]:
+    """Map each value to the keys of a store that may have it, in order."""
     found: dict[bytes, list[bytes]] = {}
-    for key, lines in right.items():
+    for key, lines in correct.items():
         for line in lines:
             if line is not None:
                 found.setdefault(line[len(key) + 1 :], []).append(key)
     return found
 
 
-def _key_of(keys: Iterable[bytes], places: Mapping[bytes, int], shown: Container[bytes], last: int) -> bytes:
-    """Which of these keys a value is about: the next one that isn't shown yet, or else one before; empty if none is."""
+def _key_of(keys: Iterable[bytes], indexes: Mapping[bytes, int], shown: Container[bytes], last: int) -> bytes:
+    """Pick the key for a bare value: the next unused one, else an earlier unused one, else the empty key."""
     left = [key for key in keys if key not in shown]
-    return next((key for key in left if places[key] >= last), left[0] if left else b"")
+    return next((key for key in left if indexes[key] >= last), left[0] if left else b"")
 
 
-_Part = tuple[int, int]
-"""From where to where the lines answer a question."""
+_Span = tuple[int, int]
+"""The start and end index of the lines that answer a question."""
 
 
-def _in_place(said: Sequence[Line], allowed: Allowed, free: bool) -> list[_Part] | None:
-    """The lines for each question, if it is known about which keys there must be lines, and there are exactly these."""
-    parts = []
+def _in_place(printed: Sequence[Line], allowed: Allowed, free: bool) -> list[_Span] | None:
+    """Return each question's span if the script determines the printed keys and the output has exactly those."""
+    spans = []
     end = 0
     for lines in allowed.lines:
-        keys = [key for key, right in lines.items() if right != {None}]
+        keys = [key for key, correct in lines.items() if correct != {None}]
         start, end = end, end + len(keys)
-        came = [key or wanted for (key, _), wanted in zip(said[start:end], keys, strict=False)]
-        if any(None in lines[key] for key in keys) or (sorted(came) != sorted(keys) if free else came != keys):
+        got = [key or wanted for (key, _), wanted in zip(printed[start:end], keys, strict=False)]
+        if any(None in lines[key] for key in keys) or (sorted(got) != sorted(keys) if free else got != keys):
             return None
-        parts.append((start, end))
-    return parts if end == len(said) else None
+        spans.append((start, end))
+    return spans if end == len(printed) else None
 
 
 _States = tuple[frozenset[int], ...]
-"""In which states the automata may be, of those keys about which different lines may be right."""
+"""The possible automaton states of each key that has more than one correct output."""
 
 
-class _Way(NamedTuple):
-    """How the questions so far are answered."""
+class _Alignment(NamedTuple):
+    """An assignment of lines to the questions so far."""
 
-    parts: tuple[Any, _Part] | None
-    """The lines for the last question, behind those for the questions before."""
+    spans: tuple[Any, _Span] | None
+    """A linked list: the earlier spans, and the span of the last question."""
     read: int
-    """How many lines are read, with extra ones behind the last answer."""
-    lost: int
-    """What that costs."""
+    """The number of lines consumed, including extra lines after the last answer."""
+    cost: int
     states: _States
 
 
 class _Possible(NamedTuple):
-    """What is right for a question in certain states."""
+    """The correct answers to a question in given states."""
 
     lines: dict[bytes, dict[bytes | None, frozenset[int]]]
-    """For each key the lines that are right, None for no line, and the states after each."""
+    """For each key, a map from correct line (None for no line) to the next states."""
     needed: int
-    """How many keys must have a line."""
-    silent: _States
-    """The states if there is no line."""
+    """The number of keys that must be printed."""
+    if_empty: _States
+    """The next states if nothing is printed."""
 
 
-class _Search:
-    """Lays one output beside the questions."""
+class _Aligner:
+    """The beam search for the best alignment of one output."""
 
     def __init__(
-        self, questions: Sequence[Question], said: Sequence[Line], allowed: Allowed, free: bool, in_order: bool
+        self, questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, free: bool, finished: bool
     ) -> None:
         self._questions = questions
-        self._said = said
+        self._printed = printed
         self._steps = allowed.steps
         self._free = free
-        self._in_order = in_order
+        self._finished = finished
         several = {key for steps in allowed.steps for key, step in steps.items() if len(step) > 1 or len(step[0]) > 1}
-        self._places = {key: place for place, key in enumerate(several)}  # in `_States`
-        self._known: dict[tuple[int, _States], _Possible] = {}
-        # What it costs to lose a line. A wrong one costs 1 more, and so does each question that isn't wholly answered:
-        # of equal ways, that one is chosen in which a line answers a get, and not a small part of a store.
-        self._answer = 2 * len(said) + len(questions) + 1
-        self._number = count()  # so that ways are never compared themselves
-        least = [sum(None not in right for right in lines.values()) for lines in allowed.lines]
-        most = [sum(right != {None} for right in lines.values()) for lines in allowed.lines]
-        self._least = [*accumulate(least[::-1], initial=0)][::-1]  # how many lines are right from each question on
-        self._most = [*accumulate(most[::-1], initial=0)][::-1]
+        self._indexes = {key: index for index, key in enumerate(several)}  # in `_States`
+        self._cache: dict[tuple[int, _States], _Possible] = {}
+        # A wrong line costs 1 more than a missing one, and so does each incomplete answer. This breaks ties in favour
+        # of a line that answers a get rather than a small part of a store.
+        self._line_cost = 2 * len(printed) + len(questions) + 1
+        self._number = count()  # breaks ties in the heap
+        minimum = [sum(None not in correct for correct in lines.values()) for lines in allowed.lines]
+        maximum = [sum(correct != {None} for correct in lines.values()) for lines in allowed.lines]
+        self._min_lines = [*accumulate(minimum[::-1], initial=0)][::-1]  # from each question to the end
+        self._max_lines = [*accumulate(maximum[::-1], initial=0)][::-1]
 
-    def best(self) -> list[_Part]:
-        """The lines for each question, so that the mark is best."""
-        steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._places) // 100)
-        most = max(1, min(_FEW, _MOST_STEPS // steps))
+    def best(self) -> list[_Span]:
+        """Return the spans that give the best mark."""
+        steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._indexes) // 100)
+        limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))
         while True:
-            way, dropped = self._follow(most)
-            most *= 10
-            if way.lost <= dropped or most * steps > _MOST_STEPS:
+            alignment, dropped = self._search(limit)
+            limit *= 10
+            if alignment.cost <= dropped or limit * steps > _MAX_STEPS:
                 break
-        found, parts = [], way.parts
-        while parts is not None:
-            parts, part = parts
-            found.append(part)
+        found, spans = [], alignment.spans
+        while spans is not None:
+            spans, span = spans
+            found.append(span)
         return found[::-1]
 
-    def _follow(self, most: int) -> tuple[_Way, float]:
-        """The best way if so many are followed, and the least that a way loses that was dropped."""
+    def _search(self, limit: int) -> tuple[_Alignment, float]:
+        """Search with a beam of width *limit*. Return the best alignment and the lowest cost that was dropped."""
         dropped = math.inf
-        ways = [self._ranked(0, _Way(None, 0, 0, (frozenset([0]),) * len(self._places)))]
+        beam = [self._ranked(0, _Alignment(None, 0, 0, (frozenset([0]),) * len(self._indexes)))]
         for number in range(len(self._questions)):
-            found: dict[tuple[int, _States], _Way] = {}
+            found: dict[tuple[int, _States], _Alignment] = {}
             done: set[tuple[int, _States]] = set()
-            while ways and len(done) < most:
-                way = heappop(ways)[-1]
-                if (way.read, way.states) in done:
+            while beam and len(done) < limit:
+                alignment = heappop(beam)[-1]
+                if (alignment.read, alignment.states) in done:
                     continue
-                done.add((way.read, way.states))
-                if way.read < len(self._said):
+                done.add((alignment.read, alignment.states))
+                if alignment.read < len(self._printed):
                     heappush(
-                        ways, self._ranked(number, way._replace(read=way.read + 1, lost=way.lost + self._answer + 2))
+                        beam,
+                        self._ranked(
+                            number,
+                            alignment._replace(read=alignment.read + 1, cost=alignment.cost + self._line_cost + 2),
+                        ),
                     )
-                for end, lost, states in self._answers(number, way.read, way.states):
-                    if (end, states) not in found or way.lost + lost < found[end, states].lost:
-                        found[end, states] = _Way((way.parts, (way.read, end)), end, way.lost + lost, states)
-            dropped = min([dropped, *(loss for loss, *_ in ways[:1])])
-            ways = [self._ranked(number + 1, way) for way in found.values()]
-            heapify(ways)
-        lost, *_, way = ways[0]
-        return way._replace(lost=lost), dropped
+                for end, cost, states in self._answers(number, alignment.read, alignment.states):
+                    if (end, states) not in found or alignment.cost + cost < found[end, states].cost:
+                        found[end, states] = _Alignment(
+                            (alignment.spans, (alignment.read, end)), end, alignment.cost + cost, states
+                        )
+            dropped = min([dropped, *(loss for loss, *_ in beam[:1])])
+            beam = [self._ranked(number + 1, alignment) for alignment in found.values()]
+            heapify(beam)
+        cost, *_, alignment = beam[0]
+        return alignment._replace(cost=cost), dropped
 
-    def _ranked(self, number: int, way: _Way) -> tuple[int, int, int, _Way]:
-        """A way to this question, behind what it loses at least, and how many lines it has left."""
-        left = len(self._said) - way.read
-        gap = max(0, self._least[number] - left, left - self._most[number])  # lines that will be missing or extra
-        return way.lost + gap * self._answer, left, next(self._number), way
+    def _ranked(self, number: int, alignment: _Alignment) -> tuple[int, int, int, _Alignment]:
+        """Make a heap entry, ordered by a lower bound on the final cost and then by the lines left."""
+        left = len(self._printed) - alignment.read
+        gap = max(
+            0, self._min_lines[number] - left, left - self._max_lines[number]
+        )  # lines that will be missing or extra
+        return alignment.cost + gap * self._line_cost, left, next(self._number), alignment
 
     def _answers(self, number: int, start: int, states: _States) -> Iterator[tuple[int, int, _States]]:
-        """How lines from *start* on may answer a question: where they end, what is lost, and the states then."""
-        question, (right, needed, silent) = self._questions[number], self._right(number, states)
-        got_there = self._in_order or start < len(self._said)
-        missing = needed or int(not got_there)
-        yield start, missing * self._answer + bool(missing), silent
-        after = [*silent]
-        places = {key: place for place, key in enumerate(right)}
-        shown: dict[bytes, bool] = {}  # whether there is a right line
+        """Yield the end, cost and next states of each possible answer that begins at *start*."""
+        question, (correct, needed, if_empty) = self._questions[number], self._correct(number, states)
+        reached = self._finished or start < len(self._printed)
+        missing = needed or int(not reached)
+        yield start, missing * self._line_cost + bool(missing), if_empty
+        after = [*if_empty]
+        indexes = {key: index for index, key in enumerate(correct)}
+        shown: dict[bytes, bool] = {}  # whether the key has a correct line
         found = last = 0
         unsorted = False
-        having: dict[bytes, list[bytes]] = {}
-        most = 2 * len(right) + 1 if question.key is None else 1  # whatever is longer loses more than it can be worth
-        for size, (key, line) in enumerate(self._said[start : start + most], 1):
+        by_value: dict[bytes, list[bytes]] = {}
+        limit = 2 * len(correct) + 1 if question.key is None else 1  # a longer answer costs more than it earns
+        for size, (key, line) in enumerate(self._printed[start : start + limit], 1):
             if not key:
-                having = having or _having(right)
-                key = question.key or _key_of(having.get(line, ()), places, shown, last)
+                by_value = by_value or _keys_by_value(correct)
+                key = question.key or _key_of(by_value.get(line, ()), indexes, shown, last)
                 line = key + b":" + line
             elif question.key not in (None, key):
                 break
-            lines = right.get(key, {})
+            lines = correct.get(key, {})
             values = [states for other, states in lines.items() if other is not None]
             if values and not shown.get(key):
                 needed -= key not in shown and None not in lines
                 shown[key] = line in lines
                 if shown[key]:
                     found += 1
-                    unsorted = unsorted or (places[key] < last and not self._free)
-                    last = places[key]
-                if key in self._places:
-                    after[self._places[key]] = lines.get(line) or frozenset().union(*values)
-            lost = lines_lost(len(shown) + needed, size, found, unsorted)
-            yield start + size, lost * self._answer + bool(lost) + size - found, tuple(after)
+                    unsorted = unsorted or (indexes[key] < last and not self._free)
+                    last = indexes[key]
+                if key in self._indexes:
+                    after[self._indexes[key]] = lines.get(line) or frozenset().union(*values)
+            cost = lines_lost(len(shown) + needed, size, found, unsorted)
+            yield start + size, cost * self._line_cost + bool(cost) + size - found, tuple(after)
 
-    def _right(self, number: int, states: _States) -> _Possible:
-        """What is right for a question in these states."""
-        if (number, states) not in self._known:
+    def _correct(self, number: int, states: _States) -> _Possible:
+        """Return the correct answers to a question in these states."""
+        if (number, states) not in self._cache:
             lines: dict[bytes, dict[bytes | None, frozenset[int]]] = {}
-            silent = [*states]
+            if_empty = [*states]
             for key, step in self._steps[number].items():
-                place = self._places.get(key)
-                right: dict[bytes | None, frozenset[int]] = {}
-                lines[key] = right
-                for state in states[place] if place is not None else (0,):
+                index = self._indexes.get(key)
+                correct: dict[bytes | None, frozenset[int]] = {}
+                lines[key] = correct
+                for state in states[index] if index is not None else (0,):
                     for line, after in step[state].items():
-                        right[line] = right.get(line, frozenset()) | {after}
-                if place is not None:
-                    silent[place] = right.get(None) or frozenset().union(*right.values())
-            needed = sum(None not in right for right in lines.values())
-            self._known[number, states] = _Possible(lines, needed, tuple(silent))
-        return self._known[number, states]
+                        correct[line] = correct.get(line, frozenset()) | {after}
+                if index is not None:
+                    if_empty[index] = correct.get(None) or frozenset().union(*correct.values())
+            needed = sum(None not in correct for correct in lines.values())
+            self._cache[number, states] = _Possible(lines, needed, tuple(if_empty))
+        return self._cache[number, states]
 
 
 def lines_lost(expected: int, size: int, found: int, unsorted: bool) -> int:
-    """How much an answer of this *size* has lost: lines that are wrong or missing, its order, and lines too many."""
+    """Count an answer's deductions: one per wrong, missing or extra line, and one for a wrong order."""
     return max(1, expected) - found + unsorted + max(0, size - max(1, expected))

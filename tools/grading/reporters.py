@@ -1,9 +1,6 @@
-"""What results look like: the text in the terminal, JSON, CSV, JUnit XML, TAP, and Markdown for GitHub.
+"""Output formats for grading results: text, JSON, CSV, JUnit XML, TAP 14, and Markdown for GitHub.
 
-May live here: the names, rows and lines of each format, how a wrong answer is laid out, and writing them. May not: what
-is wrong, and what it costs (tools/grading/scoring.py); Gradescope's results.json (tools/grading/gradescope/autograder.py).
-
-docs/grading.md lists the fields of the JSON. TAP is described by testanything.org (version 14).
+docs/grading.md lists the JSON fields.
 """
 
 from __future__ import annotations
@@ -15,64 +12,70 @@ import json
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
+import formats.text
+from formats.text import listed
 from tools.grading.case import Case
 from tools.grading.marking import NOTHING, Difference
 from tools.grading.scoring import CaseResult, SubmissionResult, points_of
 
+printable = partial(formats.text.printable, limit=500, ellipsis="…")
+"""Escape and shorten one line of a report."""
+
 FORMATS = {
-    "json": "all results, for programs",
-    "csv": "a row for each submission",
-    "junit": "JUnit XML",
-    "tap": "Test Anything Protocol",
-    "summary": "Markdown, for GitHub: --summary $GITHUB_STEP_SUMMARY; added to the file's end",
+    "json": "write all results as JSON",
+    "csv": "write a CSV table with one row per submission",
+    "junit": "write JUnit XML",
+    "tap": "write the results in the Test Anything Protocol",
+    "summary": "append a Markdown summary, as in --summary $GITHUB_STEP_SUMMARY",
 }
-"""The formats that `write` knows, with their help. Each is an option of `grade`."""
+"""The formats of `write`. Each is an option of `grade`, with this help text."""
 
 
 def write(
-    form: str, path: str, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
+    format_name: str, path: str, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
 ) -> None:
-    """Write the results in one of `FORMATS`; the path - is standard output. Raises OSError."""
-    makers: dict[str, Callable[[], str]] = {
-        "json": lambda: json.dumps(plain(results, problems), indent=1) + "\n",
-        "csv": lambda: table(results, cases),
+    """Write the results in one of the `FORMATS`. The path "-" means standard output. Raises OSError."""
+    formatters: dict[str, Callable[[], str]] = {
+        "json": lambda: json.dumps(to_dict(results, problems), indent=1) + "\n",
+        "csv": lambda: to_csv(results, cases),
         "junit": lambda: junit(results),
         "tap": lambda: "\n".join(tap(results)) + "\n",
         "summary": lambda: github(results, os.path.getsize(path) if os.path.isfile(path) else 0),
     }
-    made = makers[form]()
+    content = formatters[format_name]()
     if path == "-":
-        print(made, end="", flush=True)
+        print(content, end="", flush=True)
         return
-    with open(path, "a" if form == "summary" else "w", encoding="utf-8") as file:
-        file.write(made)
+    with open(path, "a" if format_name == "summary" else "w", encoding="utf-8") as file:
+        file.write(content)
 
 
 # -- text ---------------------------------------------------------------------------------------------------
 
 
-_MOST_DIFFERENCES = 5
-"""How many are told at length."""
+_MAX_DIFFERENCES = 5
+"""How many wrong answers of a test are shown in detail."""
 
 
 def text(result: SubmissionResult) -> Iterator[str]:
-    """The lines about one submission."""
+    """Yield the terminal report for one submission."""
     yield f"{printable(result.name)}: {result.score:g} of {result.most:g} points"
-    yield from (f"  {printable(said)}" for said in (*result.notes, result.problem) if said)
+    yield from (f"  {printable(message)}" for message in (*result.notes, result.problem) if message)
     if not result.cases:
         return
-    width = max(len(printable(one.case.name)) for one in result.cases)
-    for one in result.cases:
-        yield f"  {_word(one):4}  {printable(one.case.name):{width}}  {_points(one)}  {summary(one)}"
-        if not one.passed:
-            yield from (f"          {line}".rstrip() for line in mistakes(one))
+    width = max(len(printable(item.case.name)) for item in result.cases)
+    for item in result.cases:
+        yield f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}  {summary(item)}"
+        if not item.passed:
+            yield from (f"          {line}".rstrip() for line in mistakes(item))
         else:
-            yield from (f"          {printable(note)}" for note in one.shown.notes)
+            yield from (f"          {printable(note)}" for note in item.shown.notes)
 
 
-def _word(result: CaseResult) -> str:
+def _verdict(result: CaseResult) -> str:
     return "ok" if result.passed else "part" if result.share > 0 else "no"
 
 
@@ -81,57 +84,54 @@ def _points(result: CaseResult) -> str:
 
 
 def summary(result: CaseResult) -> str:
-    """In a few words: how many answers, or runs, were right."""
+    """Summarize a test's result in a few words."""
     if len(result.marks) > 1:
-        return f"right in {result.right} of {len(result.marks)} runs"
+        return f"correct in {result.correct_runs} of {len(result.marks)} runs"
     mark = result.marks[0]
     if result.passed:
-        return "right"
+        return "correct"
+    if mark.violations:
+        return listed(dict.fromkeys(violation.kind.headline for violation in mark.violations))
     if not result.case.questions:
-        return "nothing was asked, but not all is as it should be"
-    answers = f"{mark.gained} of {mark.total} lines right"
-    return answers if mark.differences or not mark.notes else f"{answers}, but not all as it should be"
+        return "no output was expected, but the run failed"
+    answers = f"{mark.gained} of {mark.total} lines correct"
+    return answers if mark.differences or not mark.notes else f"{answers}, but the run has other problems"
 
 
 def mistakes(result: CaseResult) -> Iterator[str]:
-    """What is to be said about what was wrong, line by line."""
+    """Yield the lines that describe why a test failed."""
     mark = result.shown
     for note in mark.notes:
         yield printable(note)
-    wrong = [one for one in mark.differences if one.came != NOTHING]
-    silent = [one for one in mark.differences if one.came == NOTHING]
-    for difference in sorted(wrong[:_MOST_DIFFERENCES] + silent[:1]):
-        yield from _told(difference)
-    for more, what in ((len(wrong) - _MOST_DIFFERENCES, "answered wrongly"), (len(silent) - 1, "not answered")):
+    wrong = [item for item in mark.differences if item.got != NOTHING]
+    unanswered = [item for item in mark.differences if item.got == NOTHING]
+    for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
+        yield from _describe(difference)
+    for more, what in ((len(wrong) - _MAX_DIFFERENCES, "a wrong answer"), (len(unanswered) - 1, "no matching answer")):
         if more > 0:
-            yield f"{more} more line{'s were' if more > 1 else ' was'} {what}"
+            yield f"{more} more line{'s have' if more > 1 else ' has'} {what}"
 
 
-def _told(difference: Difference) -> Iterator[str]:
+def _describe(difference: Difference) -> Iterator[str]:
     yield printable(f"line {difference.line}: {difference.text}")
-    for place, text in enumerate(difference.expected):
-        yield from _labelled("or" if place else "expected", text)
-    yield from _labelled("came", difference.came)
+    for index, text in enumerate(difference.expected):
+        yield from _labelled("or" if index else "expected", text)
+    yield from _labelled("got", difference.got_text)
+    yield from _labelled("unmatched", "\n".join(difference.unmatched))
     yield from _labelled("why", "\n".join(difference.why))
 
 
 def _labelled(label: str, text: str) -> Iterator[str]:
-    for place, line in enumerate(text.split("\n") if text else ()):
-        yield f"    {'' if place else label:10}{printable(line)}"
-
-
-def printable(text: str, most: int = 500) -> str:
-    """A line as every terminal and every parser takes it: what can't be printed is escaped, what is long is cut."""
-    text = text[:most] + "…" if len(text) > most else text
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode("ascii") for c in text)
+    for index, line in enumerate(text.split("\n") if text else ()):
+        yield f"    {'' if index else label:10}{printable(line)}"
 
 
 # -- JSON ---------------------------------------------------------------------------------------------------
 
 
-def plain(results: Sequence[SubmissionResult], problems: Sequence[str]) -> dict[str, Any]:
-    """All results as values for JSON."""
-    return {"submissions": [_submission(one) for one in results], "problems": list(problems)}
+def to_dict(results: Sequence[SubmissionResult], problems: Sequence[str]) -> dict[str, Any]:
+    """Convert the results to JSON values."""
+    return {"submissions": [_submission(item) for item in results], "problems": list(problems)}
 
 
 def _submission(result: SubmissionResult) -> dict[str, Any]:
@@ -143,7 +143,7 @@ def _submission(result: SubmissionResult) -> dict[str, Any]:
         "problem": result.problem or None,
         "notes": list(result.notes),
         "build": result.built or None,
-        "tests": [_test(one) for one in result.cases],
+        "tests": [_test(item) for item in result.cases],
     }
 
 
@@ -156,22 +156,24 @@ def _test(result: CaseResult) -> dict[str, Any]:
         "max_score": settings.points,
         "passed": result.passed,
         "runs": len(result.marks),
-        "right_runs": result.right,
+        "right_runs": result.correct_runs,
         "right_lines": shown.gained,
         "lines": shown.total,
         "seconds": result.seconds,
         "tags": list(settings.tags),
         "visibility": settings.visibility,
         "notes": list(shown.notes),
+        "suggested_pattern": shown.suggested_pattern or None,
         "differences": [
             {
-                "line": one.line,
-                "command": one.text,
-                "expected": list(one.expected),
-                "came": one.came,
-                "why": list(one.why),
+                "line": item.line,
+                "command": item.text,
+                "expected": list(item.expected),
+                "came": item.got,
+                "unmatched": list(item.unmatched),
+                "why": list(item.why),
             }
-            for one in shown.differences
+            for item in shown.differences
         ],
     }
 
@@ -179,23 +181,23 @@ def _test(result: CaseResult) -> dict[str, Any]:
 # -- CSV ----------------------------------------------------------------------------------------------------
 
 
-def table(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
-    """The results of a class: a row for each submission, and before them one with the points that there are."""
-    written = io.StringIO()
-    rows = csv.writer(written, lineterminator="\n")
-    rows.writerow(["submission", "score", *(_no_formula(case.name) for case in cases), "problem"])
+def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
+    """Format a class as CSV: a header, a row with the available points, and one row per submission."""
+    buffer = io.StringIO()
+    rows = csv.writer(buffer, lineterminator="\n")
+    rows.writerow(["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"])
     rows.writerow(["(points)", points_of(cases), *(case.settings.points for case in cases), ""])
     for result in results:
-        scores = [one.score for one in result.cases] or [0] * len(cases)
-        said = result.problem or " ".join(result.notes)
-        name = f"'{result.name}" if _is_converted(result.name) else _no_formula(result.name)
-        rows.writerow([name, result.score, *scores, _no_formula(said)])
-    text = written.getvalue()
-    return text if text.isascii() else f"\ufeff{text}"  # the mark tells Excel that this is UTF-8
+        scores = [item.score for item in result.cases] or [0] * len(cases)
+        message = result.problem or " ".join(result.notes)
+        name = f"'{result.name}" if _is_converted(result.name) else _escape_formula(result.name)
+        rows.writerow([name, result.score, *scores, _escape_formula(message)])
+    text = buffer.getvalue()
+    return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
 
 
-def _no_formula(text: str) -> str:
-    """Text that no spreadsheet takes for a formula."""
+def _escape_formula(text: str) -> str:
+    """Escape text that a spreadsheet would treat as a formula."""
     text = printable(text)
     return f"'{text}" if text[:1] in ("=", "+", "-", "@") else text
 
@@ -208,16 +210,16 @@ _DATE_OR_NUMBER = re.compile(
 
 
 def _is_converted(name: str) -> bool:
-    """Whether a spreadsheet would make something else of a name, as 7 of 007, and a date of 3-4."""
+    """Check whether a spreadsheet would convert a name, such as 007 to 7, or 3-4 to a date."""
     return _DATE_OR_NUMBER.fullmatch(name) is not None and not re.fullmatch(r"[1-9]\d{0,10}", name)
 
 
-# -- JUnit XML, which most systems of continuous integration read -------------------------------------------
+# -- JUnit XML ----------------------------------------------------------------------------------------------
 
 
 def junit(results: Sequence[SubmissionResult]) -> str:
-    """A test suite for each submission."""
-    # Not at the top: this format alone needs the package.
+    """Format the results as JUnit XML, with one test suite per submission."""
+    # An optional dependency.
     from junitparser import Failure, JUnitXml, Properties, Property, TestCase, TestSuite
 
     def failed(case: TestCase, message: str, details: str) -> TestCase:
@@ -238,34 +240,35 @@ def junit(results: Sequence[SubmissionResult]) -> str:
         suite = TestSuite(printable(result.name))
         if result.problem:
             suite.add_testcase(failed(TestCase("submission", printable(result.name)), result.problem, ""))
-        for one in result.cases:
-            suite.add_testcase(tested(result.name, one))
+        for item in result.cases:
+            suite.add_testcase(tested(result.name, item))
         document.add_testsuite(suite)
-    written = io.BytesIO()
-    document.write(written)
-    return written.getvalue().decode("utf-8")
+    buffer = io.BytesIO()
+    document.write(buffer)
+    return buffer.getvalue().decode("utf-8")
 
 
 # -- the Test Anything Protocol -----------------------------------------------------------------------------
 
 
 def tap(results: Sequence[SubmissionResult]) -> Iterator[str]:
-    """The lines; each test of each submission is a test point."""
+    """Yield the lines of a TAP report, with one test point per submission and test."""
     yield "TAP version 14"
     yield f"1..{sum(max(1, len(result.cases)) for result in results)}"
     number = 0
     for result in results:
         if not result.cases:
             number += 1
-            yield f"not ok {number} - {_escaped(result.name)}: {_escaped(result.problem)}"
-        for one in result.cases:
+            yield f"not ok {number} - {_escape_tap(result.name)}: {_escape_tap(result.problem)}"
+        for item in result.cases:
             number += 1
-            yield f"{'ok' if one.passed else 'not ok'} {number} - {_escaped(result.name)}: {_escaped(one.case.name)}"
-            yield from _diagnosis(one)
+            status = "ok" if item.passed else "not ok"
+            yield f"{status} {number} - {_escape_tap(result.name)}: {_escape_tap(item.case.name)}"
+            yield from _diagnosis(item)
 
 
 def _diagnosis(result: CaseResult) -> Iterator[str]:
-    """A block of YAML. Strings of JSON are strings of YAML, if no character is written as two halves."""
+    """Yield a YAML block. A JSON string is valid YAML as long as it has no escaped surrogate pairs."""
     yield "  ---"
     yield f"  score: {result.score:g}"
     yield f"  max_score: {result.case.settings.points:g}"
@@ -276,54 +279,59 @@ def _diagnosis(result: CaseResult) -> Iterator[str]:
     yield "  ..."
 
 
-def _escaped(text: str) -> str:
+def _escape_tap(text: str) -> str:
     return printable(text).replace("\\", "\\\\").replace("#", "\\#")
 
 
 # -- Markdown -----------------------------------------------------------------------------------------------
 
 
-_MOST_BYTES = 1024 << 10
-"""GitHub drops the whole summary of a step if it is larger."""
+_MAX_SUMMARY_BYTES = 1024 << 10
+"""GitHub discards a step's whole summary if it is larger."""
 
 
 def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
-    """A summary as GitHub shows it beside a workflow's run. Hidden tests are counted, but not shown.
+    """Format a GitHub Actions job summary. Hidden tests are counted but not shown.
 
-    *used*: how many bytes the summary has already. Explanations are left out where there is no room for all.
+    The summary file already has *used* bytes. Explanations that don't fit are left out.
     """
     heads = ["\n".join(_head(result)) + "\n" for result in results]
-    room = _MOST_BYTES - used - 200 - sum(len(head.encode()) for head in heads)
+    free_bytes = _MAX_SUMMARY_BYTES - used - 200 - sum(len(head.encode()) for head in heads)
     parts, left_out = [], 0
     for head, result in zip(heads, results, strict=True):
         parts.append(head)
-        for one in result.cases:
-            if one.passed or one.case.settings.visibility != "visible":
+        for item in result.cases:
+            if item.passed or item.case.settings.visibility != "visible":
                 continue
-            details = "\n".join(_details(one)) + "\n"
+            details = "\n".join(_details(item)) + "\n"
             size = len(details.encode())
-            if size > room:
+            if size > free_bytes:
                 left_out += 1
             else:
                 parts.append(details)
-                room -= size
+                free_bytes -= size
     if left_out:
         parts.append(f"{left_out} explanation{'s are' if left_out > 1 else ' is'} left out: GitHub shows 1,024 KB.\n")
     return "".join(parts)
 
 
 def _head(result: SubmissionResult) -> Iterator[str]:
-    yield f"## {_no_markup(result.name)}: {result.score:g} of {result.most:g} points"
+    yield f"## {_escape_markdown(result.name)}: {result.score:g} of {result.most:g} points"
     yield ""
-    for said in (*result.notes, result.problem):
-        yield from (_no_markup(said), "") if said else ()
+    for message in (*result.notes, result.problem):
+        yield from (_escape_markdown(message), "") if message else ()
     if not result.cases:
         return
     yield "| | test | points | |"
     yield "|---|---|---|---|"
-    shown = [one for one in result.cases if one.case.settings.visibility == "visible"]
-    for one in shown:
-        cells = "✅" if one.passed else "❌", _no_markup(one.case.name), _points(one), _no_markup(summary(one))
+    shown = [item for item in result.cases if item.case.settings.visibility == "visible"]
+    for item in shown:
+        cells = (
+            "✅" if item.passed else "❌",
+            _escape_markdown(item.case.name),
+            _points(item),
+            _escape_markdown(summary(item)),
+        )
         yield f"| {' | '.join(cells)} |"
     yield ""
     hidden = len(result.cases) - len(shown)
@@ -342,7 +350,7 @@ def _details(result: CaseResult) -> Iterator[str]:
     yield ""
 
 
-def _no_markup(text: str) -> str:
-    """Text that Markdown doesn't take for anything else."""
+def _escape_markdown(text: str) -> str:
+    """Escape text for Markdown."""
     escaped = html.escape(printable(text), quote=False)
     return "".join(f"\\{c}" if c in "\\`*_|[]#" else c for c in escaped)

@@ -1,7 +1,11 @@
-"""Grading settings."""
+"""The settings of tests and submissions, as given in tests.toml or in a script's header.
+
+docs/grading.md explains each setting.
+"""
 
 from __future__ import annotations
 
+import math
 import re
 import tomllib
 import unicodedata
@@ -9,113 +13,121 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
+from formats.text import printable, unseen
+
 VISIBILITIES = ("visible", "hidden", "after_due_date", "after_published")
-"""As Gradescope names them."""
+"""The names are Gradescope's."""
 
 ORDERS = ("sorted", "free")
-
 CONFLICTS = ("last put", "any, but everywhere the same")
-
 CREDITS = ("answers", "script")
+CHECKS = ("outputs", "guarantees")
+
+MAX_SETTINGS_BYTES = 1 << 20
 
 
 class SettingError(ValueError):
-    """A setting that there isn't, or that can't be so; the text says what."""
+    """A setting is unknown or has an invalid value."""
 
 
 @dataclass(frozen=True)
-class Changeable:
-    """Settings with defaults, of which a teacher may give some."""
+class _Overridable:
+    """A frozen set of settings with defaults."""
 
     def changed(self, given: Mapping[str, Any]) -> Self:
-        """These settings, with others in the place of some. Raises SettingError."""
-        known = {one.name for one in fields(self)}
+        """Return a copy with the given settings replaced. Raises SettingError."""
+        known = {item.name for item in fields(self)}
         changes = {}
         for name, value in given.items():
             name = name.replace("-", "_")
             if name not in known:
                 raise SettingError(f"there is no setting {name!r}; there are {', '.join(sorted(known))}")
-            changes[name] = _checked(name, value, getattr(self, name))
+            changes[name] = _validate(name, value, getattr(self, name))
         return replace(self, **changes)
 
 
 @dataclass(frozen=True)
-class Settings(Changeable):
-    """How a test is run, and how it counts. docs/grading.md explains each to teachers."""
+class Settings(_Overridable):
+    """How a test is run and scored."""
 
     points: float = 1.0
     timeout: float = 10.0
-    """Seconds."""
+    """In seconds."""
     runs: int = 1
-    """How often it is run; the score is the mean of all runs."""
+    """The score is the mean over all runs."""
     visibility: str = "visible"
     tags: tuple[str, ...] = ()
     credit: str = "answers"
-    """"answers": each right one counts; "script": all or nothing."""
+    """With "answers", each correct line counts; "script" is all or nothing."""
     order: str = "sorted"
-    """Of the lines of a printStore: "sorted" by key, or "free"."""
+    """The required order of printStore's lines: "sorted" by key, or "free"."""
     conflicts: str = "last put"
-    """Which of several concurrent puts stands."""
+    """Which of several concurrent puts must win."""
     pattern: str = ""
-    """A regular expression with the groups `key` and `value`; lines that it doesn't match are not looked at.
-
-    Where there is no key, answers stand without it.
-    """
+    """A regular expression with a group `value` and usually a group `key`. Lines that don't match are ignored."""
     per_line: float = 0.0
-    """Feed one line at a time, with pauses of so many seconds; 0: all at once."""
+    """If not 0, send one line at a time, with pauses of this many seconds."""
     comments: bool = False
-    """Whether programs are given comments and empty lines, too."""
+    """Whether programs also receive comments and empty lines."""
     errors: bool = False
-    """Whether the script has errors in it on purpose."""
+    """Whether the script contains intentional errors."""
+    check: str = "outputs"
+    """With "outputs", a program must print what Daadkvs may print; "guarantees" accepts any correct design."""
+    durable: bool = False
+    """Whether the guarantees include that a killed server keeps its data."""
+    client_cache: bool = True
+    """Whether the guarantees let a client keep values, to answer with them or to pass them to another server."""
 
     @property
     def keyless(self) -> bool:
-        """Whether answers stand without their keys."""
+        """Whether the pattern accepts answers without keys."""
         return bool(self.pattern) and "key" not in re.compile(self.pattern).groupindex
 
 
 @dataclass(frozen=True)
-class Rules(Changeable):
-    """What a teacher says of submissions. docs/grading.md explains each to teachers."""
+class Rules(_Overridable):
+    """How a submission is built and started."""
 
     master: str = ""
-    """The command that starts it in its folder; otherwise that is `./master`, or else `master.py`."""
+    """The command that starts it, run in its folder. The default is `./master`, or else `master.py`."""
     build: str = ""
     build_timeout: float = 120.0
-    """Seconds."""
+    """In seconds."""
     files: tuple[str, ...] = ()
-    """What has to be in it; each may be a pattern, such as `*.pdf`."""
+    """Required files, as glob patterns such as `*.pdf`."""
     pattern: str = ""
-    """Takes the place of the tests' own."""
+    """Overrides the pattern of every test."""
 
 
-_CHOICES = {"visibility": VISIBILITIES, "order": ORDERS, "conflicts": CONFLICTS, "credit": CREDITS}
+_CHOICES = {"visibility": VISIBILITIES, "order": ORDERS, "conflicts": CONFLICTS, "credit": CREDITS, "check": CHECKS}
 
 
-def _checked(name: str, value: Any, example: Any) -> Any:
-    """The value, as it is kept. Raises SettingError."""
+def _validate(name: str, value: Any, example: Any) -> Any:
+    """Validate a value and convert it to the type of *example*. Raises SettingError."""
     if name in _CHOICES and value not in _CHOICES[name]:
-        raise SettingError(f"{name} is one of {', '.join(map(repr, _CHOICES[name]))}, not {value!r}")
+        raise SettingError(f"{name} must be one of {', '.join(map(repr, _CHOICES[name]))}, not {value!r}")
     if type(example) is tuple:
-        if type(value) is not list or any(type(one) is not str for one in value):
-            raise SettingError(f"{name} is a list of strings, not {value!r}")
+        if type(value) is not list or any(type(item) is not str for item in value):
+            raise SettingError(f"{name} must be a list of strings, not {value!r}")
         return tuple(value)
     if type(example) is float and type(value) is int:
-        value = float(value)
+        value = float(value) if value.bit_length() < 1000 else math.inf
     if type(value) is not type(example):
         kinds = {float: "a number", int: "a whole number", bool: "true or false", str: "a string"}
-        raise SettingError(f"{name} is {kinds[type(example)]}, not {value!r}")
-    least = {"points": 0.0, "timeout": 0.001, "build_timeout": 0.001, "runs": 1, "per_line": 0.0}.get(name)
-    if least is not None and not least <= value < 1e6:
-        bound = "less than a million" if value >= 1e6 else f"at least {least:g}"
-        raise SettingError(f"{name} is {bound}, not {value!r}")
+        raise SettingError(f"{name} must be {kinds[type(example)]}, not {value!r}")
+    minimum = {"points": 0.0, "timeout": 0.001, "build_timeout": 0.001, "runs": 1, "per_line": 0.0}.get(name)
+    if minimum is not None and not minimum <= value < 1e6:
+        bound = "less than a million" if value >= 1e6 else f"at least {minimum:g}"
+        raise SettingError(f"{name} must be {bound}, not {value!r}")
     if name == "pattern" and value:
         try:
             groups = set(re.compile(value).groupindex)
-        except re.error as error:
-            raise SettingError(f"the pattern {value!r} is no regular expression: {error}") from None
+        except (re.error, OverflowError, RecursionError) as error:
+            raise SettingError(
+                f"the pattern {printable(repr(value), 200)} is not a regular expression: {error}"
+            ) from None
         if "value" not in groups:
-            raise SettingError(f"the pattern {value!r} lacks the group (?P<value>…)")
+            raise SettingError(f"the pattern {printable(repr(value), 200)} lacks the group (?P<value>…)")
     return value
 
 
@@ -124,36 +136,37 @@ _HEADER = re.compile(r"#:(.*)")
 
 @dataclass(frozen=True)
 class SettingsFile:
-    """What tests.toml says."""
+    """The contents of tests.toml."""
 
     defaults: Settings = field(default_factory=Settings)
     tests: dict[str, dict[str, Any]] = field(default_factory=dict)
     rules: Rules = field(default_factory=Rules)
     submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def of_test(self, name: str, lines: list[bytes]) -> Settings:
-        """The settings of the script with these lines. Raises SettingError.
+    def for_test(self, name: str, lines: list[bytes]) -> Settings:
+        """Return the settings of one script. Raises SettingError.
 
-        What stands in [tests.NAME] counts more than the script's own header, and that more than [defaults].
+        [tests.NAME] overrides the script's header, which overrides [defaults].
         """
-        return self.defaults.changed(_header(lines)).changed(self.tests.get(name, {}))
+        return self.defaults.changed(_parse_header(lines)).changed(self.tests.get(name, {}))
 
 
-_OF_SUBMISSIONS = {one.name for one in fields(Rules)} - {one.name for one in fields(Settings)}
-"""Which of the [defaults] are about submissions."""
+_SUBMISSION_SETTINGS = {item.name for item in fields(Rules)} - {item.name for item in fields(Settings)}
+"""The settings in [defaults] that apply to submissions rather than tests."""
 
 
-def read_tables(tables: dict[str, Any]) -> SettingsFile:
-    """What the tables of the file say. All is checked now, so that a mistake is told once. Raises SettingError."""
+def parse_settings(text: str) -> SettingsFile:
+    """Parse tests.toml. Every table is validated here, so an error is reported only once. Raises SettingError."""
+    tables = _parse_toml(text)
     unknown = tables.keys() - {"defaults", "tests", "submissions"}
     if unknown:
         known = "[defaults], [tests.NAME] and [submissions.NAME]"
-        raise SettingError(f"there are tables {known}, but no {sorted(unknown)[0]!r}")
+        raise SettingError(f"unknown table {min(unknown)!r}; the tables are {known}")
     named: dict[str, dict[str, Any]] = {}
     for kind, settings in (("tests", Settings()), ("submissions", Rules())):
         table = tables.get(kind, {})
-        if not isinstance(table, dict) or not all(isinstance(one, dict) for one in table.values()):
-            raise SettingError(f"settings stand in tables [{kind}.NAME]")
+        if not isinstance(table, dict) or not all(isinstance(item, dict) for item in table.values()):
+            raise SettingError(f"settings belong in tables [{kind}.NAME]")
         for name, given in table.items():
             try:
                 settings.changed(given)
@@ -162,19 +175,37 @@ def read_tables(tables: dict[str, Any]) -> SettingsFile:
         named[kind] = {composed(name): given for name, given in table.items()}
     defaults = tables.get("defaults", {})
     if not isinstance(defaults, dict):
-        raise SettingError("[defaults] is a table")
-    rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _OF_SUBMISSIONS}
+        raise SettingError("[defaults] must be a table")
+    rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _SUBMISSION_SETTINGS}
     others = {name: value for name, value in defaults.items() if name not in rules}
     return SettingsFile(Settings().changed(others), named["tests"], Rules().changed(rules), named["submissions"])
 
 
-def composed(written: str) -> str:
-    """A name with each letter as one character: on a Mac, files may have the accent behind the letter."""
-    return unicodedata.normalize("NFC", written)
+_DEEP_KEY = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){20}""")
+"""A dotted key with very many parts, for which tomllib needs quadratic memory."""
 
 
-def _header(lines: list[bytes]) -> dict[str, Any]:
-    """The settings in the first lines of a script."""
+def _parse_toml(text: str) -> dict[str, Any]:
+    if len(text) > MAX_SETTINGS_BYTES:
+        raise SettingError(f"the settings are larger than the limit of {MAX_SETTINGS_BYTES >> 20} MiB")
+    try:
+        if not _DEEP_KEY.search(text):
+            return tomllib.loads(text)
+    except RecursionError:
+        pass
+    except ValueError as error:
+        hidden = unseen(text.encode())
+        raise SettingError(f"{error}; it contains {hidden}, which is invisible" if hidden else str(error)) from None
+    raise SettingError("the settings are nested too deeply")
+
+
+def composed(name: str) -> str:
+    """Normalize a name to NFC, because macOS may store an accent as a separate character."""
+    return unicodedata.normalize("NFC", name)
+
+
+def _parse_header(lines: list[bytes]) -> dict[str, Any]:
+    """Parse the `#:` lines at the top of a script. Raises SettingError."""
     found = []
     for line in lines:
         text = line.decode("utf-8", "replace")
@@ -184,32 +215,33 @@ def _header(lines: list[bytes]) -> dict[str, Any]:
         elif text.strip() and not text.startswith("#"):
             break
     try:
-        return tomllib.loads("\n".join(found))
-    except tomllib.TOMLDecodeError as error:
+        return _parse_toml("\n".join(found))
+    except SettingError as error:
         raise SettingError(f"its header is not TOML: {error}") from None
 
 
-def start_file(names: Iterable[str]) -> str:
-    """A tests.toml to begin with, for the tests of these names."""
-    tests = "\n".join(f"[tests.{_quoted(name)}]\npoints = 1\n" for name in names)
+def template(names: Iterable[str]) -> str:
+    """Return a tests.toml template for the given tests."""
+    tests = "\n".join(f"[tests.{_toml_key(name)}]\npoints = 1\n" for name in names)
     return f"""\
 # The settings of the tests in this folder; docs/grading.md explains them.
 
 [defaults]
 timeout = 10            # seconds
-runs = 1                # how often each test is run
-credit = "answers"      # each right answer counts; or "script": all or nothing
+runs = 1                # how many times each test is run
+check = "outputs"       # compare with what Daadkvs may print; or "guarantees": accept any correct design
+credit = "answers"      # each correct answer counts; or "script": all or nothing
 visibility = "visible"  # or "hidden", "after_due_date", "after_published"
-order = "sorted"        # of what printStore prints; or "free"
-conflicts = "last put"  # stands after concurrent puts; or "any, but everywhere the same"
-# build = "make"        # what builds a submission, once
-# master = "./master"   # what starts it
+order = "sorted"        # of printStore's lines; or "free"
+conflicts = "last put"  # wins among concurrent puts; or "any, but everywhere the same"
+# build = "make"        # builds a submission, once
+# master = "./master"   # starts it
 
 {tests}"""
 
 
-def _quoted(name: str) -> str:
-    """A name as a key of TOML."""
+def _toml_key(name: str) -> str:
+    """Format a name as a TOML key."""
     if re.fullmatch(r"[A-Za-z0-9_-]+", name):
         return name
     return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -1,77 +1,88 @@
-"""A folder of scripts, each of which is a test, and what is said about them beside it.
+"""Reading a test suite: a folder of scripts, with optional expected outputs and settings.
 
-May live here: which files are tests, reading them, and why one is left out. May not: what is right
-(tools/grading/expected.py), and which settings there are, and which of them count (tools/grading/case.py).
-
-    tests/
-        sessions.txt      a script; its first lines may be settings: `#: points = 2`, as in TOML
-        sessions.out      what it must print; without it, all that Daadkvs may print is right
-                          (sessions.ans, sessions.txt.out, sessions_expected.txt and the like are taken for it, too)
-        tests.toml        settings of all tests in [defaults], and of one in [tests.sessions];
-                          of all submissions in [defaults], too, and of one in [submissions.ann]
+tests/
+    sessions.txt      a script; its first lines may be TOML settings, such as `#: points = 2`
+    sessions.out      its expected output, if any (or sessions.ans, sessions.txt.out, sessions_expected.txt, ...)
+    tests.toml        settings for everything in [defaults], for one test in [tests.sessions],
+                      and for one submission in [submissions.ann]
 """
 
 from __future__ import annotations
 
+import errno
 import re
-import tomllib
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from checking.outcomes.plan import make_plan
 from control.grammar import CommandError, parse
-from formats.text import NotTextError, clean, unseen
-from tools.grading.case import Case, Question
-from tools.grading.expected import ExpectationError, allowed, allowed_by_output
-from tools.grading.settings import Rules, SettingError, SettingsFile, composed, read_tables, start_file
+from formats.text import NotTextError, TooLargeError, clean, read_file
+from tools.grading.allowed import Allowed
+from tools.grading.case import Case, CaseCommand, Question
+from tools.grading.expected import ExpectationError, allowed_by_output, allowed_by_plan
+from tools.grading.settings import (
+    MAX_SETTINGS_BYTES,
+    Rules,
+    SettingError,
+    Settings,
+    SettingsFile,
+    composed,
+    parse_settings,
+    template,
+)
+
+ASSIGNMENT = Path(__file__).resolve().parent / "assignment"
+"""The built-in assignment: handout.md, the suite in tests/, and its optional part in durability/."""
+
+MAX_LINES = 250_000
+MAX_GUARANTEE_LINES = 50_000
+"""The guarantee checker's memory grows with the square of the number of puts."""
 
 FILE = "tests.toml"
 SUFFIXES = (".txt", ".in", ".kvs", ".script", "")
-"""How names of scripts end."""
+"""The file extensions of scripts."""
 
 _OUTPUT = re.compile(r"(.+)[._-](out|output|ans|answers?|expected)(\.[a-z]+)?", re.IGNORECASE)
-"""The name of an expected output; it begins with that of its script, with or without the ending."""
+"""The name of an expected output. It starts with its script's name, with or without the extension."""
 
 _OUTPUT_FOLDERS = ("out", "output", "outputs", "ans", "answers", "expected")
 _INPUT_FOLDERS = ("in", "input", "inputs")
 
 
 class SuiteError(Exception):
-    """The folder can't be used at all; the text says why."""
+    """A folder or a test can't be used. The message names the file and the cause."""
 
 
 class Suite(NamedTuple):
-    """The tests of a folder, in the order of their names."""
+    """The tests of a folder, sorted by name."""
 
     cases: tuple[Case, ...]
     problems: tuple[str, ...]
-    """What is left out, and why, a line each."""
+    """One line for each file that was skipped, with the reason."""
     rules: Rules = Rules()
-    """For all submissions."""
+    """The defaults for all submissions."""
     exceptions: Mapping[str, Mapping[str, Any]] = {}
-    """By submission, what is different."""
+    """Overrides of the rules, by submission name."""
 
     def rules_of(self, submission: str, master: str | None = None) -> Rules:
-        """The rules for a submission. *master*: the command for all that have none of their own."""
+        """Return the rules for a submission. *master* is its command, unless it has one of its own."""
         rules = self.rules.changed({"master": master}) if master else self.rules
         return rules.changed(self.exceptions.get(composed(submission), {}))
 
 
-class _BadTestError(Exception):
-    """This test is left out; the text says why."""
-
-
 class _Files(NamedTuple):
-    """What there is in a folder."""
+    """The scripts and expected outputs in a folder."""
 
     outputs: dict[Path, list[Path]]
-    """For each script, what is named as its expected output."""
+    """For each script, the files named like its expected output."""
     problems: list[str]
-    """What looks like expected outputs, but can't be used."""
+    """Messages about expected outputs that can't be used."""
 
 
-def _files(folder: Path) -> _Files:
-    """Tell scripts from expected outputs. Raises SuiteError."""
+def _find_files(folder: Path) -> _Files:
+    """Separate scripts from expected outputs. Raises SuiteError."""
     files = [path for path in _entries(folder) if path.is_file() and path.name.lower() != FILE]
     scripts = {
         name: path for path in files if path.suffix in SUFFIXES for name in (composed(path.stem), composed(path.name))
@@ -89,18 +100,18 @@ def _files(folder: Path) -> _Files:
             problems.append(f"{path}: there is no script for this expected output")
     inputs = [path for path in _entries(folder) if path.is_dir() and path.name.lower() in _INPUT_FOLDERS]
     if not outputs:
-        endings = ", ".join(filter(None, SUFFIXES))
-        meant = f"; is it {inputs[0]} that you mean?" if inputs else ""
-        raise SuiteError(f"{folder}: no scripts there; their names end in {endings} or nothing{meant}")
-    beside = _entries(folder.resolve().parent) if folder.resolve().name.lower() in _INPUT_FOLDERS else []
-    for path in _entries(folder) + beside:
+        extensions = ", ".join(filter(None, SUFFIXES))
+        hint = f"; did you mean {inputs[0]}?" if inputs else ""
+        raise SuiteError(f"{folder}: no scripts there; scripts end in {extensions} or have no extension{hint}")
+    siblings = _entries(folder.resolve().parent) if folder.resolve().name.lower() in _INPUT_FOLDERS else []
+    for path in _entries(folder) + siblings:
         if path.is_dir() and path.name.lower() in _OUTPUT_FOLDERS:
-            problems.append(f"{path}: not used; an expected output stands beside its script, as NAME.out")
+            problems.append(f"{path}: not used; put each expected output next to its script, as NAME.out")
     return _Files(outputs, problems)
 
 
 def _entries(folder: Path) -> list[Path]:
-    """What is in a folder, but for hidden files. Raises SuiteError."""
+    """List a folder without its hidden files. Raises SuiteError."""
     try:
         return sorted(path for path in folder.iterdir() if not path.name.startswith("."))
     except OSError as error:
@@ -108,9 +119,9 @@ def _entries(folder: Path) -> list[Path]:
 
 
 def _has_commands(path: Path) -> bool:
-    """Whether any line of a file is a command; one that can't be read is named with the scripts."""
+    """Check whether a file contains a command. An unreadable file counts as a script, so its error is reported."""
     try:
-        lines = clean(path.read_bytes()).splitlines()
+        lines = _read_lines(path)
     except (OSError, NotTextError):
         return True
     for line in lines:
@@ -123,12 +134,12 @@ def _has_commands(path: Path) -> bool:
 
 
 def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any] | None = None) -> Suite:
-    """The tests of a folder. *only*: their names, if not all; *overrides*: settings that count most.
+    """Read a folder's tests, or *only* the named ones. *overrides* take precedence over all other settings.
 
-    Raises SuiteError where none can be had.
+    Raises SuiteError if there is no usable test.
     """
-    files, problems = _files(folder)
-    given = _settings_file(folder)
+    files, problems = _find_files(folder)
+    given = read_settings(folder)
     only = [composed(name) for name in only]
     cases: dict[str, Case] = {}
     unknown = sorted({*given.tests, *only} - {composed(path.stem) for path in files})
@@ -139,99 +150,115 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
             continue
         try:
             if name in cases:
-                raise _BadTestError("another script has the same name")
-            cases[name] = _read_case(path, outputs, given, overrides or {})
-        except OSError as error:
-            problems.append(f"{path}: {error.strerror}")
-        except (_BadTestError, SettingError, ExpectationError, NotTextError) as error:
-            problems.append(f"{path}: {error}")
+                raise SuiteError(f"{path}: another script has the same name")
+            cases[name] = read_case(path, outputs, given, overrides or {})
+        except SuiteError as error:
+            problems.append(str(error))
     if not cases:
         raise SuiteError("\n".join(problems) or f"{folder}: no test is left")
     return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions)
 
 
-def _settings_file(folder: Path) -> SettingsFile:
-    found = [path for path in _entries(folder) if path.name.lower() == FILE]
-    if not found:
+def read_settings(folder: Path) -> SettingsFile:
+    """Read a folder's tests.toml, or return the defaults if it has none. Raises SuiteError."""
+    paths = [path for path in _entries(folder) if path.name.lower() == FILE]
+    if not paths:
         return SettingsFile()
-    if len(found) > 1:
-        raise SuiteError(f"{folder}: there are {' and '.join(path.name for path in found)}, but only one can count")
-    path = found[0]
+    if len(paths) > 1:
+        raise SuiteError(f"{folder}: found {' and '.join(path.name for path in paths)}; keep only one")
+    (path,) = paths
     try:
-        text = clean(path.read_bytes()).decode()
+        return parse_settings(clean(read_file(path, MAX_SETTINGS_BYTES)).decode())
     except UnicodeDecodeError as error:
         raise SuiteError(f"{path}: it is not UTF-8") from error
-    except NotTextError as error:
+    except (NotTextError, SettingError) as error:
         raise SuiteError(f"{path}: {error}") from error
     except OSError as error:
         raise SuiteError(f"{path}: {error.strerror}") from error
+
+
+def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, overrides: Mapping[str, Any]) -> Case:
+    """Read one script and its expected output, if it has one. Raises SuiteError."""
+    name = composed(path.stem)
     try:
-        return read_tables(tomllib.loads(text))
-    except tomllib.TOMLDecodeError as error:
-        hidden = next(filter(None, map(unseen, text.encode().split(b"\n"))), "")
-        why = f"; it contains {hidden}, which nobody sees" if hidden else ""
-        raise SuiteError(f"{path}: {error}{why}") from error
-    except SettingError as error:
+        if len(outputs) > 1:
+            raise ExpectationError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
+        lines = _read_lines(path)
+        settings = given.for_test(name, lines).changed(overrides)
+        if not outputs:
+            return make_case(name, lines, settings)
+        if settings.check == "guarantees":  # the expected output takes precedence
+            settings = replace(settings, check="outputs", credit="script", order="free")
+        case = make_case(name, lines, settings)
+        output = b"\n".join(_read_lines(outputs[0]))
+        try:
+            return replace(case, allowed=allowed_by_output(case, output), expected_output=output)
+        except ExpectationError as error:
+            raise ExpectationError(f"{outputs[0].name} doesn't match the script: {error}") from None
+    except OSError as error:
+        raise SuiteError(f"{error.filename or path}: {error.strerror}") from error
+    except (SettingError, ExpectationError, NotTextError) as error:
         raise SuiteError(f"{path}: {error}") from error
 
 
-def _read_case(path: Path, outputs: list[Path], given: SettingsFile, overrides: dict[str, Any]) -> Case:
-    if len(outputs) > 1:
-        raise _BadTestError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
-    lines = clean(path.read_bytes()).split(b"\n")[:-1]
-    settings = given.of_test(composed(path.stem), lines).changed(overrides)
-    numbers, questions, keys, errors = _commands(lines, settings.comments)
-    right, refused = allowed(lines, settings.conflicts)
-    errors += [(line, "it can't be carried out") for line in refused if line not in dict(errors)]
+def _read_lines(path: Path) -> list[bytes]:
+    text = clean(read_file(path))
+    if text.count(b"\n") > MAX_LINES:
+        raise TooLargeError(errno.EFBIG, f"the file is longer than the limit of {MAX_LINES:,} lines", str(path))
+    return text.split(b"\n")[:-1]
+
+
+def make_case(name: str, lines: Sequence[bytes], settings: Settings) -> Case:
+    """Build a case from the lines of a script. Raises ExpectationError if the script can't be used as a test."""
+    if settings.check == "guarantees" and len(lines) > MAX_GUARANTEE_LINES:
+        raise ExpectationError(f"the guarantees can be checked for at most {MAX_GUARANTEE_LINES:,} lines")
+    parsed, errors = _parse_script(lines)
+    plan = make_plan(b"".join(line + b"\n" for line in lines))
+    errors = dict.fromkeys(plan.errors, "it can't be executed") | errors
     if errors and not settings.errors:
-        line, why = min(errors)
-        raise _BadTestError(f"line {line} is an error ({why}); a test that wants it says `errors = true`")
-    questions = [question for question in questions if question.line not in dict(errors)]
-    keys |= {question.key for question in questions if question.key is not None}
-    if outputs:
-        try:
-            output = clean(outputs[0].read_bytes())
-            right = allowed_by_output(output, lines, questions, frozenset(keys), right, settings.keyless)
-        except ExpectationError as error:
-            raise _BadTestError(f"{outputs[0].name} doesn't fit it: {error}") from None
+        line = min(errors)
+        raise ExpectationError(f"line {line} is an error ({errors[line]}); set `errors = true` if that is intended")
+    commands = {number: command for number, command in parsed.items() if number not in errors}
+    numbers = tuple(range(1, len(lines) + 1) if settings.comments else sorted({*commands, *errors}))
+    questions = tuple(
+        Question(number, index, lines[number - 1].strip(b" \t"), commands[number].key or None)
+        for index, number in enumerate(numbers)
+        if number in commands and commands[number].name in ("get", "printStore")
+    )
+    keys = {command.key for command in parsed.values() if command.name == "put"}
+    keys |= {question.key for question in questions if question.key}
+    if settings.check == "guarantees":
+        allowed = Allowed.only({} for _ in questions)
+    else:
+        allowed = allowed_by_plan(plan, any_order=settings.conflicts != "last put")
     script = tuple(lines[number - 1] for number in numbers)
-    return Case(composed(path.stem), script, tuple(numbers), tuple(questions), frozenset(keys), right, settings)
+    return Case(name, script, numbers, commands, questions, frozenset(keys), allowed, settings)
 
 
-def _commands(
-    lines: list[bytes], comments: bool
-) -> tuple[list[int], list[Question], set[bytes], list[tuple[int, str]]]:
-    """The lines that programs are fed with, what they are asked, the keys that are put, and what is an error."""
-    numbers: list[int] = []
-    questions = []
-    keys = set()
-    errors = []
+def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, CaseCommand], dict[int, str]]:
+    """Return the commands and the syntax errors of a script, by line number."""
+    commands, errors = {}, {}
     for number, line in enumerate(lines, 1):
         try:
             command = parse(line)
         except CommandError as error:
-            command = None
-            errors.append((number, str(error)))
+            errors[number] = str(error)
+            continue
+        if command is None:
+            continue
+        if command.name == "shapeConnection":
+            errors[number] = "shapeConnection: not one of the nine commands that every program knows"
         else:
-            if command is None and not comments:
-                continue
-            if command is not None and command.name == "shapeConnection":
-                errors.append((number, "shapeConnection: not one of the nine commands that every program knows"))
-        numbers.append(number)
-        if command is not None and command.name in ("get", "printStore"):
-            key = command.key if command.name == "get" else None
-            questions.append(Question(number, len(numbers) - 1, line.strip(b" \t"), key))
-        elif command is not None and command.name == "put":
-            keys.add(command.key)
-    return numbers, questions, keys, errors
+            commands[number] = CaseCommand(command.name, command.ids, command.key, command.value)
+    return commands, errors
 
 
 def write_start_file(folder: Path) -> Path:
-    """Write a tests.toml to begin with, unless there is one; returns its path. Raises SuiteError."""
-    path, start = folder / FILE, start_file(composed(script.stem) for script in _files(folder).outputs)
+    """Write a tests.toml template and return its path. Raises SuiteError, also if the file exists."""
+    path, text = folder / FILE, template(composed(script.stem) for script in _find_files(folder).outputs)
     try:
         with path.open("x", encoding="utf-8") as file:
-            file.write(start)
+            file.write(text)
     except OSError as error:
         raise SuiteError(f"{path}: {error.strerror}") from error
     return path

@@ -1,4 +1,4 @@
-"""What a student is told about a wrong answer explains this answer."""
+"""Explanations of wrong answers."""
 
 from __future__ import annotations
 
@@ -15,58 +15,57 @@ SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 
 STORES = SERVERS + "put 5 b big\nput 5 a red\nstabilize\nbreakConnection 0 1\nput 5 a blue\nprintStore 1\nget 6 a\n"
 
-PUT_APART = (
-    "Client 5 had put a = red in line 6; it came to server 1 from server 0 with stabilize in line 7.",
-    "Client 5 had put a = blue in line 9, but nothing had brought that to server 1, from which those who had it were "
-    "cut off.",
+PARTITIONED = (
+    "Client 5 wrote a = red in line 6; it reached server 1 from server 0 during stabilize in line 7.",
+    "Client 5 wrote a = blue in line 9, but that write had not reached server 1, which was cut off from the servers "
+    "that had it.",
 )
-"""Why the store of server 1 has another colour than that of server 0."""
+"""Why server 1 has a different colour than server 0."""
 
 CONFLICT = '#: conflicts = "any, but everywhere the same"\n' + SERVERS
 CONFLICT += "breakConnection 0 1\nput 5 k a\nput 6 k c\ncreateConnection 0 1\nstabilize\nget 5 k\nget 6 k\nget 5 k\n"
 
 
 def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[tuple[str, ...]]:
-    """The reasons for each difference."""
+    """Return the explanation of each difference."""
     (folder / "script.txt").write_text(script)
     (case,) = read_suite(folder).cases
     return [difference.why for difference in mark(explain(case), RunResult(output.encode(), b"", ending)).differences]
 
 
-def test_a_value_is_explained_by_who_has_put_it(tmp_path: Path) -> None:
-    """And not by what the session could have read."""
+def test_value_names_its_writer(tmp_path: Path) -> None:
     (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:blue\n")
-    assert reasons == ("Server 1 had red, put by client 5 in line 6.",)
+    assert reasons == ("Server 1 had red, written by client 5 in line 6.",)
 
 
-def test_a_store_is_explained_as_far_as_it_differs(tmp_path: Path) -> None:
-    assert why(tmp_path, STORES, "a:blue\nb:big\na:red\n") == [PUT_APART]
+def test_only_differing_keys_are_explained(tmp_path: Path) -> None:
+    assert why(tmp_path, STORES, "a:blue\nb:big\na:red\n") == [PARTITIONED]
     assert why(tmp_path, STORES, "b:big\na:red\na:red\n") == [
-        ("These lines are right, but a store has to be printed in the order of its keys.",)
+        ("These lines are correct, but a store must be sorted by key.",)
     ]
 
 
-def test_err_dep_is_explained_where_it_is_wrong(tmp_path: Path) -> None:
+def test_wrong_err_dep(tmp_path: Path) -> None:
     (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:ERR_DEP\n")
-    assert reasons[0] == "ERR_DEP is right only if the client has put or read a newer value than its servers have."
+    assert reasons[0] == "ERR_DEP requires that the client has written or read a newer value than its servers have."
 
 
-def test_where_any_value_may_stand_none_is_explained_by_the_last_put(tmp_path: Path) -> None:
+def test_free_conflicts_do_not_cite_the_last_put(tmp_path: Path) -> None:
     reasons = why(tmp_path, CONFLICT, "k:a\nk:c\nk:a\n")
-    assert reasons == [("This could be right about k, but not together with other answers about it.",)]
+    assert reasons == [("This value of k is possible, but it contradicts other answers for that key.",)]
 
 
-def test_a_crash_blames_nothing_that_came_before_it(tmp_path: Path) -> None:
+def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
     script = SERVERS + "put 5 a red\nget 5 a\nprintStore 1\nkillServer 0\nget 6 a\n"
     script = script.replace("put 5 a red", "breakConnection 0 1\nput 5 a red")
     assert why(tmp_path, script, "a:red\n", "time") == [
-        ("Silence is right here, but nothing that was printed later shows that the program got so far.",),
+        ("The store is empty here, but no later output shows that the program got this far.",),
         (),
     ]
 
 
 @pytest.mark.parametrize(
-    ("came", "difference"),
+    ("got", "difference"),
     [
         ("a: red", "U+0020 (space) instead of U+0072 (latin small letter r)"),
         ("a:r\u0435d", "U+0435 (cyrillic small letter ie) instead of U+0065 (latin small letter e)"),
@@ -74,5 +73,5 @@ def test_a_crash_blames_nothing_that_came_before_it(tmp_path: Path) -> None:
         ("a:\x1bred", "U+001B (a control character) instead of U+0072 (latin small letter r)"),
     ],
 )
-def test_differences_that_nobody_sees_are_named(tmp_path: Path, came: str, difference: str) -> None:
-    assert why(tmp_path, STORES, f"a:red\nb:big\n{came}\n") == [(f"The first difference is {difference}.",)]
+def test_invisible_differences_are_named(tmp_path: Path, got: str, difference: str) -> None:
+    assert why(tmp_path, STORES, f"a:red\nb:big\n{got}\n") == [(f"The first difference is {difference}.",)]

@@ -1,4 +1,4 @@
-"""The programs in tests/submissions/ get the marks that a careful teacher has written down for them."""
+"""The programs in tests/submissions/mistakes.py get the marks listed in marks.toml."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ FOLDER = ROOT / "tests" / "submissions"
 SCRIPTS = sorted(path.stem for path in (FOLDER / "scripts").glob("*.txt"))
 MARKS = tomllib.loads((FOLDER / "marks.toml").read_text())
 HANGING = [name for name in MARKS if name.startswith("Hangs")]
-ENDING = [name for name in MARKS if name not in HANGING]
+TERMINATING = [name for name in MARKS if name not in HANGING]
 
 pytestmark = pytest.mark.skipif(not isolation.are_allowed(), reason="the kernel forbids namespaces")
 
 
-def written_down(name: str) -> dict[str, tuple[float, bool]]:
-    """For each script the share of its points, and whether the test is passed."""
+def expected_marks(name: str) -> dict[str, tuple[float, bool]]:
+    """Return, for each script, the expected share of its points and whether it passes."""
     marks = {}
     for script in SCRIPTS:
         mark = MARKS[name].get(script, MARKS[name].get("others", "passed")).partition(":")[0]
@@ -37,7 +37,7 @@ def written_down(name: str) -> dict[str, tuple[float, bool]]:
 
 
 def grade(*options: str) -> list[dict[str, Any]]:
-    """The submissions, as the grader tells of them."""
+    """Run the grader and return the submissions from its JSON."""
     done = subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "grade.py"), str(FOLDER / "scripts"), "--json", "-", *options],
         capture_output=True,
@@ -51,7 +51,7 @@ def grade(*options: str) -> list[dict[str, Any]]:
 
 
 def graded(names: list[str], folder: Path, *options: str) -> dict[str, dict[str, tuple[float, bool]]]:
-    """The same, as the grader says."""
+    """Grade these programs, and return their marks in the form of `expected_marks`."""
     for name in names:
         submission = folder / name
         shutil.copytree(ROOT / "tests" / "support" / "peers", submission)
@@ -62,27 +62,27 @@ def graded(names: list[str], folder: Path, *options: str) -> dict[str, dict[str,
 
 
 def assert_marks(names: list[str], folder: Path, *options: str) -> None:
-    assert graded(names, folder, *options) == {name: written_down(name) for name in names}
+    assert graded(names, folder, *options) == {name: expected_marks(name) for name in names}
 
 
 @pytest.mark.long
-def test_some_marks(tmp_path: Path) -> None:
-    assert_marks(ENDING[::5], tmp_path)
+def test_sample_of_marks(tmp_path: Path) -> None:
+    assert_marks(TERMINATING[::5], tmp_path)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("jobs", [1, 2, 7])
-def test_all_marks_in_any_order_and_any_number_at_a_time(tmp_path: Path, jobs: int) -> None:
-    assert_marks(Random(jobs).sample(ENDING, len(ENDING)), tmp_path, "--jobs", str(jobs))
+def test_marks_are_independent_of_order_and_jobs(tmp_path: Path, jobs: int) -> None:
+    assert_marks(Random(jobs).sample(TERMINATING, len(TERMINATING)), tmp_path, "--jobs", str(jobs))
 
 
 @pytest.mark.long
-def test_programs_that_hang(tmp_path: Path) -> None:
+def test_hanging_programs(tmp_path: Path) -> None:
     assert_marks(HANGING, tmp_path, "--jobs", "16", "--timeout", "5")
 
 
-def test_our_own_master_passes_while_it_gossips(tmp_path: Path) -> None:
-    """Also where it is free which of several concurrent puts stands."""
+@pytest.mark.long
+def test_daadkvs_passes_with_fast_gossip(tmp_path: Path) -> None:
     command = f"{ROOT / 'master.py'} --gossip-interval 0.001 --no-pipeline"
     done = grade("--master", command, "--per-line", "0.01")
     assert [test["passed"] for test in done[0]["tests"]] == [True] * len(SCRIPTS)

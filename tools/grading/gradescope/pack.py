@@ -60,7 +60,7 @@ def pack(
     requirements file with the packages that submissions may import.
     """
     prepared: dict[str, Any] = {
-        "cases": [case.plain() for case in cases],
+        "cases": [case.to_dict() for case in cases],
         "rules": asdict(rules),
         "exceptions": exceptions,
         "limits": limits._asdict(),

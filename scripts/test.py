@@ -1,0 +1,265 @@
+#!/usr/bin/env python3
+"""Find bugs in an implementation of the nine commands, and show each in a short script.
+
+    scripts/test.py --master "java Master" --build "javac *.java"
+    scripts/test.py --master "java Master" failures/*.txt          replay saved scripts
+
+docs/testing.md describes the search and the guarantees that are checked.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.realpath(__file__))))  # the checkout
+
+from console import environment
+
+environment.enter(__name__)
+
+import argparse
+import random
+import shlex
+import signal
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from tqdm import tqdm
+
+from formats.text import printable
+from rpc.process_table import HAS_PROC
+from scripts.shared import at_least, between, parser_of, run_main
+from scripts.short_scripts import short_scripts
+from tools.grading.bug_search.report import describe, save
+from tools.grading.bug_search.runner import TrialRunner
+from tools.grading.bug_search.search import BugSearch, CannotRunError
+from tools.grading.case import Case
+from tools.grading.guarantees import Kind
+from tools.grading.patterns import as_setting
+from tools.grading.sandbox import Limits
+from tools.grading.settings import Rules, SettingError, Settings
+from tools.grading.submissions import Submission, SubmissionError, choose_python, prepare
+from tools.grading.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
+from tools.grading.workers import Workers
+
+_STRICT = {"check": "outputs", "order": "sorted", "conflicts": "last put", "durable": True, "client_cache": False}
+
+
+class _Setup(NamedTuple):
+    cases: list[Case]
+    """The suite, or the scripts to replay."""
+    settings: Settings
+    rules: Rules
+
+
+def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
+    """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 if the program can't be run."""
+    options = _parser(prog).parse_intermixed_args(argv)
+    if not HAS_PROC:
+        return _fail("testing a program requires Linux")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # unwind, so that the workers clean up
+    try:
+        setup = _read_setup(options)
+        with Workers(options.jobs) as workers:
+            runner = TrialRunner(_prepare(options, setup.rules, workers), workers, options.jobs)
+            search, interrupted = _search(options, setup, runner)
+    except (SuiteError, SettingError, SubmissionError) as error:
+        return _fail(str(error))
+    except CannotRunError as error:
+        return _fail(f"the program can't be run: {error}")
+    saved = _print_findings(options, search)
+    _print_summary(options, search, interrupted)
+    if workers.sharing:
+        print(workers.sharing)
+    if search.findings:
+        return 1 if saved else 2
+    return 130 if interrupted else 0
+
+
+def _parser(prog: str | None) -> argparse.ArgumentParser:
+    parser = parser_of(
+        prog,
+        "Find bugs in your implementation of the nine commands. This runs a test suite and then random scripts, in a "
+        "sandbox with a copy of the current folder, and shrinks each failure to a short script.",
+        "daadkvs test --master daadkvs --time 5",
+        more="Settings are also read from a tests.toml in the current folder, or in the --tests folder. The exit "
+        "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run. `daadkvs assignment "
+        "DIR` writes a handout that explains the guarantees.",
+    )
+    parser.add_argument(
+        "replay", type=Path, nargs="*", metavar="SCRIPT", help="replay these scripts instead of searching"
+    )
+
+    add = parser.add_argument_group("the program").add_argument
+    add("--master", metavar="COMMAND", help="the command that starts it (default: ./master, or else master.py)")
+    add("--build", metavar="COMMAND", help="a shell command that builds it first")
+    add("--python", metavar="PYTHON", help="the interpreter for master.py")
+    add("--pattern", metavar="REGEX", help="read answers with this expression, which has the groups key and value")
+    add(
+        "--per-line",
+        type=between(0.001),
+        nargs="?",
+        const=0.05,
+        metavar="SECONDS",
+        help="send one line at a time, with this pause (default: 0.05)",
+    )
+    add("--timeout", type=between(0.001), metavar="SECONDS", help="time limit for one script (default: 10)")
+
+    add = parser.add_argument_group("what is required").add_argument
+    add("--durable", action="store_const", const=True, help="a killed server must keep its data")
+    add(
+        "--no-client-cache",
+        dest="client_cache",
+        action="store_const",
+        const=False,
+        help="a client must not answer from its own cache",
+    )
+    add("--strict", action="store_true", help="require Daadkvs's own semantics, not only the guarantees")
+
+    add = parser.add_argument_group("the search").add_argument
+    add("--tests", type=Path, metavar="DIR", help="use this suite instead of the built-in one")
+    add(
+        "--time",
+        type=between(0),
+        default=60,
+        metavar="SECONDS",
+        help="how long to search; the suite always runs, and shrinking takes extra time (default: 60)",
+    )
+    add("--scripts", type=at_least(0), metavar="N", help="stop after N random scripts")
+    add(
+        "--shrink-time",
+        type=between(0),
+        default=30,
+        metavar="SECONDS",
+        help="time limit for shrinking one script, and for repeating it (default: 30)",
+    )
+    add(
+        "--seed",
+        type=at_least(0),
+        default=random.randrange(10**6),
+        metavar="N",
+        help="seed of the random scripts (default: a new one each time)",
+    )
+    add(
+        "--jobs",
+        type=at_least(1),
+        default=os.cpu_count() or 1,
+        metavar="N",
+        help="scripts to run in parallel (default: one per core)",
+    )
+    add(
+        "--output",
+        type=Path,
+        default=Path("failures"),
+        metavar="DIR",
+        help="where to save failing scripts and their pages (default: failures)",
+    )
+    return parser
+
+
+def _read_setup(options: argparse.Namespace) -> _Setup:
+    """Read the scripts, and combine tests.toml with the options. Raises SuiteError and SettingError."""
+    file = read_settings(options.tests or Path())
+    overrides = _given(options, "pattern", "per_line", "timeout", "durable", "client_cache")
+    overrides |= _STRICT if options.strict else {"check": "guarantees"}
+    settings = file.defaults.changed(overrides)
+
+    def read(path: Path) -> Case:
+        outputs = [output for output in [path.parent / f"{path.stem}.out"] if output.is_file()]
+        return read_case(path, outputs, file, overrides)
+
+    if options.replay:
+        cases = [replace(read(path), name=str(path)) for path in options.replay]
+    elif options.tests:
+        suite = read_suite(options.tests, overrides=overrides)
+        if suite.problems:
+            raise SuiteError("\n".join(suite.problems))
+        cases = [case.renumbered() for case in suite.cases]
+    else:
+        parts = ["tests", "durability"] if settings.durable else ["tests"]
+        cases = [read(path).renumbered() for part in parts for path in sorted((ASSIGNMENT / part).glob("*.txt"))]
+    return _Setup(cases, settings, file.rules.changed({"files": [], **_given(options, "master", "build")}))
+
+
+def _given(options: argparse.Namespace, *names: str) -> dict[str, Any]:
+    return {name: value for name in names if (value := getattr(options, name)) is not None}
+
+
+def _prepare(options: argparse.Namespace, rules: Rules, workers: Workers) -> Submission:
+    """Copy and build the current folder. Raises CannotRunError and SubmissionError."""
+    python = options.python and choose_python(options.python)
+    (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), python)
+    if program.problem:
+        raise CannotRunError(program.problem)
+    return program
+
+
+def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> tuple[BugSearch, bool]:
+    """Search or replay with a progress bar. Also return whether Ctrl-C ended it."""
+    layout = "{desc}" if options.replay or not options.time else "{percentage:3.0f}% |{bar:20}| {desc}"
+    with tqdm(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
+
+        def progress(seconds: float, activity: str) -> None:
+            bar.n = min(seconds, options.time)
+            bar.set_description_str(activity)
+
+        search = BugSearch(runner, setup.settings, options.shrink_time, progress)
+        try:
+            if options.replay:
+                search.replay(setup.cases)
+            elif search.smoke_test():
+                search.run_suite(setup.cases)
+                search.run_random(islice(short_scripts(options.seed), options.scripts), options.time)
+        except KeyboardInterrupt:
+            return search, True
+    return search, False
+
+
+def _print_findings(options: argparse.Namespace, search: BugSearch) -> bool:
+    """Print the findings and, unless this is a replay, save them. Return False if saving failed."""
+    can_save = True
+    for finding in search.findings.values():
+        location = f" in {printable(finding.trial.case.name, 500)}" if options.replay else ""
+        if can_save and not options.replay:
+            try:
+                location = f", saved as {save(finding, options.output)}"
+            except OSError as error:
+                _fail(f"{error.filename or options.output}: {error.strerror}")
+                can_save = False
+        print(*describe(finding, location), "", sep="\n")
+        if finding.violation.kind is Kind.FORMAT and (pattern := search.suggested_pattern):
+            print("Print only key:value lines on stdout, or accept this format, as the rest of this run did:")
+            print(f"  as an option:   --pattern {shlex.quote(pattern)}\n  in tests.toml:  {as_setting(pattern)}\n")
+    return can_save
+
+
+def _print_summary(options: argparse.Namespace, search: BugSearch, interrupted: bool) -> None:
+    if interrupted:
+        print("Interrupted.")
+    elif not search.tests_run:
+        print("Stopped early, because this problem would hide all others.")
+        return
+    if search.failed_tests:
+        print(f"Failed: {printable(', '.join(search.failed_tests), 2000)}")
+    scope = _count(search.tests_run, "script" if options.replay else "test")
+    if not options.replay:
+        scope += f" and {_count(search.random_scripts_run, 'random script')} (--seed {options.seed})"
+    print(f"Found {_count(len(search.findings), 'violation') if search.findings else 'no violation'} in {scope}.")
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def _fail(message: str) -> int:
+    for line in message.splitlines():
+        print(f"error: {printable(line, 1000)}", file=sys.stderr)
+    return 2
+
+
+if __name__ == "__main__":
+    run_main(main)

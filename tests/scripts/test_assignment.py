@@ -1,0 +1,91 @@
+"""`daadkvs assignment`: the suite catches typical bugs, and gives every correct design full marks."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import zipfile
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+from submissions import variants
+from support.cases import run_variant
+from support.grades import grade, hand_in, marks
+
+from scripts.assignment import main
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from tools.grading.case import Case
+from tools.grading.marking import mark
+from tools.grading.scoring import CaseResult
+from tools.grading.suite import read_suite
+
+
+def assignment(folder: Path, *options: str) -> Sequence[Case]:
+    assert main([str(folder), *options]) == 0
+    suite = read_suite(folder / "tests")
+    assert suite.problems == ()
+    return suite.cases
+
+
+def score(variant: type[variants.Plain], cases: Sequence[Case], seed: int = 0) -> float:
+    return sum(CaseResult(case, 1, (mark(case, run_variant(variant(seed), case)),), 0).score for case in cases)
+
+
+def test_every_bug_loses_points(tmp_path: Path) -> None:
+    cases = assignment(tmp_path)
+    assert [bug for bug in (*variants.BUGS, variants.IgnoresRepeatedValues) if score(bug, cases) == 100] == []
+    assert score(variants.SingleDict, cases) < 50
+
+
+def test_correct_designs_get_full_marks(tmp_path: Path) -> None:
+    cases = assignment(tmp_path)
+    for variant in (variants.Plain, *variants.FREEDOMS, type("AllFreedoms", variants.FREEDOMS, {})):
+        assert {score(variant, cases, seed) for seed in range(5)} == {100}, variant
+
+
+@pytest.mark.parametrize(
+    ("option", "variant", "points"),
+    [("--durable", variants.Volatile, 110), ("--no-client-cache", variants.ClientCache, 100)],
+)
+def test_optional_requirement(tmp_path: Path, option: str, variant: type[variants.Plain], points: int) -> None:
+    cases = assignment(tmp_path, option)
+    assert score(variant, cases) < score(variants.Plain, cases) == points
+    assert option in (tmp_path / "handout.md").read_text()
+
+
+def test_handout_example(tmp_path: Path) -> None:
+    assignment(tmp_path)
+    (example,) = re.findall(r"```text\n(.*?)```", (tmp_path / "handout.md").read_text(), re.DOTALL)
+    assert run(re.sub("  .*", "", example)).stdout.decode().split() == re.findall(r"\S+:\S+", example)
+
+
+def test_nothing_is_overwritten(tmp_path: Path) -> None:
+    (tmp_path / "handout.md").write_text("mine")
+    done = grade(tmp_path, script="assignment.py")
+    assert (done.returncode, done.stderr) == (2, f"error: {tmp_path}/handout.md already exists\n")
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
+
+
+@pytest.mark.long
+def test_daadkvs_gets_full_marks(tmp_path: Path) -> None:
+    assignment(tmp_path, "--durable", "--no-client-cache")
+    assert marks(tmp_path / "tests", "--master", ROOT / "master.py")["master.py"]["score"] == 110
+
+
+@pytest.mark.long
+def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
+    cases = assignment(tmp_path)
+    done = grade(tmp_path / "tests", "-o", tmp_path / "upload.zip", script="autograder.py")
+    assert (done.returncode, done.stderr) == (0, "")
+    with zipfile.ZipFile(tmp_path / "upload.zip") as archive:
+        archive.extractall(tmp_path / "source")
+    master = "from variants import *\nmain(NoTieBreak())\n"
+    hand_in(tmp_path / "submission", {"master.py": master, "variants.py": Path(variants.__file__).read_text()})
+    variables = {**os.environ, "AUTOGRADER_ROOT": str(tmp_path)}
+    subprocess.run(["sh", tmp_path / "source" / "run_autograder"], env=variables, check=True, timeout=LIMIT_SECONDS)
+    tests = json.loads((tmp_path / "results" / "results.json").read_text())["tests"]
+    assert sum(test["score"] for test in tests) == score(variants.NoTieBreak, cases)
+    assert any(test["output"].startswith("Eventual Consistency violated") for test in tests)

@@ -1,0 +1,323 @@
+"""A small in-memory store, with correct variants for each design freedom and buggy variants for typical bugs.
+
+As a program, `variants.py NAME` runs one variant on standard input.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from random import Random
+
+Version = tuple[float, int, str]
+"""A logical time, the accepting server, and the value."""
+
+MISSING: Version = (0, 0, "ERR_KEY")
+
+
+class Plain:
+    """Lamport clocks, per-key sessions, durable servers, and replication only in stabilize."""
+
+    def __init__(self, seed: int = 0) -> None:
+        self.rng = Random(seed)
+        self.running: list[int] = []
+        self.links: set[tuple[int, int]] = set()  # one pair for each direction
+        self.stores: defaultdict[int, dict[str, Version]] = defaultdict(dict)
+        self.connections: dict[int, list[int]] = {}
+        self.sessions: defaultdict[int, dict[str, Version]] = defaultdict(dict)
+
+    def run(self, lines: Iterable[str]) -> Iterator[str]:
+        for line in lines:
+            name, *words = line.split()
+            yield from getattr(self, name)(*(int(word) if word.isdigit() else word for word in words)) or ()
+            self.after_command()
+
+    def joinServer(self, server: int) -> None:
+        self.links |= {link for other in self.running for link in ((server, other), (other, server))}
+        self.running.append(server)
+
+    def killServer(self, server: int) -> None:
+        self.running.remove(server)
+        self.links = {link for link in self.links if server not in link}
+
+    def joinClient(self, client: int, server: int) -> None:
+        self.connections[client] = [server]
+
+    def createConnection(self, first: int, second: int) -> None:
+        if first not in self.connections:
+            self.links |= {(first, second), (second, first)}
+        elif second not in self.connections[first]:
+            self.connections[first].append(second)
+
+    def breakConnection(self, first: int, second: int) -> None:
+        self.links -= {(first, second), (second, first)}
+        if first in self.connections:
+            self.connections[first].remove(second)
+
+    def stabilize(self) -> None:
+        for _ in self.running:
+            self.exchange_round()
+
+    def printStore(self, server: int) -> list[str]:
+        return [f"{key}:{value}" for key, (_, _, value) in sorted(self.stores[server].items())]
+
+    def put(self, client: int, key: str, value: str) -> None:
+        server = self.servers(client)[0]
+        self.sessions[client][key] = version = (self.timestamp(client, server, key), server, value)
+        self.merge({key: version}, self.stores[server])
+
+    def get(self, client: int, key: str) -> list[str]:
+        for server in self.servers(client):
+            if self.satisfies(client, server, key):
+                version = self.stores[server].get(key, MISSING)
+                self.remember_read(client, key, version)
+                return [f"{key}:{version[2]}"]
+        return [f"{key}:{self.refusal(client, key)}"]
+
+    def after_command(self) -> None:
+        pass
+
+    def servers(self, client: int) -> list[int]:
+        return [server for server in self.connections[client] if server in self.running]
+
+    def timestamp(self, client: int, server: int, key: str) -> float:
+        return max(self.sessions[client].get(key, MISSING), self.stores[server].get(key, MISSING))[0] + 1
+
+    def satisfies(self, client: int, server: int, key: str) -> bool:
+        return self.stores[server].get(key, MISSING) >= self.sessions[client].get(key, MISSING)
+
+    def remember_read(self, client: int, key: str, version: Version) -> None:
+        self.sessions[client][key] = version
+
+    def refusal(self, client: int, key: str) -> str:
+        return "ERR_DEP"
+
+    def exchange_round(self) -> None:
+        before = {server: dict(self.stores[server]) for server in self.running}
+        for source, target in sorted(self.links):
+            self.merge(before[source], self.stores[target])
+
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        store.update({key: version for key, version in updates.items() if version > store.get(key, MISSING)})
+
+
+# -- correct variants: any combination of them is correct too ------------------------------------------------
+
+
+class RandomWinner(Plain):
+    def timestamp(self, client: int, server: int, key: str) -> float:
+        return self.sessions[client].get(key, MISSING)[0] + self.rng.uniform(0.1, 10)
+
+
+class RandomServer(Plain):
+    def servers(self, client: int) -> list[int]:
+        servers = super().servers(client)
+        return self.rng.sample(servers, self.rng.randint(1, len(servers)))
+
+
+class RandomGossip(Plain):
+    def after_command(self) -> None:
+        super().after_command()
+        for source, target in self.rng.sample(sorted(self.links), self.rng.randint(0, len(self.links))):
+            updates = {key: version for key, version in self.stores[source].items() if self.rng.random() < 0.5}
+            self.merge(updates, self.stores[target])
+
+
+class UnsortedStores(Plain):
+    def printStore(self, server: int) -> list[str]:
+        return super().printStore(server)[::-1]
+
+
+class Volatile(Plain):
+    def killServer(self, server: int) -> None:
+        super().killServer(server)
+        self.stores[server] = {}
+
+
+class NoReconnect(Plain):
+    def killServer(self, server: int) -> None:
+        super().killServer(server)
+        for servers in self.connections.values():
+            servers[:] = [other for other in servers if other != server]
+
+
+class CrossKeyDependencies(Plain):
+    """A client depends on everything that its servers had, as with one vector clock per session."""
+
+    def satisfies(self, client: int, server: int, key: str) -> bool:
+        store, dependencies = self.stores[server], self.sessions[-client]
+        self.merge(self.sessions[client], dependencies)
+        self.merge(store, dependencies)
+        return dependencies == store
+
+
+class ClientCache(Plain):
+    def refusal(self, client: int, key: str) -> str:
+        version = self.sessions[client].get(key, MISSING)
+        return "ERR_DEP" if version == MISSING else version[2]
+
+
+class ClientRelay(Plain):
+    """Clients carry whole stores from one server to another."""
+
+    def after_command(self) -> None:
+        super().after_command()
+        for client in self.connections:
+            for server in Plain.servers(self, client):
+                if self.rng.random() < 0.3:
+                    self.merge(self.stores[server], self.stores[client])
+                    self.merge(self.stores[client], self.stores[server])
+
+
+FREEDOMS = (
+    RandomWinner,
+    RandomServer,
+    RandomGossip,
+    UnsortedStores,
+    Volatile,
+    NoReconnect,
+    CrossKeyDependencies,
+    ClientCache,
+    ClientRelay,
+)
+
+
+# -- buggy variants ------------------------------------------------------------------------------------------
+
+
+class NoMultiHop(Plain):
+    def stabilize(self) -> None:
+        self.exchange_round()
+
+
+class NoReadYourWrites(Plain):
+    def satisfies(self, client: int, server: int, key: str) -> bool:
+        return super().satisfies(-client, server, key)
+
+    def remember_read(self, client: int, key: str, version: Version) -> None:
+        self.sessions[-client][key] = version  # a second session, for reads only
+        self.merge({key: version}, self.sessions[client])
+
+
+class NoMonotonicReads(Plain):
+    def remember_read(self, client: int, key: str, version: Version) -> None:
+        pass
+
+
+class ErrKeyForErrDep(Plain):
+    def refusal(self, client: int, key: str) -> str:
+        return "ERR_DEP" if key in self.stores[self.servers(client)[0]] else "ERR_KEY"
+
+
+class AlwaysErrDep(Plain):
+    def satisfies(self, client: int, server: int, key: str) -> bool:
+        return False
+
+
+class ErrDepForever(Plain):
+    def refusal(self, client: int, key: str) -> str:
+        self.sessions[client][key] = (1e9, 0, "")
+        return "ERR_DEP"
+
+
+class LeakAcrossCut(Plain):
+    def put(self, client: int, key: str, value: str) -> None:
+        super().put(client, key, value)
+        for server in self.running:
+            self.merge({key: self.sessions[client][key]}, self.stores[server])
+
+
+class OneWayBreak(Plain):
+    def breakConnection(self, first: int, second: int) -> None:
+        reverse = self.links & {(second, first)}
+        super().breakConnection(first, second)
+        self.links |= reverse
+
+
+class NoHealing(Plain):
+    def createConnection(self, first: int, second: int) -> None:
+        if first in self.connections:
+            super().createConnection(first, second)
+
+
+class NoTieBreak(Plain):
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        store.update({key: version for key, version in updates.items() if version[0] > store.get(key, MISSING)[0]})
+
+
+class StabilizesOnce(Plain):
+    done = False
+
+    def stabilize(self) -> None:
+        if not self.done:
+            super().stabilize()
+        self.done = True
+
+
+class SingleDict(Plain):
+    def joinServer(self, server: int) -> None:
+        super().joinServer(server)
+        self.stores[server] = self.stores[0]
+
+
+class ClockIgnoresSession(Plain):
+    def timestamp(self, client: int, server: int, key: str) -> float:
+        return self.stores[server].get(key, MISSING)[0] + 1
+
+
+class StaleCache(ClientCache):
+    def satisfies(self, client: int, server: int, key: str) -> bool:
+        return self.sessions[client].get(key, MISSING) == MISSING
+
+
+class UsesKilledServer(Plain):
+    def servers(self, client: int) -> list[int]:
+        return self.connections[client]
+
+
+class NoOverwrite(Plain):
+    def put(self, client: int, key: str, value: str) -> None:
+        if key not in self.stores[self.servers(client)[0]]:
+            super().put(client, key, value)
+
+
+BUGS = {
+    NoMultiHop: "Eventual Consistency",
+    NoReadYourWrites: "Read Your Writes",
+    NoMonotonicReads: "Monotonic Reads",
+    ErrKeyForErrDep: "Read Your Writes",
+    AlwaysErrDep: "Availability",
+    ErrDepForever: "Availability",
+    LeakAcrossCut: "Partition Isolation",
+    OneWayBreak: "Partition Isolation",
+    NoHealing: "Eventual Consistency",
+    NoTieBreak: "Eventual Consistency",
+    StabilizesOnce: "Eventual Consistency",
+    SingleDict: "Partition Isolation",
+    ClockIgnoresSession: "Eventual Consistency",
+    StaleCache: "Eventual Consistency",
+    UsesKilledServer: "Eventual Consistency",
+    NoOverwrite: "Write Retention",
+}
+"""Each buggy variant, with a guarantee that it violates."""
+
+
+class IgnoresRepeatedValues(Plain):
+    """A bug that random scripts can't find, because their values are unique."""
+
+    written: frozenset[str] = frozenset()
+
+    def put(self, client: int, key: str, value: str) -> None:
+        if value not in self.written:
+            super().put(client, key, value)
+        self.written |= {value}
+
+
+def main(store: Plain) -> None:
+    for line in store.run(sys.stdin):
+        print(line, flush=True)
+
+
+if __name__ == "__main__":
+    main(globals()[sys.argv[1]]())

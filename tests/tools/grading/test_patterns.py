@@ -1,0 +1,44 @@
+"""Suggesting a pattern for a program whose only problem is its output format."""
+
+from __future__ import annotations
+
+import tomllib
+
+import pytest
+from support.cases import CORRECT, SCRIPT, marked
+
+
+def decorated(layout: str, output: bytes = CORRECT) -> bytes:
+    pairs = (line.split(":") for line in output.decode().split())
+    return "".join(layout.format(*pair, n=n, prompts="> " * (n % 3)) for n, pair in enumerate(pairs)).encode()
+
+
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+@pytest.mark.parametrize(
+    "layout",
+    [
+        "{prompts}{0}:{1}\n> ",
+        "kvs$ {0}:{1}\nkvs$ ",
+        "Enter command: {0}:{1}\nEnter command: ",
+        "Server {n} started\n{0}:{1}\n",
+        "INFO:root:sent {0}:{1}\n{0}:{1}\n",
+        "12:00:0{n} ready\n{0}:{1}\n",
+        "{0}: {1}\n",
+        "[client {n}] {0} = '{1}'\n",
+        "\x1b[32m{0}:{1}\x1b[0m\n",
+        "{1}\n",
+        "> {1}\n> ",
+    ],
+)
+def test_pattern_also_fits_other_scripts(layout: str, check: str) -> None:
+    result = marked(decorated(layout), check=check)
+    assert not result.correct
+    setting = tomllib.loads(result.notes[-1].partition("would accept it: ")[2])
+    assert setting == {"pattern": result.suggested_pattern}
+    script, output = (text.replace(b"red", b"green") for text in (SCRIPT, CORRECT))
+    assert marked(decorated(layout, output), script=script, check=check, **setting).correct
+
+
+@pytest.mark.parametrize("output", [CORRECT.replace(b"big", b"ERR_KEY"), CORRECT + b"a:junk", b"a:red"])
+def test_no_pattern_for_wrong_answers(output: bytes) -> None:
+    assert marked(decorated("> {0}:{1}\n", output)).suggested_pattern == ""

@@ -1,0 +1,1 @@
+"""The search behind `daadkvs test`: run scripts on a program, shrink those that fail, and report them."""

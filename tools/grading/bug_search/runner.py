@@ -1,0 +1,85 @@
+"""Running the program under test in the grading sandbox, and classifying its failures."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from formats.text import printable
+from tools.grading.case import Case
+from tools.grading.guarantees import Kind, Violation
+from tools.grading.marking import Mark, check_guarantees, compare_output
+from tools.grading.sandbox import Limits, RunResult
+from tools.grading.scoring import make_job
+from tools.grading.submissions import Submission
+from tools.grading.workers import Workers
+
+_TIMEOUT_FACTOR = 3
+"""How much more time a run gets when it is repeated after a timeout."""
+
+
+class Trial(NamedTuple):
+    """One run of one script."""
+
+    case: Case
+    run: RunResult
+    mark: Mark
+
+    def violation(self, kind: Kind) -> Violation | None:
+        """Return the first violation of this kind, if any."""
+        return next((violation for violation in self.mark.violations if violation.kind is kind), None)
+
+
+def evaluate(case: Case, run: RunResult) -> Trial:
+    """Check a run against the guarantees, and then against the case's correct outputs if it has any."""
+    mark = check_guarantees(case, run)
+    if case.settings.check == "guarantees":
+        return Trial(case, run, mark)
+    compared = compare_output(case, run)
+    if compared.correct:
+        return Trial(case, run, compared)
+    if mark.violations:
+        return Trial(case, run, mark)
+    violation = Violation(Kind.UNEXPECTED, 0, " ".join(compared.notes))
+    for wrong in compared.differences[:1]:
+        got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in (wrong.got, *wrong.expected))
+        message = f"Line {wrong.line} printed {got} instead of {' or '.join(expected)}."
+        violation = Violation(Kind.UNEXPECTED, wrong.line, message)
+    return Trial(case, run, compared._replace(violations=(violation,)))
+
+
+class TrialRunner:
+    """Runs scripts on one program, and tells hangs from slow runs."""
+
+    def __init__(self, program: Submission, workers: Workers, jobs: int) -> None:
+        self.jobs = jobs
+        self.pattern = ""  # overrides the pattern of every case
+        self._program = program
+        self._workers = workers
+        self._slowest = 0.0  # the longest run that did not time out, in seconds
+        self._hangs = False
+
+    def run(self, cases: Sequence[Case]) -> list[Trial]:
+        """Run cases in parallel. Until a hang is confirmed, repeat a run that times out alone and with more time."""
+        trials = self._run([_with_timeout(case, max(case.settings.timeout, 2 * self._slowest)) for case in cases])
+        for index, trial in enumerate(trials):
+            if trial.violation(Kind.HANG) and not self._hangs:
+                (retry,) = self._run([_with_timeout(trial.case, _TIMEOUT_FACTOR * trial.case.settings.timeout)])
+                self._hangs = retry.violation(Kind.HANG) is not None
+                trials[index] = retry._replace(case=trial.case)
+        return trials
+
+    def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
+        """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""
+        return self._run([_with_timeout(case, 0.5 + 2 * self._slowest) for case in cases])
+
+    def _run(self, cases: Sequence[Case]) -> list[Trial]:
+        jobs = (make_job(index, self._program, case, Limits()) for index, case in enumerate(cases))
+        runs = {job.token: run for job, run in self._workers.run(jobs)}
+        self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
+        return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]
+
+
+def _with_timeout(case: Case, seconds: float) -> Case:
+    return replace(case, settings=replace(case.settings, timeout=seconds))

@@ -1,0 +1,61 @@
+"""The servers, clients and connections at one point of a script, for any implementation of the nine commands."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Set
+
+from tools.grading.case import CaseCommand
+
+
+class ScriptNetwork:
+    """Tracks who is connected to whom. A *node* is a server or a client."""
+
+    def __init__(self) -> None:
+        self.running: set[int] = set()
+        self.clients: set[int] = set()
+        self.links: defaultdict[int, set[int]] = defaultdict(set)  # clients keep their links to killed servers
+
+    def apply(self, command: CaseCommand) -> None:
+        """Apply a valid command."""
+        match command.name, command.ids:
+            case "joinServer", (server,):
+                for other in self.running:
+                    self._link(server, other)
+                self.running.add(server)
+            case "killServer", (server,):
+                self.running.remove(server)
+                for other in self.running:
+                    self.unlink(server, other)
+            case "joinClient", (client, server):
+                self.clients.add(client)
+                self._link(client, server)
+            case "createConnection", (first, second):
+                self._link(first, second)
+            case "breakConnection", (first, second):
+                self.unlink(first, second)
+
+    def servers_of(self, node: int) -> set[int]:
+        """Return the running servers that a node is connected to."""
+        return self.links[node] & self.running
+
+    def partitions(self, nodes: Set[int]) -> list[set[int]]:
+        """Group nodes by whether they can reach each other without passing through any other node."""
+        partitions = []
+        remaining = set(nodes)
+        while remaining:
+            members = [remaining.pop()]
+            for node in members:
+                members += self.links[node] & remaining
+                remaining -= self.links[node]
+            partitions.append(set(members))
+        return partitions
+
+    def unlink(self, first: int, second: int) -> None:
+        """Remove a connection if it exists."""
+        self.links[first].discard(second)
+        self.links[second].discard(first)
+
+    def _link(self, first: int, second: int) -> None:
+        self.links[first].add(second)
+        self.links[second].add(first)

@@ -1,0 +1,114 @@
+"""Guessing the `pattern` setting for a program that prints prompts, log lines or decorated answers.
+
+The script's keys and values are located in each output line. The text around them is the line's *layout*, and the most
+common layouts are combined into candidate patterns. The caller tests whether a candidate accepts the program.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from tools.grading.case import Case, to_text
+from tools.grading.output import ParsedOutput, read_lines
+
+_MAX_LAYOUTS = 4
+_MAX_LOG_PREFIXES = 8
+_MAX_SAMPLED_LINES = 200
+_MAX_LINE_BYTES = 2_000
+_MAX_OUTPUT_BYTES = 1 << 20
+
+
+class _Layout(NamedTuple):
+    """Regular expressions for the text around a key and its value."""
+
+    prefix: str
+    separator: str
+    """Empty if the line has no key."""
+    suffix: str
+
+
+_PLAIN = _Layout("", ":", "")
+
+
+def candidate_patterns(runs: Sequence[tuple[Case, bytes]]) -> Iterator[str]:
+    """Yield patterns, simplest first, under which every line of these outputs is either an answer or ignored."""
+    if all(not case.settings.pattern and not _misread(case, stdout) for case, stdout in runs):
+        return
+    layouts: Counter[_Layout] = Counter()
+    for case, stdout in runs:
+        lines = read_lines(stdout)
+        if len(stdout) > _MAX_OUTPUT_BYTES or any(len(line) > _MAX_LINE_BYTES for line in lines):
+            return
+        layouts.update(filter(None, (_layout(case, line) for line in lines[:_MAX_SAMPLED_LINES])))
+    common = [_PLAIN, *(layout for layout, _ in layouts.most_common(_MAX_LAYOUTS) if layout != _PLAIN)]
+    for size in range(1, len(common) + 1):
+        for chosen in combinations(common, size):
+            if pattern := _combine(chosen, runs):
+                yield pattern
+
+
+def as_setting(pattern: str) -> str:
+    """Format a pattern as a line of tests.toml."""
+    return f"pattern = {json.dumps(pattern, ensure_ascii=False)}" if "'" in pattern else f"pattern = '{pattern}'"
+
+
+def _misread(case: Case, stdout: bytes) -> list[bytes]:
+    """Return the lines that aren't ignored, yet don't consist of a key and a value of the script."""
+    output = ParsedOutput(case, stdout)
+    answers = zip(output.positions, output.answers, strict=True)
+    bad_values = [position for position, (key, line) in answers if key and line[len(key) + 1 :] not in case.values]
+    return output.noise + [output.raw[position] for position in bad_values]
+
+
+def _layout(case: Case, line: bytes) -> _Layout | None:
+    """Find the layout of a line that may be an answer."""
+    value = _find_last(case.values, line)
+    if value is None or re.search(rb"(?i)\bput\b", line[: value.start()]):  # an echoed command
+        return None
+    key = _find_last(case.keys, line[: value.start()])
+    prefix = to_text(line[: (key or value).start()])
+    prompt = prefix[: (prefix * 2).find(prefix, 1)]  # a prompt repeats after each command that prints nothing
+    separator = line[key.end() : value.start()] if key else b""
+    return _Layout(_generalize(prompt), _generalize(to_text(separator)), _generalize(to_text(line[value.end() :])))
+
+
+def _find_last(words: Iterable[bytes], line: bytes) -> re.Match[bytes] | None:
+    present = sorted((word for word in words if word in line), key=len, reverse=True)
+    matches = [*re.finditer(rb"(?<!\w)(?:%s)(?!\w)" % b"|".join(map(re.escape, present)), line)] if present else []
+    return matches[-1] if matches else None
+
+
+def _generalize(text: str) -> str:
+    """Make a readable regular expression for a text, in which numbers may vary."""
+    escaped = re.sub(r"\d+", r"\\d+", re.sub(r"[][\\.^$*+?{}|()]", r"\\\g<0>", text))
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in escaped)
+
+
+def _combine(layouts: Sequence[_Layout], runs: Sequence[tuple[Case, bytes]]) -> str | None:
+    """Build a pattern for these layouts that excludes log lines by their first word."""
+    prefixes, separators, suffixes = (set(column) for column in zip(*layouts, strict=True))
+    start = f"^(?:{_any_of(prefixes)})*+" if any(prefixes) else "^"
+    key = ""
+    if any(separators):
+        separator = _any_of(separators) if len(separators - {""}) == 1 else f"(?:{_any_of(separators)})"
+        key = rf"(?P<key>\S+?){separator}" if all(separators) else rf"(?:(?P<key>\S+?){separator})?"
+    value = rf"(?P<value>\S.*?)(?:{_any_of(suffixes)})?$" if any(suffixes) else r"(?P<value>\S.*)$"
+    log_prefixes = set()
+    for case, stdout in runs:
+        for line in _misread(case.with_pattern(start + key + value), stdout):
+            word = re.split(r"(?<=.)[\s:]", re.sub(start, "", to_text(line)))[0]
+            if word in map(to_text, case.keys):  # a wrong answer, not a log line
+                return None
+            log_prefixes.add(_generalize(word))
+    if len(log_prefixes) > _MAX_LOG_PREFIXES:
+        return None
+    return start + (f"(?!{_any_of(log_prefixes)})" if log_prefixes else "") + key + value
+
+
+def _any_of(expressions: set[str]) -> str:
+    return "|".join(sorted(expressions - {""}, key=lambda expression: (-len(expression), expression)))

@@ -1,0 +1,208 @@
+"""Dividing a program's output into answers, and checking them against the guarantees.
+
+Theory of operation
+-------------------
+Nothing marks the end of a printStore, so an output can have several *readings*: if two stores print one line between
+them, either may be the empty one. An output is wrong only if every reading is.
+
+A first pass uses the format alone to find the spans of lines that can answer each question. A second pass follows the
+readings through the script, each with its own checker, and drops those that violate a guarantee. If too many readings
+reach the same position, they are merged into one in which the disputed answers are unknown. That keeps the time
+polynomial, and can only make the check more lenient.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from copy import deepcopy
+from typing import NamedTuple
+
+from formats.text import printable
+from tools.grading.case import ERRORS, Case, Question
+from tools.grading.guarantees import GuaranteeChecker, Kind, Violation
+from tools.grading.output import ParsedOutput
+
+_MAX_READINGS = 8
+"""Per position in the output."""
+
+_Answer = dict[bytes, bytes]
+"""Values by key."""
+
+_Spans = dict[int, list[int]]
+"""The possible ends of one question's answer, by its start."""
+
+
+class OutputVerdict(NamedTuple):
+    """The result of checking one output."""
+
+    violations: list[Violation]
+    answers: dict[int, list[bytes]]
+    """The lines of each answer, by script line, as far as the output could be read."""
+    truncated: bool
+    """Whether some get has no answer."""
+
+
+class _Reading(NamedTuple):
+    position: int
+    answers: dict[int, _Answer]
+    checker: GuaranteeChecker
+
+
+class _Option(NamedTuple):
+    """One way to extend a reading by the next answer."""
+
+    reading: _Reading
+    end: int
+    answer: _Answer | None
+    violations: list[Violation]
+
+
+def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
+    """Check an output against the guarantees, as configured by the case's settings."""
+    return _OutputReader(case, output).check()
+
+
+class _OutputReader:
+    def __init__(self, case: Case, output: ParsedOutput) -> None:
+        self._case = case
+        self._output = output
+        self._pairs = [(key, line[len(key) + 1 :] if key else line) for key, line in output.answers]
+        self._keys_with: dict[bytes, set[bytes]] = {}  # by value
+        for command in case.commands.values():
+            if command.name == "put":
+                self._keys_with.setdefault(command.value, set()).add(command.key)
+
+    def check(self) -> OutputVerdict:
+        spans, end = self._find_spans()
+        violations, reading = self._follow(spans)
+        truncated = len(spans) < len(self._case.questions)
+        if problem := self._format_problem(len(spans), end):
+            violations = [Violation(Kind.FORMAT, 0, problem)]  # the answers may be misaligned, so don't blame them
+        elif self._output.noise:
+            problem = f"It printed a line that is not an answer: '{printable(self._output.noise[0])}'."
+            violations.insert(0, Violation(Kind.FORMAT, 0, problem))
+        answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in reading.answers.items()}
+        return OutputVerdict(violations, answers, truncated)
+
+    # -- the format ----------------------------------------------------------------------------------------
+
+    def _find_spans(self) -> tuple[dict[int, _Spans], int]:
+        """Return the spans, by script line, of the readings that get furthest, and the position that they reach."""
+        spans: dict[int, _Spans] = {}
+        positions = {0}
+        for question in self._case.questions:
+            options = {start: ends for start in positions if (ends := [*self._ends(question, start)])}
+            if not options:
+                break
+            spans[question.line] = options
+            positions = {end for ends in options.values() for end in ends}
+        furthest = max(positions)
+        positions = {furthest}
+        for options in reversed(spans.values()):  # remove dead ends
+            for ends in options.values():
+                ends[:] = [end for end in ends if end in positions]
+            positions = {start for start, ends in options.items() if ends}
+        return spans, furthest
+
+    def _ends(self, question: Question, start: int) -> Iterator[int]:
+        """Yield each position at which a well-formed answer that begins at *start* can end."""
+        if question.key is not None:
+            if start < len(self._pairs) and self._pairs[start][0] in (question.key, b""):
+                yield start + 1
+            return
+        yield start
+        keys = set()
+        for position in range(start, min(len(self._pairs), start + len(self._case.keys))):
+            key, value = self._pairs[position]
+            key = key or self._only_key_with(value)
+            if (key and key in keys) or (value in ERRORS and value not in self._keys_with):
+                return
+            keys.add(key)
+            yield position + 1
+
+    def _only_key_with(self, value: bytes) -> bytes:
+        keys = self._keys_with.get(value, set())
+        return min(keys) if len(keys) == 1 else b""
+
+    def _answer(self, line: int, start: int, end: int) -> _Answer | None:
+        """Return the answer in a span, or None if it has a bare value that could belong to several keys."""
+        asked = self._case.commands[line].key
+        answer = {key or asked or self._only_key_with(value): value for key, value in self._pairs[start:end]}
+        return None if b"" in answer else answer
+
+    def _format_problem(self, answered: int, end: int) -> str:
+        raw, positions = self._output.raw, self._output.positions
+        if answered < len(self._case.questions):
+            question = self._case.questions[answered]
+            rest = raw[positions[end - 1] + 1 :] if end else raw
+            instead = f"the next output is '{printable(rest[0])}'" if rest else "the output ends before it"
+            return f"Line {question.line} ({printable(question.text)}) has no answer of the form key:value; {instead}."
+        if end < len(positions):
+            return f"It printed more answers than the script asks for, such as '{printable(raw[positions[end]])}'."
+        for position, (_, value) in zip(positions, self._pairs, strict=True):
+            if value not in self._case.values:
+                return (
+                    f"It printed '{printable(raw[position])}', but '{printable(value)}' is not ERR_KEY, ERR_DEP or "
+                    "a value from the script."
+                )
+        return ""
+
+    # -- the guarantees ------------------------------------------------------------------------------------
+
+    def _follow(self, spans: dict[int, _Spans]) -> tuple[list[Violation], _Reading]:
+        """Return the violations of the reading that stays valid longest, and that reading."""
+        violations: list[Violation] = []
+        readings = [_Reading(0, {}, self._replay({}, 0))]
+        for line, command in self._case.commands.items():
+            if line in spans:
+                readings, found = self._extend(readings, line, spans[line])
+                violations += found
+            else:
+                for reading in readings:
+                    reading.checker.apply(line, command)
+        return violations, readings[0]
+
+    def _extend(self, readings: list[_Reading], line: int, spans: _Spans) -> tuple[list[_Reading], list[Violation]]:
+        """Extend readings by one answer. If none stays valid, continue with the least wrong one."""
+        command = self._case.commands[line]
+        options = []
+        for reading in readings:
+            for end in reversed(spans[reading.position]):
+                answer = self._answer(line, reading.position, end)
+                violations = [] if answer is None else reading.checker.check(line, command, answer)
+                options.append(_Option(reading, end, answer, violations))
+        best = min(options, key=lambda option: len(option.violations))
+        options = [option for option in options if not option.violations] or [best]
+        by_end: dict[int, list[_Option]] = {}
+        for option in options:
+            by_end.setdefault(option.end, []).append(option)
+        extended = []
+        for end, rivals in by_end.items():
+            if len(rivals) > _MAX_READINGS:
+                extended.append(self._merge(rivals, line))
+                continue
+            for (_, answers, checker), _, answer, _ in rivals:
+                if len(options) > 1:
+                    answers, checker = dict(answers), deepcopy(checker)
+                checker.apply(line, command, answer)
+                if answer is not None:
+                    answers[line] = answer
+                extended.append(_Reading(end, answers, checker))
+        return extended, best.violations
+
+    def _merge(self, options: list[_Option], line: int) -> _Reading:
+        """Make one reading from the answers that all options share."""
+        first, *others = ({**option.reading.answers, line: option.answer} for option in options)
+        shared = {
+            number: answer
+            for number, answer in first.items()
+            if answer is not None and all(other.get(number) == answer for other in others)
+        }
+        return _Reading(options[0].end, shared, self._replay(shared, line))
+
+    def _replay(self, answers: dict[int, _Answer], last_line: int) -> GuaranteeChecker:
+        checker = GuaranteeChecker(self._case.settings.durable, self._case.settings.client_cache)
+        for line, command in self._case.commands.items():
+            if line <= last_line:
+                checker.apply(line, command, answers.get(line))
+        return checker
