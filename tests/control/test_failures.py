@@ -217,6 +217,7 @@ def test_kill_during_large_put() -> None:
             assert uncertain or is_stored == (not puts), (puts, is_stored)
 
 
+@pytest.mark.long
 def test_interrupted_put_fails_over() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "1") as master:
         assert master.do(CLUSTER).errors == []
@@ -338,6 +339,7 @@ def test_gossip_routes_around_frozen_server() -> None:
 # -- timeouts and cleanup ----------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_frozen_server_during_large_put() -> None:
     """The value exceeds the socket's buffer, so sending it times out. The client must survive."""
     with MasterProcess(*NO_GOSSIP, "--timeout", "1") as master:
@@ -352,6 +354,7 @@ def test_frozen_server_during_large_put() -> None:
         assert master.pids()["client 5"] == client
 
 
+@pytest.mark.long
 def test_frozen_client_is_killed() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "1") as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1")

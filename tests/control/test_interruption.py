@@ -182,6 +182,7 @@ def test_exit_after_interrupted_command(tmp_path: Path, stopped: str, line: str)
         assert terminal.end("exit\r") == 1
 
 
+@pytest.mark.long
 def test_interrupted_start_can_be_repeated(tmp_path: Path) -> None:
     """A late answer isn't mistaken for the next one, and its process isn't used."""
     with Terminal(tmp_path, "--timeout", "86400", "--gossip-interval", "0") as terminal:

@@ -17,6 +17,7 @@ from tools.dev.driver import (
 )
 
 
+@pytest.mark.long
 def test_data_survives_runs(tmp_path: Path) -> None:
     expected = {}
     for turn in range(5):
@@ -42,6 +43,7 @@ def test_second_master_is_refused(tmp_path: Path) -> None:
     assert run("joinServer 0\nprintStore 0\n", *options) == (b"k:w\n", "", 0)
 
 
+@pytest.mark.long
 def test_reopen_after_master_is_killed(tmp_path: Path) -> None:
     """The previous run's server may still exist, even frozen. joinServer waits for it."""
     options = ("--data-dir", str(tmp_path))
@@ -64,6 +66,7 @@ sys.stdin.read()
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("releases", [True, False])
 def test_join_waits_for_locked_folder(releases: bool, tmp_path: Path) -> None:
     (tmp_path / "server-0").mkdir()

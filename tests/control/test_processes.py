@@ -159,6 +159,7 @@ def run_without_tmp(script: str, folder: Path, *options: str) -> tuple[bytes, st
 RESTART_SCRIPT = CLUSTER + "stabilize\nkillServer 0\njoinServer 0\nget 5 k\nbreakConnection 5 0\nprintStore 1\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("length", [60, 77, 78, 100, 107, 108, 300, 3900, 4090])
 def test_long_socket_paths(elsewhere: Path, length: int) -> None:
     """The lengths cover the limit for socket paths. At 4,090 bytes no file fits, so the run uses /var/tmp."""
@@ -189,6 +190,7 @@ def test_data_directory_too_long(tmp_path: Path) -> None:
     assert result == (b"", f"error: {folder}: the path is too long for the files of stores\n", 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [[], ["--orphans"]], ids=str)
 def test_cleanup_finds_runs_in_tmpdir(elsewhere: Path, options: list[str]) -> None:
     """The test uses a copy of the sources, so that it kills no other runs."""

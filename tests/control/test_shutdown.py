@@ -131,6 +131,7 @@ def test_signal_while_waiting(line: str, how: signal.Signals) -> None:
         assert_clean_shutdown(master, pids, how)
 
 
+@pytest.mark.long
 def test_signal_during_startup() -> None:
     left = []
     for how in SIGNALS * 2:
@@ -164,7 +165,9 @@ def test_signal_during_puts(how: signal.Signals) -> None:
         feeder.join()
 
 
-@pytest.mark.parametrize("frozen", [None, "server 0", "client 5", "watchdog 0"])
+@pytest.mark.parametrize(
+    "frozen", [None, "server 0", *(pytest.param(name, marks=pytest.mark.long) for name in ("client 5", "watchdog 0"))]
+)
 @pytest.mark.parametrize("line", ["", "stabilize"], ids=["idle", "busy"])
 def test_master_killed(frozen: str | None, line: str) -> None:
     with cluster() as (master, pids):
@@ -178,6 +181,7 @@ def test_master_killed(frozen: str | None, line: str) -> None:
         wait_until(lambda: all(map(is_gone, pids.values())), f"the end of {pids}", limit)
 
 
+@pytest.mark.long
 def test_master_killed_during_joins() -> None:
     for milliseconds in range(0, 400, 40):
         process = subprocess.Popen(command(), stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)

@@ -97,6 +97,7 @@ def test_frozen_servers(frozen: tuple[int, ...]) -> None:
         assert output.lines == [*(f"k{server}:v" for server in range(5)), "warm:v"]
 
 
+@pytest.mark.long
 def test_frozen_watchdog_and_server() -> None:
     """The watchdogs that would kill the frozen servers are frozen as well."""
     with MasterProcess(*OPTIONS) as master:

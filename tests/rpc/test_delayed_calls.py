@@ -53,6 +53,7 @@ def test_shaping_does_not_change_output(seed: int) -> None:
     assert (shaped.stdout, shaped.status, shaped.stderr) == (plain.stdout, 0, "")
 
 
+@pytest.mark.long
 def test_slow_link_kills_nobody() -> None:
     """Every message takes longer than the timeout."""
     script = TWO + "joinClient 5 0\nshapeConnection 5 0 400ms\nput 5 k v\nget 5 k\nstabilize\nprintStore 1\nget 5 k\n"
@@ -60,6 +61,7 @@ def test_slow_link_kills_nobody() -> None:
     assert (done.stdout, done.stderr) == (b"k:v\nk:v\nk:v\n", "")
 
 
+@pytest.mark.long
 def test_server_freezes_during_shaping() -> None:
     with MasterProcess(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as master:
         assert master.do(TWO + "joinClient 5 1\nput 5 k v").errors == []
