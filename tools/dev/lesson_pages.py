@@ -14,7 +14,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
 
-from checking.history.verdict import check, report
+from checking.history.verdict import check_with_excerpt, format_verdict
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
@@ -85,7 +85,7 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     timeline = build_timeline(read_run(trace)) if is_traced else None
     for event in timeline.events if timeline else ():
         event.text = without_paths(event.text)
-    verdict = without_paths("\n".join(report(history, check(history))))
+    verdict = without_paths(format_verdict(history, *check_with_excerpt(history)))
     return LessonRun(path.stem, script, output, timeline, verdict)
 
 
