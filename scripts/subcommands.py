@@ -26,6 +26,8 @@ PROGRAMS = {
     "outcomes": "list every output that a script can produce",
     "generate": "write a random script",
     "many": "run many scripts in parallel",
+    "test": "find bugs in your implementation, and show each in a short script",
+    "assignment": "write a handout and a test suite for a course",
     "grade": "grade implementations of the nine commands",
     "autograder": "package tests for Gradescope",
     "cleanup": "stop leftover processes and remove their temporary files",

@@ -202,7 +202,7 @@ def test_grade_and_autograder(installed: Path, tmp_path: Path) -> None:
     (tmp_path / "tests" / "one.txt").write_text(SCRIPT)
     command = str(installed / "bin" / "daadkvs")
     for arguments, expected in (
-        (["grade", "tests", "--master", command], "daadkvs: 1 of 1 points\n  ok    one  1/1  right\n"),
+        (["grade", "tests", "--master", command], "daadkvs: 1 of 1 points\n  ok    one  1/1  correct\n"),
         (["autograder", "tests"], "autograder.zip: 1 test, worth 1 in all\n"),
     ):
         done = subprocess.run(
