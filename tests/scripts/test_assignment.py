@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import zipfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -82,6 +83,7 @@ def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (0, "")
     with zipfile.ZipFile(tmp_path / "upload.zip") as archive:
         archive.extractall(tmp_path / "source")
+    (tmp_path / "source" / "interpreter").write_text(sys.executable)  # as setup.sh does
     master = "from variants import *\nmain(NoTieBreak())\n"
     hand_in(tmp_path / "submission", {"master.py": master, "variants.py": Path(variants.__file__).read_text()})
     variables = {**os.environ, "AUTOGRADER_ROOT": str(tmp_path)}

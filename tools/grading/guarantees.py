@@ -91,6 +91,7 @@ class GuaranteeChecker:
         self._spread = Spread(durable, client_cache)
         self._order = WriteOrder()
         self._puts: list[_Access] = []  # by write number
+        self._predecessors: dict[int, _Access] = {}  # by write: what its client had last seen of the key
         self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
         self._writes_of: dict[tuple[bytes, bytes], list[int]] = {}  # by key and value
         self._sessions: dict[tuple[int, bytes], tuple[int, _Access]] = {}  # a client's latest write or read of a key
@@ -148,6 +149,8 @@ class GuaranteeChecker:
         self._writes_to[put.key] |= 1 << write
         self._writes_of.setdefault((put.key, put.value), []).append(write)
         self._spread.put(put.line, put.node, write)
+        if (put.node, put.key) in self._sessions:
+            _, self._predecessors[write] = self._sessions[put.node, put.key]
         self._advance_session(put, write)
         self._cached[put.node, put.key] = put.value
 
@@ -261,10 +264,13 @@ class GuaranteeChecker:
         return _violation(kind, read, f"{read}, but {reason}{self._evidence(write, lost)}")
 
     def _evidence(self, older: int | None, newer: int) -> str:
-        """Name the answer that ordered two writes, unless their order was known when the newer one was put."""
-        if older is None or (line := self._order.established_in(older, newer)) == self._puts[newer].line:
+        """Say why one write supersedes another, unless the same client wrote both."""
+        if older is None or self._puts[older].node == self._puts[newer].node:
             return ""
         winner, loser = (printable(self._puts[write].value) for write in (newer, older))
+        line = self._order.established_in(older, newer)
+        if line == self._puts[newer].line:
+            return f"; {self._predecessors[newer]} before writing {winner}"
         return f"; line {line} implies that {winner} supersedes {loser}"
 
 

@@ -90,10 +90,11 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     """Mark a run by the guarantees alone. It passes or fails as a whole."""
     crash = crash_of(case, run)
     ending = notes_of_ending(run, crash)
-    verdict = check_output(case, ParsedOutput(case, run.stdout))
+    output = ParsedOutput(case, run.stdout)
+    verdict = check_output(case, output)
     violations = verdict.violations
-    gave_up = run.status != 0 and verdict.truncated
-    if crash or gave_up or run.ending != "ended":
+    aborted = run.status != 0 and verdict.truncated and not output.noise
+    if crash or aborted or run.ending != "ended":
         if run.ending == "ended" and not crash:
             ending.insert(0, f"It exited with status {run.status}.")
         failure = Violation(

@@ -46,6 +46,12 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
             "was broken in line 5.",
         ),
         (MOVED, "a", "Read Your Writes: Client 5 wrote x = b in line 8, then read the older a in line 11."),
+        (
+            "put 5 x a, get 6 x, put 6 x b, get 6 x",
+            "a a",
+            "Read Your Writes: Client 6 wrote x = b in line 7, then read the older a in line 8; client 6 read x = a "
+            "in line 6 before writing b.",
+        ),
         (MOVED, "ERR_KEY", "Read Your Writes: Client 5 wrote x = b in line 8, then got ERR_KEY in line 11."),
         (
             "put 5 x a, put 5 x b, get 6 x, get 6 x",

@@ -150,10 +150,10 @@ class BugSearch:
         finding = _tally(trials, Kind.FORMAT)
         if finding is None:
             return trials
-        unreadable = finding.reproduced
+        unreadable = _count_unreadable(trials)
         for pattern in candidate_patterns([(trial.case, trial.run.stdout) for trial in trials]):
             rechecked = [evaluate(trial.case.with_pattern(pattern), trial.run) for trial in trials]
-            remaining = sum(trial.violation(Kind.FORMAT) is not None for trial in rechecked)
+            remaining = _count_unreadable(rechecked)
             if remaining < unreadable:
                 trials, unreadable = rechecked, remaining
                 self.suggested_pattern = self._runner.pattern = pattern
@@ -234,6 +234,11 @@ def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
     """Return the first violation of this kind, with the number of trials that have one."""
     failures = [(violation, trial) for trial in trials if (violation := trial.violation(kind))]
     return Finding(*failures[0], len(failures), len(trials)) if failures else None
+
+
+def _count_unreadable(trials: Sequence[Trial]) -> int:
+    """Count crashes too, because a pattern that discards answers can make a run look aborted."""
+    return sum(bool(trial.violation(Kind.FORMAT) or trial.violation(Kind.CRASH)) for trial in trials)
 
 
 def _rank(finding: Finding) -> tuple[bool, int]:

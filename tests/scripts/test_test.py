@@ -1,0 +1,139 @@
+"""`daadkvs test`, run on real programs in the sandbox."""
+
+from __future__ import annotations
+
+import os
+import pty
+import py_compile
+import re
+import select
+import shlex
+import signal
+import subprocess
+import sys
+import termios
+import time
+from pathlib import Path
+
+import pytest
+from submissions import variants
+from support.grades import SCRIPT, hand_in
+
+from rpc.process_table import HAS_PROC
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux")
+
+COMMAND = [sys.executable, str(ROOT / "scripts" / "test.py"), "--seed", "0", "--jobs", "2"]
+MASTER = ("--master", shlex.join([sys.executable, "-S", "master.py"]))
+OWN_SUITE = ("--tests", "suite")
+
+
+def program(folder: Path, code: str, script: str = SCRIPT) -> Path:
+    """Write a master.py that can use the variants, and a suite with one script."""
+    py_compile.compile(variants.__file__, str(folder / "variants.pyc"))
+    return hand_in(folder, {"master.py": f"import time\nfrom variants import *\n{code}\n", "suite/one.txt": script})
+
+
+def search(folder: Path, *options: str, status: int = 1) -> str:
+    """Return stdout, or stderr for status 2. By default there are no random scripts."""
+    argv = [*COMMAND, *MASTER, "--scripts", "0", "--time", "600", "--shrink-time", "600", *options]
+    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=False)
+    assert (done.returncode, bool(done.stderr)) == (status, status == 2), done
+    return done.stderr or done.stdout
+
+
+def test_correct_program_is_built_in_a_copy(tmp_path: Path) -> None:
+    program(tmp_path, "import built\nmain(RandomWinner())")
+    output = search(
+        tmp_path, *OWN_SUITE, "--build", "touch built.py", "--scripts", "2", "--per-line", "0.001", status=0
+    )
+    assert "Found no violation in 1 test and 2 random scripts (--seed 0)." in output
+    assert sorted(os.listdir(tmp_path)) == ["master.py", "suite", "variants.pyc"]
+
+
+@pytest.mark.long
+def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
+    output = search(program(tmp_path, "main(NoReadYourWrites())"), "--output", "found")
+    sentence = "Client 5 wrote x = v1 in line 4, then got ERR_KEY in line 7."
+    assert output.startswith(
+        f"Read Your Writes violated (reproduced 10 of 10 times), saved as found/read-your-writes.txt\n{sentence}\n"
+    )
+    assert re.search(r"^> +7  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
+    page = (tmp_path / "found" / "read-your-writes.html").read_text()
+    assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
+    assert sentence in search(tmp_path, "found/read-your-writes.txt")
+    search(program(tmp_path, "main(Plain())"), "found/read-your-writes.txt", status=0)
+
+
+@pytest.mark.long
+def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
+    program(tmp_path, "AlwaysErrDep.stabilize = lambda self: 1 / 0\nmain(AlwaysErrDep())")
+    output = search(tmp_path, *OWN_SUITE, "--scripts", "2")
+    assert "Availability violated" in output and "ZeroDivisionError" in output
+    assert (tmp_path / "failures" / "crash.txt").read_text() == "joinServer 0\nstabilize\n"
+
+
+@pytest.mark.long
+def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
+    program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
+    output = search(tmp_path)
+    assert output.startswith("Wrong output format") and "Found 1 violation in 20 tests" in output
+    (option,) = re.findall("--pattern .*", output)
+    search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
+    (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])
+    search(tmp_path, "suite/one.txt", status=0)
+
+
+@pytest.mark.long
+def test_strict(tmp_path: Path) -> None:
+    program(tmp_path, "main(UnsortedStores())", SCRIPT + "put 5 c d\nprintStore 0\n")
+    search(tmp_path, "suite/one.txt", status=0)
+    assert "Line 6 printed c:d, a:b instead of a:b, c:d." in search(tmp_path, "suite/one.txt", "--strict")
+
+
+@pytest.mark.long
+def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
+    search(program(tmp_path, "time.sleep(2.2)\nmain(Plain())"), *OWN_SUITE, "--timeout", "2", status=0)
+
+
+@pytest.mark.long
+def test_hang(tmp_path: Path) -> None:
+    program(tmp_path, "Plain.stabilize = lambda self: time.sleep(999)\nmain(Plain())", SCRIPT + "stabilize\n")
+    assert search(tmp_path, *OWN_SUITE, "--timeout", "1", "--jobs", "10").startswith("Hang (reproduced 10 of 10")
+    assert (tmp_path / "failures" / "hang.txt").read_text() == "joinServer 0\nstabilize\n"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("options", "cause"),
+    [
+        ((), "no_such_module"),
+        (("--master", "no-such-program"), "no-such-program"),
+        (("--build", "exit 3"), "exit 3"),
+        (("--pattern", "("), "not a regular expression"),
+        (("missing.txt",), "missing.txt"),
+    ],
+)
+def test_program_that_cannot_run(tmp_path: Path, options: tuple[str, ...], cause: str) -> None:
+    (line,) = search(program(tmp_path, "import no_such_module"), *options, status=2).splitlines()
+    assert line.startswith("error: ") and cause in line
+
+
+@pytest.mark.long
+def test_progress_bar_and_ctrl_c(tmp_path: Path) -> None:
+    program(tmp_path, "main(AlwaysErrDep())")
+    screen, terminal = pty.openpty()
+    termios.tcsetwinsize(terminal, (24, 100))
+    argv = [*COMMAND, *MASTER, *OWN_SUITE]
+    with subprocess.Popen(argv, cwd=tmp_path, stdout=subprocess.PIPE, stderr=terminal, text=True) as process:
+        shown, deadline = b"", time.monotonic() + LIMIT_SECONDS
+        while b"shrinking" not in shown and select.select([screen], [], [], max(0, deadline - time.monotonic()))[0]:
+            shown += os.read(screen, 4096)
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate(timeout=LIMIT_SECONDS)
+    os.close(screen)
+    os.close(terminal)
+    assert b"% |" in shown and process.returncode == 1
+    assert output.startswith("Availability violated") and "Interrupted." in output
+    assert (tmp_path / "failures" / "availability.txt").exists()
