@@ -22,12 +22,6 @@ class EngineError(Exception):
     """The remote hosts, or one of them, can't be used."""
 
 
-def lacking(error: ImportError, option: str) -> EngineError:
-    """What is raised where a package of the extra `cluster` can't be imported, which this option needs."""
-    package = (error.name or str(error)).partition(".")[0]
-    return EngineError(f"{option} needs the package {package}, which is missing; `pip install .[cluster]` installs it")
-
-
 class Host(Protocol):
     """A machine that runs servers and clients."""
 
@@ -151,7 +145,9 @@ class LocalHost:
 
     def of_server(self, server_id: int) -> Host:
         if server_id in self._remote_stores:
-            raise CommandError(f"its store is on host {self._remote_stores[server_id]}, which takes --hosts or --engine")
+            raise CommandError(
+                f"its store is on host {self._remote_stores[server_id]}, which takes --hosts or --engine"
+            )
         return self
 
     def of_client(self, client_id: int) -> Host:

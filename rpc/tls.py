@@ -1,23 +1,19 @@
-"""TLS over TCP: how processes on several machines reach each other, and nobody else reaches them.
+"""Mutually authenticated TLS 1.3 connections between the processes of a run on several machines.
 
-May live here: certificates in use, sockets until they are connected, how the loss of a machine is noticed. May not: who
-makes the certificates (control/remote/bundle.py), and what is sent. Only rpc/transport.py imports this
-room, and uses it for addresses of this kind.
+An address has the form `tls:IP:PORT`. Every process has a certificate from the run's own authority, and both sides
+verify it. This replaces the peer check that Unix sockets provide.
 
-An address is `tls:IP:PORT`. Each process of a run has a certificate from the run's own authority, and both sides check
-that of the other (TLS 1.3). This takes the place of asking the system for the peer's process, as Unix sockets allow.
+An unauthenticated client costs a descriptor for a while, but no thread: the listener advances all handshakes without
+blocking. Each may take `HANDSHAKE_SECONDS`, and the oldest is dropped beyond `MAX_HANDSHAKES`, so idle connections
+can't lock anyone out.
 
-A stranger costs a descriptor for a while, and no thread. Handshakes don't block: those that are under way are carried
-on one beside the other, while the listener waits for the next connection. A handshake may take `HANDSHAKE_SECONDS`. If
-there are more than `MOST_HANDSHAKES`, the oldest is dropped, so silent strangers keep nobody out.
+Pitfalls that this module avoids:
 
-Traps, each of which has a line here:
-
-- `SSLSocket.shutdown` forgets the encryption, and goes on in plain text; it must be the plain socket's.
-- The system does not show bytes that TLS has already decrypted. But it decrypts one record at a time, of at most
-  `RECORD_BYTES`, and rpc/connection.py always asks for more than that at once. So none are ever left.
-- Session tickets would make a socket readable with nothing to read; none are sent.
-- A closed connection is seen by `POLLRDHUP` alone while this side is still open (`POLLHUP` on Unix sockets).
+- `SSLSocket.shutdown` drops the encryption and continues in plain text, so we call the plain socket's method.
+- `poll` can't see bytes that TLS has already decrypted. TLS decrypts one record of at most `RECORD_BYTES` at a time,
+  and rpc/connection.py always reads at least that much, so none are left behind.
+- Session tickets would make a socket readable without any data, so none are sent.
+- A connection closed by the peer shows only as `POLLRDHUP`, not as `POLLHUP` like a Unix socket.
 """
 
 from __future__ import annotations
@@ -28,30 +24,30 @@ import select
 import socket
 import ssl
 import sys
-import time
 from contextlib import ExitStack
 from typing import NamedTuple
 
 from formats.limits import HOST_TIMEOUT_SECONDS
 from rpc.connection import Listener, ResourceLimitError, UnreachableError, UnresponsiveError, why
+from rpc.deadline import Deadline
 
 HANDSHAKE_SECONDS = 10.0
-"""How long a peer may take from connecting until both sides know each other."""
+"""How long a client may take to authenticate."""
 
-MOST_HANDSHAKES = 64
-"""How many handshakes one listener has under way at most."""
+MAX_HANDSHAKES = 64
+"""The limit on unfinished handshakes per listener."""
 
 RECORD_BYTES = 16 << 10
-"""The largest record of TLS, without what TLS adds."""
+"""The largest payload of a TLS record."""
 
-LONGEST_KEEPALIVE_SECONDS = 32767
-"""The longest TCP_KEEPIDLE and TCP_KEEPINTVL that the system takes."""
+MAX_KEEPALIVE_SECONDS = 32767
+"""The kernel's limit for TCP_KEEPIDLE and TCP_KEEPINTVL."""
 
-_NEEDS_LINUX = "runs on several machines need Linux, by whose options of TCP the loss of a machine is noticed"
+_NEEDS_LINUX = "runs on several machines need Linux, whose TCP options detect a lost host"
 
 
 class Credentials(NamedTuple):
-    """What a process of a run shows and accepts, each in PEM."""
+    """A process's TLS identity and the authority that it trusts, in PEM."""
 
     authority: bytes
     """The certificate of the run's own authority."""
@@ -59,12 +55,19 @@ class Credentials(NamedTuple):
     key: bytes
 
 
+class Endpoint(NamedTuple):
+    """The TCP address of a process."""
+
+    ip: str
+    port: int
+
+
 class _TlsSocket(ssl.SSLSocket):
-    """A connected socket after its handshake, as rpc/connection.py expects sockets to behave."""
+    """A TLS socket that behaves like a plain non-blocking one, as rpc/connection.py expects."""
 
     def recv(self, buflen: int = 1024, flags: int = 0) -> bytes:
         try:
-            return super().recv(min(buflen, RECORD_BYTES), flags)  # more never comes, but would be allocated
+            return super().recv(min(buflen, RECORD_BYTES), flags)  # a larger buffer would be wasted
         except ssl.SSLWantReadError:
             raise BlockingIOError from None
 
@@ -75,7 +78,7 @@ class _TlsSocket(ssl.SSLSocket):
             raise BlockingIOError from None
 
     def shutdown(self, how: int) -> None:
-        """End the connection, also while another thread waits on it."""
+        """Shut the connection down, even while another thread is waiting on it."""
         socket.socket.shutdown(self, how)
 
 
@@ -89,14 +92,11 @@ _host_timeout = HOST_TIMEOUT_SECONDS
 
 
 def use(credentials: Credentials, host_timeout: float = HOST_TIMEOUT_SECONDS) -> None:
-    """Show and accept these certificates from now on, also in processes that are forked later. Raises OSError.
-
-    *host_timeout*: after how many seconds without a sign of it a machine is lost.
-    """
+    """Set the credentials and the host timeout for this process and its future forks. Raises OSError."""
     global _contexts, _host_timeout
     listening, connecting = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     for context in (listening, connecting):
-        context.check_hostname = False  # any process of the run may be the peer; others have no certificate
+        context.check_hostname = False  # any peer with one of the run's certificates is acceptable
         context.verify_mode = ssl.CERT_REQUIRED
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.load_verify_locations(cadata=credentials.authority.decode("ascii"))
@@ -107,30 +107,30 @@ def use(credentials: Credentials, host_timeout: float = HOST_TIMEOUT_SECONDS) ->
 
 
 def _load(context: ssl.SSLContext, credentials: Credentials) -> None:
-    """Have a context show a certificate. The key, which the library takes from files only, never gets to a disk."""
+    """Load a certificate and key through pipes: `ssl` only reads files, and the key must stay off the disk."""
     with ExitStack() as stack:
         paths = []
         for text in (credentials.certificate, credentials.key):
             reader, writer = os.pipe()
             stack.callback(os.close, reader)
             with open(writer, "wb") as file:
-                file.write(text)  # a pipe takes some thousand bytes at once
+                file.write(text)  # fits in the pipe's buffer
             paths.append(f"/dev/fd/{reader}")
         context.load_cert_chain(*paths)
 
 
-def _in_use() -> _Contexts:
+def _require_contexts() -> _Contexts:
     if _contexts is None:
         raise OSError("this run has no certificates")
     return _contexts
 
 
-def _split(address: str) -> tuple[str, int]:
-    """The IP address and the port. Raises ValueError."""
+def endpoint_of(address: str) -> Endpoint:
+    """Parse `tls:IP:PORT`. Raises ValueError."""
     ip, _, port = address.removeprefix("tls:").rpartition(":")
     if not ip or not 0 <= int(port) < 1 << 16:
         raise ValueError(f"not an address: {address}")
-    return ip, int(port)
+    return Endpoint(ip, int(port))
 
 
 def _new_socket(kind: type[socket.socket], ip: str) -> socket.socket:
@@ -138,14 +138,13 @@ def _new_socket(kind: type[socket.socket], ip: str) -> socket.socket:
 
 
 def _prepare(sock: socket.socket) -> None:
-    """Send without delay; and have the system end the connection if the other machine is lost while it is idle.
+    """Disable Nagle's algorithm, and enable keepalives so that idle connections to a lost host eventually close.
 
-    Nobody else ends it: a server only waits for calls of clients and neighbours. This takes four times as long as it
-    takes for a machine to be lost (`detect_loss`), so that it decides nothing.
+    That takes four host timeouts, so `detect_loss` always notices the loss first.
     """
     if sys.platform != "linux":
         raise OSError(_NEEDS_LINUX)
-    seconds = min(math.ceil(_host_timeout), LONGEST_KEEPALIVE_SECONDS)
+    seconds = min(math.ceil(_host_timeout), MAX_KEEPALIVE_SECONDS)
     for option, value in (
         (socket.TCP_NODELAY, 1),
         (socket.TCP_KEEPIDLE, seconds),
@@ -159,71 +158,82 @@ def _prepare(sock: socket.socket) -> None:
 # -- listening ---------------------------------------------------------------------------------------------
 
 
-class TlsListener(Listener):
-    """A listening socket that admits who has a certificate of this run."""
+class _Handshake(NamedTuple):
+    sock: ssl.SSLSocket
+    expiry: float
 
-    def __init__(self, *args: int, **named: int | None) -> None:
-        super().__init__(*args, **named)  # type: ignore[arg-type]
-        self._handshakes: dict[int, tuple[ssl.SSLSocket, float]] = {}
-        """Descriptor -> the connection, and until when it may take; the oldest comes first."""
+
+class TlsListener(Listener):
+    """A listening socket that admits only clients with one of the run's certificates."""
+
+    def __init__(self, *args: int, **kwargs: int | None) -> None:
+        super().__init__(*args, **kwargs)  # type: ignore[arg-type]
+        self._handshakes: dict[int, _Handshake] = {}
+        """The unfinished handshakes by descriptor, oldest first."""
+        self._clock = 0.0
+        """The seconds spent waiting so far. Timeouts use this clock, which stops while the process is paused."""
 
     def admit(self) -> socket.socket:
         limit = self.gettimeout()
-        until = float("inf") if limit is None else time.monotonic() + limit
+        until = math.inf if limit is None else self._clock + limit
         while True:
             for descriptor in self._wait_ready(until):
                 if descriptor == self.fileno():
                     self._begin_handshake()
-                elif descriptor in self._handshakes and self._go_on(descriptor):
-                    return self._handshakes.pop(descriptor)[0]
+                elif descriptor in self._handshakes and self._advance(descriptor):
+                    return self._handshakes.pop(descriptor).sock
 
     def _wait_ready(self, until: float) -> list[int]:
-        """The descriptors that are ready. Ends handshakes that have taken too long. Raises TimeoutError."""
-        now = time.monotonic()
-        for connection, last in [*self._handshakes.values()]:
-            if last <= now:
-                self._drop(connection.fileno())
-        if until <= now:
+        """Drop expired handshakes, and wait for readable descriptors. Raises TimeoutError at *until*."""
+        for descriptor, handshake in list(self._handshakes.items()):
+            if handshake.expiry <= self._clock:
+                self._drop(descriptor)
+        if until <= self._clock:
             raise TimeoutError
         poller = select.poll()
         poller.register(self.fileno(), select.POLLIN)
         for descriptor in self._handshakes:
             poller.register(descriptor, select.POLLIN)
-        first = min([until, *(last for _, last in self._handshakes.values())])
-        return [fd for fd, _ in poller.poll(None if first == float("inf") else (first - now) * 1000 + 1)]
+        wake_at = min([until, *(handshake.expiry for handshake in self._handshakes.values())])
+        if wake_at == math.inf:
+            return [fd for fd, _ in poller.poll()]
+        deadline = Deadline(wake_at - self._clock)
+        events = deadline.wait(lambda seconds: poller.poll(seconds * 1000))
+        self._clock = wake_at - deadline.remaining
+        return [fd for fd, _ in events]
 
     def _begin_handshake(self) -> None:
         try:
             sock = self.accept_any()
         except BlockingIOError:
-            return  # whoever it was has gone
-        if len(self._handshakes) >= MOST_HANDSHAKES:
+            return  # the client has already disconnected
+        if len(self._handshakes) >= MAX_HANDSHAKES:
             self._drop(next(iter(self._handshakes)))
         try:
             sock.setblocking(False)
             _prepare(sock)
-            made = _in_use().listening.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+            wrapped = _require_contexts().listening.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
         except OSError:
             sock.close()  # the peer has already gone
             return
-        self._handshakes[made.fileno()] = (made, time.monotonic() + HANDSHAKE_SECONDS)
+        self._handshakes[wrapped.fileno()] = _Handshake(wrapped, self._clock + HANDSHAKE_SECONDS)
 
-    def _go_on(self, descriptor: int) -> bool:
-        """Go on with a handshake; returns whether it has succeeded. Otherwise it goes on later, or has failed."""
+    def _advance(self, descriptor: int) -> bool:
+        """Advance a handshake and return whether it is complete. A failed one is dropped."""
         try:
-            self._handshakes[descriptor][0].do_handshake()
+            self._handshakes[descriptor].sock.do_handshake()
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
-            return False  # what a server writes always fits into the empty buffer of a new connection
+            return False  # our writes always fit in a new connection's buffer, so we only poll for reading
         except (OSError, ValueError):
             self._drop(descriptor)
             return False
         return True
 
     def _drop(self, descriptor: int) -> None:
-        self._handshakes.pop(descriptor)[0].close()
+        self._handshakes.pop(descriptor).sock.close()
 
     def close(self) -> None:
-        """Close it, and every connection that has not been admitted."""
+        """Close the listener and its unfinished handshakes."""
         for descriptor in [*self._handshakes]:
             self._drop(descriptor)
         super().close()
@@ -233,12 +243,12 @@ class TlsListener(Listener):
 
 
 def listen(address: str) -> TlsListener:
-    """A listener at *address*, which may have 0 for any free port. Raises OSError."""
+    """Listen at *address*, where port 0 means any free port. Raises OSError."""
     try:
-        ip, port = _split(address)
+        ip, port = endpoint_of(address)
     except ValueError as error:
         raise OSError(str(error)) from error
-    _in_use()
+    _require_contexts()
     listener = _new_socket(TlsListener, ip)
     assert isinstance(listener, TlsListener)
     try:
@@ -256,31 +266,30 @@ def listen(address: str) -> TlsListener:
 
 
 def connect(address: str, timeout: float) -> socket.socket:
-    """A socket that is connected to *address*. Blocks up to *timeout* seconds. Raises UnreachableError, Silent.
+    """Connect to *address* and authenticate, within *timeout* seconds.
 
-    Silent: somebody is there, but does not take part. A call to a process that is frozen ends in the same way where it
-    needs no handshake.
+    Raises UnreachableError or ResourceLimitError. Raises UnresponsiveError if the peer's kernel accepts the connection
+    but the handshake times out, as with any other call to a frozen process.
     """
-    until = time.monotonic() + timeout
+    deadline = Deadline(timeout)
     try:
-        ip, port = _split(address)
-        contexts = _in_use()
+        ip, port = endpoint_of(address)
+        contexts = _require_contexts()
         plain = _new_socket(socket.socket, ip)
     except ValueError as error:
         raise UnreachableError(why(error)) from error
     except OSError as error:  # no descriptor is left
         raise ResourceLimitError(f"no connection can be opened: {why(error)}") from error
     try:
-        plain.settimeout(timeout)
-        plain.connect((ip, port))
+        _connect_tcp(plain, Endpoint(ip, port), deadline)
         _prepare(plain)
         sock = contexts.connecting.wrap_socket(plain, do_handshake_on_connect=False)
     except OSError as error:
         plain.close()
         raise UnreachableError(why(error)) from error
     try:
-        sock.settimeout(max(0.001, until - time.monotonic()))
-        sock.do_handshake()
+        _shake_hands(sock, deadline)
+        sock.settimeout(timeout)
     except TimeoutError as error:
         sock.close()
         raise UnresponsiveError("no answer in time") from error
@@ -290,18 +299,56 @@ def connect(address: str, timeout: float) -> socket.socket:
     return sock
 
 
-def detect_loss(sock: socket.socket, seconds: float) -> None:
-    """Have the system end a connection when the other machine has not been heard of for about *seconds*.
+def try_connect(endpoint: Endpoint, timeout: float) -> OSError | None:
+    """Open and close a plain TCP connection. Return the error if that fails."""
+    try:
+        with _new_socket(socket.socket, endpoint.ip) as sock:
+            _connect_tcp(sock, endpoint, Deadline(timeout))
+    except OSError as error:
+        return error
+    return None
 
-    The system answers for its processes, so one that is frozen is not lost. On the connections that carry data, this
-    would count a peer as lost that is slow to take a large message; they end only while they are idle (`_prepare`).
+
+def _connect_tcp(sock: socket.socket, endpoint: Endpoint, deadline: Deadline) -> None:
+    sock.setblocking(False)
+    try:
+        sock.connect(endpoint)
+    except BlockingIOError:
+        _wait_for(sock, select.POLLOUT, deadline)
+        if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code)) from None
+
+
+def _shake_hands(sock: ssl.SSLSocket, deadline: Deadline) -> None:
+    while True:
+        try:
+            sock.do_handshake()
+            return
+        except ssl.SSLWantReadError:
+            _wait_for(sock, select.POLLIN, deadline)
+        except ssl.SSLWantWriteError:
+            _wait_for(sock, select.POLLOUT, deadline)
+
+
+def _wait_for(sock: socket.socket, event: int, deadline: Deadline) -> None:
+    poller = select.poll()
+    poller.register(sock, event)
+    if not deadline.wait(lambda seconds: poller.poll(seconds * 1000)):
+        raise TimeoutError("timed out")
+
+
+def detect_loss(sock: socket.socket, seconds: float) -> None:
+    """Make the kernel close a connection after the other machine has been unresponsive for about *seconds*.
+
+    The other kernel answers the probes, so a frozen process doesn't count as lost. Don't use this on connections that
+    carry data: it would also drop a peer that is slow to read a large message.
     """
     if sys.platform != "linux":
         raise OSError(_NEEDS_LINUX)
     for option, value in (
         (socket.TCP_KEEPIDLE, 1),
         (socket.TCP_KEEPINTVL, 1),
-        (socket.TCP_USER_TIMEOUT, round(seconds * 1000)),  # the system then ignores TCP_KEEPCNT, which is 127 at most
+        (socket.TCP_USER_TIMEOUT, round(seconds * 1000)),  # overrides TCP_KEEPCNT, which can't exceed 127
     ):
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

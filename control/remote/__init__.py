@@ -1,1 +1,1 @@
-"""Several machines: a run's certificates, agents on the hosts of a cluster, and who is placed where."""
+"""Runs servers and clients on other machines, through one agent per host that ssh or Dask starts."""

@@ -1,13 +1,9 @@
-"""What runs on a host before its agent does, and until that has ended: it starts the agent, and clears up behind it.
+"""Runs on a host to unpack the code, start the agent and clean up after it.
 
-May live here: this, and only with what Python itself has. The file is sent to hosts as text, since these may have
-another version of Python, and nothing of Daadkvs. It is run there by ssh (control/remote/ssh_hosts.py), or as a task of a
-Dask worker (control/remote/dask_cluster.py).
+ssh and Dask send this file as source text, so it may import only the standard library. The agent runs for as long as
+its standard input is open. This process holds the other end, so the agent exits when it dies.
 
-An agent is wanted as long as its standard input is open. Whoever runs this file holds the other end. So the agent ends
-with this process as well, whatever has ended it.
-
-Nothing is raised: a Dask worker would write the arguments of a task that fails to its log, and there are keys in them.
+No exception may escape: Dask logs the arguments of a failed task, and they include a private key.
 """
 
 from __future__ import annotations
@@ -27,74 +23,73 @@ import zipfile
 from collections.abc import Callable
 from typing import Any
 
-LOOK_SECONDS = 0.2
-"""How often to look whether the agent is still wanted."""
+POLL_SECONDS = 0.2
+"""How often to check whether the agent is still needed."""
 
-END_SECONDS = 1.5
-"""How long an agent may take to end by itself, with all that it has started."""
+EXIT_SECONDS = 1.5
+"""How long an agent and its children may take to exit before they are killed."""
 
-MARK = b"daadkvs: "
-"""How the line begins that is told by way of ssh."""
+MARKER = "daadkvs-agent-greeting: "
+"""Separates the agent's greeting from whatever the login shell prints."""
 
-BEGIN = """
+AGENT_MAIN = """
 import gc
-gc.disable()  # what is imported is no garbage
+gc.disable()  # imports create no garbage
 import json, os, sys
 data = b""
 while data.count(b"\\n") < 2:
     more = os.read(0, 1 << 16)
     data += more or sys.exit(1)
-path, terms, _ = data.split(b"\\n")
+path, config, _ = data.split(b"\\n")
 sys.path[:] = json.loads(path)
 try:
     from control.remote import agent
 except Exception as error:
     print(json.dumps({"error": f"{type(error).__name__}: {error}"}), flush=True)
     os._exit(1)
-agent.main(terms, sys.argv[1])
+agent.main(config, sys.argv[1])
 """
-"""The program of an agent; its standard input begins with two lines: where modules are, and the terms."""
+"""The agent's main program. Its standard input starts with two lines: `sys.path` and the `AgentConfig`."""
 
 
-def deliver(parcel: bytes, say: Callable[[str], object], is_wanted: Callable[[], bool]) -> None:
-    """Start an agent, and return when it has ended, or has been ended since it is not wanted any more.
+def run_agent(payload: bytes, report: Callable[[str], object], is_needed: Callable[[], bool]) -> None:
+    """Run an agent until it exits or *is_needed* returns false.
 
-    *parcel*: the two archives of `certificates_and_code.packed_code`, the packed `control.remote.agent.Terms`, and a part
-    of the name of the agent's folder, pickled. *say* is called once, with what the agent says of itself, or why there
-    is none: JSON.
+    *payload* is a pickled tuple: the two archives of a `Bundle`, an encoded `AgentConfig` and the checkout's hash.
+    *report* is called once with a line of JSON: the agent's greeting or an error.
     """
-    agent, folder, is_told = None, "", False
+    agent, folder, has_reported = None, "", False
     try:
-        modules, packages, terms, checkout = pickle.loads(parcel)
+        modules, packages, config, checkout = pickle.loads(payload)
         base = "/tmp" if os.access("/tmp", os.W_OK | os.X_OK) else tempfile.gettempdir()
         folder = tempfile.mkdtemp(prefix=f"daadkvs-{os.geteuid()}-{checkout}-", dir=base)
-        agent = _start(modules, packages, terms, folder)
-        while is_wanted():
-            if select.select([agent.stdout], [], [], LOOK_SECONDS)[0]:
+        agent = _start(modules, packages, config, folder)
+        while is_needed():
+            if select.select([agent.stdout], [], [], POLL_SECONDS)[0]:
                 line = agent.stdout.readline().decode()
                 if not line:
-                    break  # it has ended
-                say(line)
-                is_told = True
-        if not is_told:
-            say(json.dumps({"error": "the agent has ended as it started"}))
+                    break  # the agent has exited
+                report(line)
+                has_reported = True
+        if not has_reported:
+            report(json.dumps({"error": "the agent has ended as it started"}))
     except BaseException as error:
-        if not is_told:
-            say(json.dumps({"error": f"{type(error).__name__}: {error}"}))
+        if not has_reported:
+            report(json.dumps({"error": f"{type(error).__name__}: {error}"}))
     finally:
-        _clear_up(agent, folder)
+        _clean_up(agent, folder)
 
 
-def _start(modules: bytes, packages: bytes, terms: bytes, folder: str) -> Any:
+def _start(modules: bytes, packages: bytes, config: bytes, folder: str) -> Any:
     archive, unpacked = os.path.join(folder, "modules.zip"), os.path.join(folder, "packages")
     with open(archive, "wb") as file:
         file.write(modules)
     with zipfile.ZipFile(io.BytesIO(packages)) as packed:
         packed.extractall(unpacked)
-    environment = {"MALLOC_ARENA_MAX": "1", **os.environ}  # as scripts/master.sh has it
-    environment.pop("MALLOC_TRIM_THRESHOLD_", None)  # Dask sets it; servers would spend their time on giving back
+    environment = {"MALLOC_ARENA_MAX": "1", **os.environ}  # as in scripts/master.sh
+    environment.pop("MALLOC_TRIM_THRESHOLD_", None)  # set by Dask; it slows the servers down
     agent = subprocess.Popen(
-        [sys.executable, "-I", "-S", "-c", BEGIN, folder],
+        [sys.executable, "-I", "-S", "-c", AGENT_MAIN, folder],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=None if "DAADKVS_DEBUG" in os.environ else subprocess.DEVNULL,
@@ -104,20 +99,20 @@ def _start(modules: bytes, packages: bytes, terms: bytes, folder: str) -> Any:
     )
     assert agent.stdin is not None
     path = [archive, unpacked, *(entry for entry in sys.path if entry)]
-    agent.stdin.write(json.dumps(path).encode() + b"\n" + terms + b"\n")
+    agent.stdin.write(json.dumps(path).encode() + b"\n" + config + b"\n")
     agent.stdin.flush()
     return agent
 
 
-def _clear_up(agent: Any, folder: str) -> None:
-    """Have an agent end, or kill it with all that it has started; and remove its folders, if that is left to do."""
+def _clean_up(agent: Any, folder: str) -> None:
+    """Stop the agent and its children, by force if necessary, and remove any folders that it left."""
     if agent is not None:
         try:
             agent.stdin.close()
-            select.select([agent.stdout], [], [], END_SECONDS)
+            select.select([agent.stdout], [], [], EXIT_SECONDS)
             os.killpg(agent.pid, signal.SIGKILL)
         except OSError:
-            pass  # it has ended before, and so has everything in its session
+            pass  # the agent and its children have already exited
         agent.wait()
     if folder:
         shutil.rmtree(folder, ignore_errors=True)
@@ -125,32 +120,29 @@ def _clear_up(agent: Any, folder: str) -> None:
             shutil.rmtree(stores, ignore_errors=True)
 
 
-# -- the two ways by which it is run -----------------------------------------------------------------------
+# -- entry points ----------------------------------------------------------------------------------------
 
 
-def by_ssh() -> None:
-    """Run as the command of an ssh connection: the parcel is on standard input, which ends when ssh does."""
+def run_from_ssh() -> None:
+    """Run as an ssh command. The payload is on standard input, which closes when ssh exits."""
 
-    def is_wanted() -> bool:
+    def is_needed() -> bool:
         return not select.select([0], [], [], 0)[0]
 
     length = int(sys.stdin.buffer.readline())
-    deliver(sys.stdin.buffer.read(length), lambda line: print(MARK.decode() + line, flush=True), is_wanted)
+    run_agent(sys.stdin.buffer.read(length), lambda line: print(MARKER + line, flush=True), is_needed)
 
 
-def by_dask(parcel: bytes, topic: str, mark: str) -> None:
-    """Run as a task of a Dask worker, until the future of this task is released or cancelled.
-
-    What the agent says is an event under this *topic*: (mark, line).
-    """
+def run_from_dask(payload: bytes, topic: str, tag: str) -> None:
+    """Run as a Dask task until its future is released. The greeting is sent as the event (*tag*, line)."""
     from distributed import get_worker, secede
 
     worker = get_worker()
     key = worker.get_current_task()
-    secede()  # so that the worker has a thread for other tasks
+    secede()  # free the worker's thread for other tasks
 
-    def is_wanted() -> bool:
+    def is_needed() -> bool:
         task = worker.state.tasks.get(key)
         return task is not None and task.state != "cancelled"
 
-    deliver(parcel, lambda line: worker.log_event(topic, (mark, line)), is_wanted)
+    run_agent(payload, lambda line: worker.log_event(topic, (tag, line)), is_needed)

@@ -1,14 +1,10 @@
-"""The Dask cluster that a user brings: which hosts there are, and how agents get there.
+"""The Dask backend: starts agents as tasks on the workers of an existing cluster.
 
-May live here: all that is said to Dask. May not: what runs in a worker (control/remote/bootstrap.py), what an agent is
-for (control/remote/agent.py), who is placed where.
+Each task lasts as long as its agent, so Dask never considers the worker idle. If the master dies, the scheduler
+releases its tasks, and each task stops its agent. Nothing else in a run depends on Dask.
 
-Each agent is held by a task that stays as long as the agent does. So Dask never takes a worker for idle that has one.
-When the master is gone, the scheduler forgets its tasks, and each ends its agent. Nothing else of a run depends on
-Dask.
-
-The function of the task is Python's own `exec`, and its first argument is the text of control/remote/bootstrap.py. (A
-function of ours would be sent as what this Python has compiled, at which a worker with another Python crashes.)
+The task is the built-in `exec` applied to the source of bootstrap.py. A function of ours would be sent as bytecode,
+which crashes a worker with a different Python version.
 """
 
 from __future__ import annotations
@@ -29,32 +25,34 @@ from distributed.security import Security
 
 from control.hosts import EngineError
 from control.remote import bootstrap
-from control.remote.host import Found, natural
+from control.remote.backend import HostInfo
+from control.remote.host_list import natural_key
 from control.settings import Engine
 from rpc.connection import why
+from rpc.deadline import Deadline
 
 ANSWER_SECONDS = 10.0
-"""How long schedulers and workers may take to answer, where their machine can be reached."""
+"""How long a reachable scheduler or worker may take to answer."""
 
 START_AGENT_SECONDS = 20.0
 """How long an agent may take to start."""
 
 CLOSE_SECONDS = 1.0
-"""How long the scheduler may take to take leave."""
+"""How long disconnecting from the scheduler may take."""
 
 TOPIC = "daadkvs"
-"""The topic of the events by which agents say that they have started, of all runs."""
+"""The Dask event topic for agents' greetings. All runs share it."""
 
-PROGRAM = f"{Path(bootstrap.__file__).read_text('utf-8')}\nby_dask(parcel, topic, mark)\n"
+PROGRAM = f"{Path(bootstrap.__file__).read_text('utf-8')}\nrun_from_dask(payload, topic, tag)\n"
 
 
 class DaskCluster:
-    """A Dask cluster, which is there already (`control.remote.host.Way`)."""
+    """A `Backend` for the workers of a running Dask cluster."""
 
     def __init__(self, engine: Engine) -> None:
         for name in ("distributed", "asyncio", "tornado"):
-            logging.getLogger(name).setLevel(logging.CRITICAL + 1)  # each error is ours to tell, in one line
-        warnings.simplefilter("ignore")  # such as that hosts have another version of Python
+            logging.getLogger(name).setLevel(logging.CRITICAL + 1)  # we report each error ourselves, in one line
+        warnings.simplefilter("ignore")  # for example about different Python versions
         self._address = engine.scheduler
         self._timeout = engine.host_timeout
         self._security, self._tls = Security(), None
@@ -66,43 +64,38 @@ class DaskCluster:
                 require_encryption=True,
             )
             try:
-                self._tls = ssl.create_default_context(cafile=engine.authority)
-                self._tls.check_hostname = False  # as Dask has it
-                self._tls.load_cert_chain(str(engine.certificate), engine.key)
+                self._tls = self._security.get_connection_args("client")["ssl_context"]
             except OSError as error:
                 files = f"{engine.authority}, {engine.certificate}, {engine.key}"
-                raise EngineError(f"{files}: not certificates and their key: {_reason(error)}") from error
+                raise EngineError(f"{files}: can't load the certificates and key: {_reason(error)}") from error
         self._client: Client | None = None
         self._tasks: dict[str, Future] = {}
-        """Host -> the task that holds its agent."""
-        self._said: dict[str, queue.SimpleQueue[str]] = {}
-        """What each agent says when it has started, by the mark of its events."""
+        """Host name -> the task that runs its agent."""
+        self._greetings: dict[str, queue.SimpleQueue[str]] = {}
+        """Event tag -> the greeting of the agent started with that tag."""
         self._lock = threading.Lock()
 
     # -- the scheduler -------------------------------------------------------------------------------------
 
-    def hosts(self) -> list[Found]:
-        if reason := self._knock(self._address):
+    def hosts(self) -> list[HostInfo]:
+        if reason := self._probe(self._address):
             raise EngineError(f"{self._address}: {reason}")
         workers = self._connected().scheduler_info(n_workers=-1)["workers"]
-        found: dict[str, Found] = {}
-        for address, worker in sorted(workers.items(), key=lambda item: natural(str(item[1]["name"]))):
+        by_ip: dict[str, HostInfo] = {}
+        for address, worker in sorted(workers.items(), key=lambda item: natural_key(str(item[1]["name"]))):
             if worker["status"] == "running":
                 name = worker["host"] if worker["name"] == address else str(worker["name"])
-                found.setdefault(worker["host"], Found(name, address))
-        return [*found.values()]
+                by_ip.setdefault(worker["host"], HostInfo(name, address))
+        return [*by_ip.values()]
 
-    def _knock(self, address: str) -> str:
-        """Find out whether a scheduler or a worker can be used; returns why not, which Dask doesn't tell as clearly.
-
-        *address*: as Dask has it, such as tls://head:8786.
-        """
+    def _probe(self, address: str) -> str:
+        """Return why the scheduler or worker at a Dask address can't be used, or "". Dask's own errors are vaguer."""
         name, _, port = address.rpartition("://")[2].rpartition(":")
         try:
             with socket.create_connection((name.strip("[]"), int(port)), self._timeout) as plain:
                 plain.settimeout(ANSWER_SECONDS)
                 with plain if self._tls is None else self._tls.wrap_socket(plain) as sock:
-                    # It speaks first, once it has accepted the certificate.
+                    # Dask speaks first, once it has accepted our certificate.
                     return "" if sock.recv(1) else "it has closed the connection; is this Dask?"
         except TimeoutError:
             return "it does not answer"
@@ -112,7 +105,7 @@ class DaskCluster:
             return _reason(error)
 
     def _connected(self) -> Client:
-        """A client of the scheduler. Raises EngineError."""
+        """Return a client, reconnecting if necessary. Raises EngineError."""
         with self._lock:
             if self._client is None or self._client.status != "running":
                 try:
@@ -121,40 +114,39 @@ class DaskCluster:
                     )
                 except Exception as error:  # Dask and tornado raise many kinds
                     raise EngineError(f"{self._address}: {why(error) or type(error).__name__}") from error
-                self._client.subscribe_topic(TOPIC, self._hear)
+                self._client.subscribe_topic(TOPIC, self._on_event)
             return self._client
 
-    def _hear(self, event: tuple[float, Any]) -> None:
-        """Take an event, which may be about another run."""
-        mark, line = event[1]
-        if mark in self._said:
-            self._said[mark].put(line)
+    def _on_event(self, event: tuple[float, Any]) -> None:
+        """Deliver a greeting, unless it belongs to another run."""
+        tag, line = event[1]
+        if tag in self._greetings:
+            self._greetings[tag].put(line)
 
     # -- agents --------------------------------------------------------------------------------------------
 
-    def start_agent(self, host: Found, parcel: bytes) -> dict[str, Any]:
-        self.end_agent(host)  # one that was lost
-        if reason := self._knock(host.worker):
+    def start_agent(self, host: HostInfo, payload: bytes) -> dict[str, Any]:
+        self.stop_agent(host)
+        if reason := self._probe(host.worker):
             raise EngineError(f"its worker can't be reached from here, at {host.worker}: {reason}")
-        said: queue.SimpleQueue[str] = queue.SimpleQueue()
-        mark = os.urandom(8).hex()
-        self._said[mark] = said
-        arguments = {"parcel": parcel, "topic": TOPIC, "mark": mark}
+        greetings: queue.SimpleQueue[str] = queue.SimpleQueue()
+        tag = os.urandom(8).hex()
+        self._greetings[tag] = greetings
+        arguments = {"payload": payload, "topic": TOPIC, "tag": tag}
         task = self._connected().submit(exec, PROGRAM, arguments, workers=[host.worker], pure=False)
         self._tasks[host.name] = task
-        task.add_done_callback(lambda _: said.put('{"error": "its worker has failed"}'))
-        try:
-            about: dict[str, Any] = json.loads(said.get(timeout=START_AGENT_SECONDS))
-            return about
-        except queue.Empty:
-            raise EngineError("its worker has not started an agent in time; perhaps it is busy") from None
+        task.add_done_callback(lambda _: greetings.put('{"error": "its worker has failed"}'))
+        if not Deadline(START_AGENT_SECONDS).poll(greetings.qsize, 0.01):
+            self.stop_agent(host)
+            raise EngineError("its worker has not started an agent in time; perhaps it is busy")
+        return dict(json.loads(greetings.get()))
 
-    def end_agent(self, host: Found) -> None:
+    def stop_agent(self, host: HostInfo) -> None:
         task = self._tasks.pop(host.name, None)
         if task is not None:
             task.release()
 
-    def end(self) -> None:
+    def close(self) -> None:
         if self._client is not None:
             try:
                 self._client.close(CLOSE_SECONDS)
@@ -163,7 +155,7 @@ class DaskCluster:
 
 
 def _reason(error: OSError) -> str:
-    """Why a connection could not be made, in words."""
+    """Describe a connection error."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not valid: {error.verify_message}"
     if isinstance(error, ssl.SSLError) and error.reason:

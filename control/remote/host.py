@@ -1,104 +1,72 @@
-"""One host of a cluster, as the master has it: the agent there, and all connections to that host.
+"""The master's handle on one remote host: the calls to its agent, and all connections to that host.
 
-May live here: what is asked of an agent, noticing that it can't be asked any more, and what ssh and Dask have to offer
-for starting one (`Way`). May not: which hosts there are (control/remote/placement.py).
-
-The master's thread may be waiting for a server when the server's host is lost. So a thread for each host waits for the
-end of the connection to the agent, and then ends all other connections to that host. This is the only thing that the
-threads do.
+The master may be waiting for a server when that server's host is lost. So one thread per host watches the agent's
+connection, and aborts all other connections to the host when it closes.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-import re
 import select
 import signal
 import socket
 import threading
 import time
 import weakref
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol
+from typing import Any
 
-from control.remote.bootstrap import END_SECONDS
+from control.remote.backend import Backend, HostInfo
+from control.remote.bootstrap import EXIT_SECONDS
 from formats.limits import EXIT_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import tls, transport
+from rpc.deadline import Deadline
 from rpc.spawner import start
 from storage import folder_of
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)
-"""How the system says that nothing is heard of a machine."""
+"""The socket errors that mean that a machine isn't responding."""
 
 
-ACTIVITY_SECONDS = 0.5
-"""How long an agent may take to say what a process does."""
-
-
-class Found(NamedTuple):
-    """A host: what it is called, and the address of the Dask worker there, if it has one."""
-
-    name: str
-    worker: str = ""
-
-    @property
-    def ip(self) -> str:
-        """The IP address of that worker; empty without one."""
-        return self.worker.rpartition("://")[2].rpartition(":")[0].strip("[]")
-
-
-class Way(Protocol):
-    """How agents get to hosts. Every method may block; several threads may call them at the same time."""
-
-    def hosts(self) -> list[Found]:
-        """The hosts that there are now. Raises EngineError."""
-
-    def start_agent(self, host: Found, parcel: bytes) -> dict[str, Any]:
-        """Start an agent (`agent_start.deliver`); returns what it says of itself. Raises EngineError."""
-
-    def end_agent(self, host: Found) -> None:
-        """Have the agent that was started last on a host killed, also if it is still being started. Raises nothing."""
-
-    def end(self) -> None:
-        """End what is here of all this: the agents have ended, as far as they can be reached. Raises nothing."""
-
-
-def natural(name: str) -> list[str | int]:
-    """A key by which hosts are sorted, so that worker-2 comes before worker-10."""
-    return [int(part) if part.isdigit() else part for part in re.split("([0-9]+)", name)]
+PROBE_SECONDS = 0.5
+"""The timeout for diagnostic calls and test connections."""
 
 
 class RemoteHost:
-    """A host with an agent (`control.hosts.Host`)."""
+    """A `Host` that is controlled through an agent."""
 
     def __init__(
         self,
-        found: Found,
-        about: dict[str, Any],
-        way: Way,
+        info: HostInfo,
+        greeting: dict[str, Any],
+        backend: Backend,
+        peers: Mapping[str, RemoteHost],
         timeout: float,
         host_timeout: float,
     ) -> None:
-        """Connect to an agent, *about* which this is known (`_Agent.about`). Raises Failure, OSError.
+        """Connect to the agent that sent *greeting*. Raises CallError, OSError.
 
-        *timeout* of each call, *host_timeout* until the host counts as lost, in seconds.
+        *peers* is a live view of all hosts of the run. *timeout* applies to each call, and the host is lost after it
+        has been unreachable for *host_timeout* seconds.
         """
-        self.found = found
-        self.can_be_reached = True
-        """False if it was lost since nothing was heard of its machine."""
-        self.endpoint: tuple[str, int] = (about["ip"], int(about["address"].rpartition(":")[2]))
+        self.info = info
+        self.timed_out = False
+        """Whether the host was lost because its machine stopped responding."""
+        self.endpoint = tls.endpoint_of(greeting["address"])
         """The IP address and port at which the agent listens."""
         self._host_timeout = host_timeout
-        self._stores = Path(about["stores"])
-        self._way = way
-        self._timeout = timeout
-        self._ended = threading.Event()
+        self._stores = Path(greeting["stores"])
+        self._backend = backend
+        self._peers = peers
+        self._disconnected = threading.Event()
         self._lock = threading.Lock()
         self._remotes: weakref.WeakSet[transport.Remote] = weakref.WeakSet()
-        socket.create_connection(self.endpoint, host_timeout).close()  # the agent may take longer, but not its machine
-        sock = tls.connect(about["address"], timeout)
+        if error := tls.try_connect(self.endpoint, host_timeout):  # the handshake below may take longer
+            raise error
+        sock = tls.connect(greeting["address"], timeout)
         tls.detect_loss(sock, host_timeout)
         watched = socket.socket(fileno=os.dup(sock.fileno()))
         self._agent = transport.Remote(sock, timeout)
@@ -106,123 +74,147 @@ class RemoteHost:
 
     @property
     def name(self) -> str:
-        return self.found.name
+        return self.info.name
 
-    # -- the loss of the host ------------------------------------------------------------------------------
+    # -- connections -----------------------------------------------------------------------------------------
 
     @property
     def is_lost(self) -> bool:
-        with self._lock:  # so that all connections have ended, if it is
-            return self._ended.is_set()
+        with self._lock:  # held until all connections are aborted
+            return self._disconnected.is_set()
 
     def _watch(self, watched: socket.socket) -> None:
-        """Wait for the end of the connection to the agent, and then end all others to this host."""
+        """Wait until the agent's connection closes, and then abort all other connections to this host."""
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         poller = select.poll()
         poller.register(watched, transport.ENDED)
         poller.poll()
         with watched:
             if watched.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) in UNREACHABLE:
-                self.can_be_reached = False
+                self.timed_out = True
         with self._lock:
             for remote in self._remotes:
                 remote.abort()
-            self._ended.set()
+            self._disconnected.set()
 
     def connect(self, address: str, timeout: float) -> transport.Remote:
         if self.is_lost:
             raise transport.UnreachableError(f"host {self.name} is gone")
         remote = transport.Remote(address, timeout)
         with self._lock:
-            if not self._ended.is_set():
+            if not self._disconnected.is_set():
                 self._remotes.add(remote)
                 return remote
         remote.close()
         raise transport.UnreachableError(f"host {self.name} is gone")
 
-    def answers(self) -> bool:
-        """Whether its machine can be reached now. Blocks."""
+    def is_reachable(self) -> bool:
+        """Return whether the machine responds now, if only by refusing the connection. Blocks."""
+        error = tls.try_connect(self.endpoint, self._host_timeout)
+        return error is None or isinstance(error, ConnectionRefusedError)
+
+    def find_network_fault(self, address: str) -> str:
+        endpoint = tls.endpoint_of(address)
+
+        def is_listening() -> bool:
+            return not self.is_lost and tls.try_connect(endpoint, PROBE_SECONDS) is None
+
+        if not is_listening():
+            return ""
+        for peer in self._peers.values():
+            reason = peer._try_connect(address)
+            if reason and is_listening():  # the server may have died in the meantime
+                return f"host {peer.name} can't reach port {endpoint.port} of host {self.name}: {reason}"
+        return ""
+
+    def _try_connect(self, address: str) -> str:
+        """Return why this host can't connect to *address*, or "" if it can or its agent doesn't answer."""
         try:
-            socket.create_connection(self.endpoint, self._host_timeout).close()
-        except ConnectionRefusedError:
-            pass  # by the machine itself
-        except OSError:
-            return False
-        return True
+            return str(self._agent.call("try_connect", address, PROBE_SECONDS, timeout=2 * PROBE_SECONDS))
+        except (transport.CallError, transport.CallInterruptedError):
+            return ""
 
-    # -- what is done there --------------------------------------------------------------------------------
+    # -- processes and stores --------------------------------------------------------------------------------
 
-    def start(self, role: str, ident: int, name: str) -> tuple[int, str]:
-        return start(self._agent, f"the agent on host {self.name}", role, ident, name)
+    def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
+        return start(self._agent, f"the agent on host {self.name}", role, node_id, name)
 
     def new_address(self, name: str) -> str:
-        return transport.new_address(f"tls:{self.endpoint[0]}", name)
+        return transport.new_address(f"tls:{self.endpoint.ip}", name)
 
-    def kill(self, pid: int, patience: float) -> bool:
-        """If the agent does not answer, it is ended, with all that is on its host."""
+    def kill(self, pid: int, timeout: float) -> bool:
+        """Kill a process. If the agent doesn't answer, kill the agent and everything that it started."""
         try:
-            return bool(self._agent.call("kill_process", pid, patience, timeout=2 * patience))
+            return bool(self._agent.call("kill_process", pid, timeout, timeout=2 * timeout))
         except transport.CallInterruptedError:
-            return True  # the agent has the call, and carries it out before anything that it is asked later
+            return True  # the agent will execute this call before any later one
         except transport.UnresponsiveError:
-            return self.end_by_force()
+            return self.kill_agent()
         except transport.CallError:
-            return True  # the agent is gone, and with it what it has started
+            return True  # the agent is gone, and so are its children
 
     def activity(self, pid: int) -> tuple[int, bool]:
         try:
-            time, wants = self._agent.call("activity", pid, timeout=ACTIVITY_SECONDS)
-            return time, wants
+            cpu_time, is_runnable = self._agent.call("activity", pid, timeout=PROBE_SECONDS)
+            return cpu_time, is_runnable
         except (transport.CallError, transport.CallInterruptedError):
             return 0, False
 
-    def end_by_force(self) -> bool:
-        """Have the agent killed, and all that it has started; returns whether that is certain. Blocks."""
-        self._way.end_agent(self.found)
-        return self._ended.wait(END_SECONDS + EXIT_TIMEOUT_SECONDS)
+    def kill_agent(self) -> bool:
+        """Kill the agent and its children. Return whether they are known to be gone. Blocks."""
+        self._backend.stop_agent(self.info)
+        return Deadline(EXIT_SECONDS + EXIT_TIMEOUT_SECONDS).wait(self._disconnected.wait)
 
-    def folder(self, server: int) -> str:
-        return str(folder_of(self._stores, server))
+    def folder(self, server_id: int) -> str:
+        return str(folder_of(self._stores, server_id))
 
-    def has_store(self, server: int) -> bool:
-        return bool(self._agent.call("has_store", server))
+    def has_store(self, server_id: int) -> bool:
+        return bool(self._agent.call("has_store", server_id))
 
-    def cut_batch(self, server: int, group: int, fsync: str) -> None:
-        why = self._agent.call("cut_batch", server, group, fsync)
-        if why is not None:
-            raise StorageError(why)
+    def fingerprint(self, server_id: int) -> str:
+        """Return the fingerprint of a store on this host, or "" if there is none or the agent doesn't answer."""
+        try:
+            return str(self._agent.call("fingerprint", server_id))
+        except transport.CallError:
+            return ""
 
-    # -- the end of the run --------------------------------------------------------------------------------
+    def renew_fingerprint(self, server_id: int) -> str:
+        """Give a store on this host a new fingerprint, and return it. Raises CallError."""
+        return str(self._agent.call("renew_fingerprint", server_id))
+
+    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
+        error = self._agent.call("cut_batch", server_id, batch, fsync)
+        if error is not None:
+            raise StorageError(error)
+
+    # -- shutdown --------------------------------------------------------------------------------------------
 
     def fetch_traces(self, folder: Path) -> dict[str, int]:
-        """Copy the traces of this host to a folder here. Blocks. Raises OSError, Failure.
-
-        Returns what must be added to the times in each file, to have them in the time of this machine.
-        """
-        difference = self._difference()
+        """Copy this host's traces to a local folder, and return each file's clock offset. Raises OSError, CallError."""
+        offset = self._clock_offset()
         names = self._agent.call("trace_files")
         for name in names:
             with open(folder / os.path.basename(name), "wb") as file:
-                while piece := self._agent.call("read_trace", name, file.tell()):
-                    file.write(piece)
-        return dict.fromkeys(names, difference)
+                while chunk := self._agent.call("read_trace", name, file.tell()):
+                    file.write(chunk)
+        return dict.fromkeys(names, offset)
 
-    def _difference(self) -> int:
-        """What must be added to this host's time, in nanoseconds; 0 if its clock is that of this machine. Blocks."""
+    def _clock_offset(self) -> int:
+        """Estimate the nanoseconds to add to this host's clock to get ours; 0 if they appear to be the same clock."""
         sent = time.monotonic_ns()
-        there = int(self._agent.call("clock"))
+        remote_time = int(self._agent.call("clock"))
         received = time.monotonic_ns()
-        return 0 if sent <= there <= received else (sent + received) // 2 - there
+        return 0 if sent <= remote_time <= received else (sent + received) // 2 - remote_time
 
-    def tell_end(self) -> None:
-        """Tell the agent that the run is over. Does not wait."""
+    def request_shutdown(self) -> None:
+        """Ask the agent to shut down, without waiting."""
         try:
             self._agent.tell("end")
         except transport.CallError:
             pass  # it is gone
 
-    def wait_end(self) -> bool:
-        """Wait until the agent is gone; returns whether that was in time."""
-        gone = self._ended.wait(EXIT_TIMEOUT_SECONDS)
+    def wait_for_shutdown(self) -> bool:
+        """Wait for the agent to exit, and return whether it did in time."""
+        gone = Deadline(EXIT_TIMEOUT_SECONDS).wait(self._disconnected.wait)
         self._agent.close()
         return gone

@@ -1,212 +1,237 @@
-"""Hosts that the user reaches by ssh: how they are listed, and how agents get there.
+"""The ssh backend: starts agents with the user's own ssh and its configuration, without ever prompting.
 
-May live here: the list of `--hosts`; the ssh command, and what it says. May not: what runs there
-(control/remote/bootstrap.py, control/remote/agent.py), who is placed where.
+ssh's standard input delivers the code and then stays open, so the agent exits when ssh does. Calls to the agent use
+separate TLS connections.
 
-It is the user's own ssh that is called, with all that is set for it: names, keys, jump hosts, known hosts. It never
-asks for anything. Its standard input brings the code, and stays open for as long as the agent is wanted: when ssh
-ends, the agent ends as well. Calls to the agent don't go through ssh, but over connections of their own.
+Nothing but ssh connects to the ssh port, because sshd penalizes clients that disconnect without logging in
+(PerSourcePenalties).
 """
 
 from __future__ import annotations
 
 import json
+import math
 import os
 import re
+import select
+import shlex
 import shutil
-import socket
+import signal
 import subprocess
+import sys
 import tempfile
 import threading
 from collections.abc import Iterable
-from itertools import product
+from contextlib import suppress
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 
 from control.hosts import EngineError
 from control.remote import bootstrap
-from control.remote.host import Found
-from formats.text import NotTextError, clean
-from rpc.connection import why
+from control.remote.backend import HostInfo
+from formats.text import printable
+from rpc.deadline import Deadline
 
-ANSWER_SECONDS = 20
-"""How long a host may take to let ssh in, where its machine can be reached."""
+MAX_LOGINS = 6
+"""Concurrent logins through one sshd. By default it starts dropping connections at 10, counting all users."""
 
-ALIVE_SECONDS = 5
-"""How often ssh asks whether its host is still there. It gives up after three times as long, when nobody waits for it:
-the master notices much sooner what is lost."""
+SLOW_CONNECT_SECONDS = 20
+"""The connect timeout for a slow sshd, or for a host behind a proxy, where it includes logging in to the proxy."""
 
-END_SECONDS = 2.0
-"""How long ssh may take to end when its agent has ended."""
+START_SECONDS = 25.0
+"""The time allowed for logging in and starting the agent, in addition to the connect timeout."""
+
+EXIT_SECONDS = 2.0
+"""How long ssh may outlive its agent."""
+
+SSH = (
+    "ssh", "-T", "-x", "-a",
+    "-o", "BatchMode=yes",
+    "-o", "LogLevel=ERROR",
+    "-o", "ControlMaster=no",  # use an existing control master, but don't leave a new one behind
+    "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",  # these are meant for interactive sessions
+    "-o", "ServerAliveInterval=5",  # so that an orphaned ssh exits; the master notices a lost host sooner
+)  # fmt: skip
 
 PYTHONS = ("python3", "python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
 
-COMMAND = (
-    "exec sh -c '"
-    f"for python in {' '.join(PYTHONS)}; do "
+NO_PYTHON = "it has no Python 3.11 or later"
+
+LAUNCHER = (
+    "for python; do "
+    'case $python in "~/"*) python=$HOME${python#?};; esac; '
     '"$python" -I -S -c "import sys; sys.version_info < (3, 11) and sys.exit(99); '
     'file = sys.stdin.buffer; exec(file.read(int(file.readline())))"; '
-    "case $? in 99|127) ;; *) exit; esac; "
-    "done; echo it has no Python 3.11 or later >&2'"
+    "case $? in 2|99|126|127) ;; *) exit; esac; "  # Python 2, too old, not executable, not found
+    f"done; echo {NO_PYTHON} >&2"
 )
-"""What is run on a host, in whatever shell its user has: a Python that carries out the program which it is sent."""
+"""A shell script that tries each argument as an interpreter for the program on standard input."""
 
-PROGRAM = f"{Path(bootstrap.__file__).read_text('utf-8')}\nby_ssh()\n".encode()
+PROGRAM = f"{Path(bootstrap.__file__).read_text('utf-8')}\nrun_from_ssh()\n".encode()
+
+
+class _Route(NamedTuple):
+    """Where the user's ssh configuration sends a connection."""
+
+    hostname: str
+    port: str
+    is_proxied: bool
+
+
+class _SlowServerError(EngineError):
+    """The host accepted the connection, but its sshd didn't send a banner in time."""
 
 
 class SshHosts:
-    """Hosts with these names (`control.remote.host.Way`)."""
+    """A `Backend` for a fixed list of ssh destinations."""
 
-    def __init__(self, names: Iterable[str], host_timeout: float) -> None:
-        """*host_timeout*: how long it may take to reach a host, in seconds. Raises EngineError."""
+    def __init__(self, names: Iterable[str], host_timeout: float, python: str | None) -> None:
+        """Prepare to log in. *python* is the hosts' interpreter, or None to search for one. Raises EngineError."""
         if shutil.which("ssh") is None:
             raise EngineError("--hosts needs ssh, which is not installed")
         self._names = list(names)
-        self._timeout = host_timeout
-        self._command = [
-            "ssh", "-T", "-x", "-a",
-            "-o", "BatchMode=yes",
-            "-o", "LogLevel=ERROR",
-            "-o", "ControlMaster=no",  # one that the user has is used; one that is made here would stay
-            "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",  # they are for the user's own sessions
-            "-o", f"ConnectTimeout={ANSWER_SECONDS}",
-            "-o", f"ServerAliveInterval={ALIVE_SECONDS}",
-        ]  # fmt: skip
-        self._programs: dict[str, subprocess.Popen[bytes]] = {}
-        """Host -> the ssh that holds its agent."""
+        self._host_timeout = host_timeout
+        self._python = python
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        """Host name -> the ssh process that keeps its agent alive."""
+        self._login_slots: dict[_Route | None, threading.Semaphore] = {}
         self._lock = threading.Lock()
-        self._has_ended = False
+        self._is_closed = False
 
-    def hosts(self) -> list[Found]:
-        return [Found(name) for name in self._names]
+    def hosts(self) -> list[HostInfo]:
+        return [HostInfo(name) for name in self._names]
 
-    def start_agent(self, host: Found, parcel: bytes) -> dict[str, Any]:
-        self.end_agent(host)  # one that was lost
-        self._reach(host.name)
-        with tempfile.TemporaryFile() as errors:
-            program = self._call(host.name, errors)
-            assert program.stdin is not None
-            assert program.stdout is not None
-            try:
-                for part in (PROGRAM, parcel):
-                    program.stdin.write(b"%d\n" % len(part) + part)
-                program.stdin.flush()
-            except OSError:
-                pass  # it has ended, and says why
-            for line in program.stdout:
-                if line.startswith(bootstrap.MARK):  # others are what the user's shell prints there when it starts
-                    about: dict[str, Any] = json.loads(line.removeprefix(bootstrap.MARK))
-                    return about
-            self.end_agent(host)
-            errors.seek(0)
-            raise EngineError(_reason(errors.read().decode("utf-8", "replace")))
+    def start_agent(self, host: HostInfo, payload: bytes) -> dict[str, Any]:
+        self.stop_agent(host)
+        try:
+            route = _route_to(host.name)
+            with self._slots_for(route):
+                if not route.is_proxied:
+                    # ssh has one timeout for connecting and for the banner, but only the first means a lost host.
+                    with suppress(_SlowServerError):
+                        return self._log_in(host, route, payload, self._host_timeout)
+                return self._log_in(host, route, payload, max(SLOW_CONNECT_SECONDS, self._host_timeout))
+        except OSError as error:
+            raise EngineError(f"ssh can't be started: {error.strerror}") from error
 
-    def _reach(self, name: str) -> None:
-        """Find out whether a machine can be reached at all, for which ssh itself has one limit with all that follows.
-
-        Raises EngineError. Does nothing if the user's settings lead there by another host.
-        """
-        asked = subprocess.run(["ssh", "-G", "--", name], stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        lines = [line.partition(" ") for line in asked.stdout.decode("utf-8", "replace").splitlines()]
-        settings = {name: value for name, _, value in lines if value != "none"}
-        if "hostname" in settings and not settings.keys() & {"proxyjump", "proxycommand"}:
-            try:
-                socket.create_connection((settings["hostname"], int(settings["port"])), self._timeout).close()
-            except OSError as error:
-                place = f"port {settings['port']} of {settings['hostname']}"
-                raise EngineError(f"no connection to {place}: {why(error)}") from error
-
-    def _call(self, name: str, errors: IO[bytes]) -> subprocess.Popen[bytes]:
+    def _slots_for(self, route: _Route) -> threading.Semaphore:
+        """Return the semaphore for the first sshd on a route. All proxies share one, as they may be one machine."""
         with self._lock:
-            if self._has_ended:
+            return self._login_slots.setdefault(None if route.is_proxied else route, threading.Semaphore(MAX_LOGINS))
+
+    def _log_in(self, host: HostInfo, route: _Route, payload: bytes, connect_timeout: float) -> dict[str, Any]:
+        """Run ssh once and return the agent's greeting. Raises EngineError, OSError."""
+        request = b"".join(b"%d\n" % len(part) + part for part in (PROGRAM, payload))
+        with tempfile.TemporaryFile() as stderr:
+            process = self._spawn(host.name, connect_timeout, stderr)
+            greeting = _exchange(process, request, Deadline(connect_timeout + START_SECONDS))
+            if greeting:
+                return dict(json.loads(greeting))
+            if greeting is not None:
+                _wait(process)  # its error message may follow the end of its output
+            _kill(process)
+            if greeting is None:
+                raise EngineError("no agent has started there in time")
+            stderr.seek(0)
+            raise self._login_error(route, stderr.read().decode("utf-8", "replace"))
+
+    def _spawn(self, name: str, connect_timeout: float, stderr: IO[bytes]) -> subprocess.Popen[bytes]:
+        command = shlex.join(["exec", "sh", "-c", LAUNCHER, "sh", *self._interpreters()])
+        with self._lock:
+            if self._is_closed:
                 raise EngineError("the run has ended")
-            try:
-                program = subprocess.Popen(
-                    [*self._command, "--", name, COMMAND],
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.PIPE,
-                    stderr=errors,
-                    start_new_session=True,  # a Ctrl-C at the terminal is not for it
-                )
-            except OSError as error:
-                raise EngineError(f"ssh can't be started: {error.strerror}") from error
-            self._programs[name] = program
-            return program
+            process = self._processes[name] = subprocess.Popen(
+                [*SSH, "-o", f"ConnectTimeout={math.ceil(connect_timeout)}", "--", name, command],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=stderr,
+                start_new_session=True,  # shield it from Ctrl-C at the terminal
+            )
+            return process
 
-    def end_agent(self, host: Found) -> None:
-        program = self._programs.pop(host.name, None)
-        if program is not None:
-            program.kill()
-            program.wait()
+    def _interpreters(self) -> list[str]:
+        """List the interpreters to try on a host, in order."""
+        if self._python:
+            return [self._python]
+        return [*PYTHONS, sys.executable, os.path.realpath(sys.executable)]  # they differ in a virtual environment
 
-    def end(self) -> None:
+    def _login_error(self, route: _Route, stderr: str) -> EngineError:
+        """Pick the cause of a failed login out of ssh's error output."""
+        lines = [line.strip() for line in stderr.splitlines() if line.strip()] or ["ssh has ended"]
+        while len(lines) > 1 and lines[-1].startswith(("kex_exchange_identification", "Connection closed by UNKNOWN")):
+            lines.pop()  # these only say that the proxy failed
+        reason = printable(lines[-1], 500)
+        if reason.endswith(NO_PYTHON):
+            where = f"at {self._python}" if self._python else f"on its non-interactive PATH or at {sys.executable}"
+            return EngineError(f"{NO_PYTHON} {where}; name one with --host-python")
+        if "timed out during banner exchange" in stderr:
+            return _SlowServerError(reason)
+        failure = re.fullmatch(r"ssh: (?:connect to host|Could not resolve hostname) .*: (.*)", reason)
+        if failure and not route.is_proxied:
+            cause = failure[1].replace("Connection timed out", "timed out")
+            return EngineError(f"no connection to port {route.port} of {route.hostname}: {cause}")
+        return EngineError(reason)
+
+    def stop_agent(self, host: HostInfo) -> None:
+        if process := self._processes.pop(host.name, None):
+            _kill(process)
+
+    def close(self) -> None:
         with self._lock:
-            self._has_ended = True
-        for name, program in [*self._programs.items()]:
-            try:
-                program.wait(END_SECONDS)
-            except subprocess.TimeoutExpired:
-                pass  # the host can't be reached
-            self.end_agent(Found(name))
+            self._is_closed = True
+        processes = list(self._processes.values())
+        _wait(*processes)
+        for process in processes:
+            _kill(process)
 
 
-def _reason(errors: str) -> str:
-    """Why a host can't be used, out of all that ssh has said."""
-    lines = [line.strip() for line in errors.splitlines() if line.strip()]
-    if len(lines) > 1 and lines[-1].startswith("kex_exchange_identification"):
-        return lines[-2]  # the last one only says that a jump host can't be used
-    return lines[-1] if lines else "ssh has ended"
+def _route_to(name: str) -> _Route:
+    """Look up a destination in the user's ssh configuration, without connecting. Raises OSError."""
+    result = subprocess.run(["ssh", "-G", "--", name], stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    lines = (line.partition(" ") for line in result.stdout.decode("utf-8", "replace").splitlines())
+    config = {key: value for key, _, value in lines if value != "none"}
+    is_proxied = "proxyjump" in config or "proxycommand" in config
+    return _Route(config.get("hostname", name), config.get("port", "22"), is_proxied)
 
 
-# -- the list of --hosts ---------------------------------------------------------------------------------
+def _exchange(process: subprocess.Popen[bytes], request: bytes, deadline: Deadline) -> bytes | None:
+    """Send the request and return the agent's greeting: b"" if ssh exits first, None on timeout.
 
-MOST_IN_RANGE = 10_000
-"""How many hosts a range may stand for."""
-
-
-def listed_hosts(text: str) -> list[str]:
-    """The hosts in this list, or in the file with this name, which may have comments. Raises ValueError."""
-    what = "--hosts"
-    try:
-        if os.path.isfile(text):
-            what = text
-            lines = clean(Path(text).read_bytes()).decode("utf-8", "replace").splitlines()
-            text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
-        return host_names(text)
-    except OSError as error:
-        raise ValueError(f"{text}: {error.strerror}") from error
-    except (ValueError, NotTextError) as error:
-        raise ValueError(f"{what}: {error}") from error
-
-
-def host_names(text: str) -> list[str]:
-    """The hosts in a list such as `alpha,me@beta` or, as Slurm writes it, `node[01-03,07],gpu1`; each once.
-
-    Commas, blanks and line ends separate them. Raises ValueError.
+    The remote shell's start-up files may print any amount before it reads, so this reads and writes concurrently.
     """
-    names: dict[str, None] = {}
-    for word in re.split(r"[,\s]+(?![^\[\]]*\])", text):
-        literals = re.split(r"\[([^\[\]]*)\]", word)  # what is in brackets has the odd places
-        if re.search(r"[\[\]]", "".join(literals[::2])):
-            raise ValueError(f"not a host, or a range of hosts: {word!r}")
-        parts = [_numbers(part) if place % 2 else [part] for place, part in enumerate(literals)]
-        names |= dict.fromkeys(map("".join, product(*parts)))
-    names.pop("", None)
-    for name in names:
-        if name.startswith("-"):
-            raise ValueError(f"not a host: {name!r}")
-    if not names:
-        raise ValueError("no host is named")
-    return list(names)
+    assert process.stdin is not None and process.stdout is not None
+    stdin, stdout = process.stdin.fileno(), process.stdout.fileno()
+    os.set_blocking(stdin, False)
+    poller = select.poll()
+    poller.register(stdin, select.POLLOUT)
+    poller.register(stdout, select.POLLIN)
+    output = b""
+    while deadline.remaining:
+        ready = dict(deadline.wait(lambda seconds: poller.poll(seconds * 1000)))
+        if stdin in ready:
+            try:
+                request = request[os.write(stdin, request) :]
+            except BrokenPipeError:
+                request = b""  # ssh has exited
+            if not request:
+                poller.unregister(stdin)
+        if stdout in ready:
+            chunk = os.read(stdout, 1 << 16)
+            if not chunk:
+                return b""
+            output = output[-(1 << 16) :] + chunk
+            if greeting := re.search(bootstrap.MARKER.encode() + rb"(.+)\n", output):
+                return greeting[1]
+    return None
 
 
-def _numbers(ranges: str) -> list[str]:
-    """The numbers in `01-03,07`, with their leading zeros. Raises ValueError."""
-    numbers = []
-    for part in ranges.split(","):
-        match = re.fullmatch(r"([0-9]{1,18})(?:-([0-9]{1,18}))?", part)
-        first, last = (int(match[1]), int(match[2] or match[1])) if match else (0, -1)
-        if match is None or not 0 <= last - first < MOST_IN_RANGE:
-            raise ValueError(f"not a range of hosts: [{ranges}]")
-        numbers += [f"{number:0{len(match[1])}}" for number in range(first, last + 1)]
-    return numbers
+def _wait(*processes: subprocess.Popen[bytes]) -> None:
+    Deadline(EXIT_SECONDS).poll(lambda: all(process.poll() is not None for process in processes), 0.005)
+
+
+def _kill(process: subprocess.Popen[bytes]) -> None:
+    """Kill ssh together with its proxy command."""
+    if process.poll() is None:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()

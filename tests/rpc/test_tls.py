@@ -1,54 +1,59 @@
-"""Calls over TLS: what crosses, and what strangers get, who have no certificate of the run."""
+"""Tests of calls over TLS, and of the rejection of unauthenticated peers."""
 
 from __future__ import annotations
 
+import os
 import select
+import signal
 import socket
 import ssl
+import subprocess
+import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
-from support import stranger
+from support import unauthenticated
 
 from rpc import transport
-from tools.dev.driver import LIMIT_SECONDS, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.txt")
 
-from control.remote.bundle import Authority
+from control.remote.certificates import CertificateAuthority
 from rpc import tls
 
-PLACE = "tls:127.0.0.1"
-OF_THE_RUN = Authority()
+PREFIX = "tls:127.0.0.1"
+AUTHORITY = CertificateAuthority()
 
 
 class Echo(transport.Service):
-    """Answers what it is asked."""
+    """Returns its argument."""
 
-    def __init__(self, made: list[Echo]) -> None:
-        made.append(self)
+    def __init__(self, services: list[Echo]) -> None:
+        services.append(self)
 
     def exposed_execute(self, batch: bytes) -> bytes:
         return batch
 
 
-class Host:
-    """A process that listens, as a thread of this one; *made*: the services that were made, one a caller."""
+class EchoServer:
+    """Serves `Echo` from a thread. `services` has one entry per admitted client."""
 
     def __init__(self) -> None:
-        self.listener = transport.listen(transport.new_address(PLACE, "host"))
+        self.listener = transport.listen(transport.new_address(PREFIX, "host"))
         self.address = self.listener.address
         self.port = int(self.address.rpartition(":")[2])
-        self.made: list[Echo] = []
+        self.services: list[Echo] = []
         self._thread = threading.Thread(target=self._serve, daemon=True)
         self._thread.start()
 
     def _serve(self) -> None:
         with suppress(OSError, ValueError):
-            transport.accept_forever(self.listener, lambda: Echo(self.made))
+            transport.accept_forever(self.listener, lambda: Echo(self.services))
 
     def close(self) -> None:
         socket.socket.shutdown(self.listener, socket.SHUT_RDWR)  # which wakes its thread
@@ -57,41 +62,41 @@ class Host:
 
 
 @pytest.fixture
-def host() -> Iterator[Host]:
-    tls.use(OF_THE_RUN.issue("a test"))
-    with closing(Host()) as made:
-        yield made
+def host() -> Iterator[EchoServer]:
+    tls.use(AUTHORITY.issue("a test"))
+    with closing(EchoServer()) as server:
+        yield server
 
 
-def assert_serves(host: Host) -> None:
+def assert_serves(host: EchoServer) -> None:
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
         assert caller.call("execute", b"colour") == b"colour"
 
 
-# -- members of the run --------------------------------------------------------------------------------------
+# -- authenticated peers ---------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("size", [0, 1, (16 << 10) - 1, 16 << 10, 100_000, 30 << 20])
-def test_values_of_any_size_cross(host: Host, size: int) -> None:
+def test_value_sizes(host: EchoServer, size: int) -> None:
     value = bytes(range(256)) * (size // 256) + b"x" * (size % 256)
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
         assert caller.call("execute", value) == value
 
 
-def test_many_answers_that_nobody_waited_for_are_all_read(host: Host) -> None:
-    """What TLS has decrypted, and the system does not show, isn't left behind."""
+def test_pipelined_replies(host: EchoServer) -> None:
+    """No reply gets stuck in TLS's buffer, where poll can't see it."""
     with closing(transport.Remote(host.address, LIMIT_SECONDS)) as caller:
         values = [bytes([number]) * (number * 97) for number in range(256)]
-        under_way = [caller.send("execute", value) for value in values]
-        assert [call.wait() for call in under_way] == values
+        pending = [caller.send("execute", value) for value in values]
+        assert [call.wait() for call in pending] == values
 
 
-def test_the_end_of_a_connection_is_seen_without_reading(host: Host) -> None:
+def test_close_is_seen_without_reading(host: EchoServer) -> None:
     ours = transport.connect(host.address, LIMIT_SECONDS)
     with closing(transport.Remote(ours, LIMIT_SECONDS)) as caller:
         assert caller.call("execute", b"x") == b"x" and caller.alive
         assert not ready(ours)  # nothing comes unasked, such as a session ticket
-    other = transport.listen(transport.new_address(PLACE, "other"))
+    other = transport.listen(transport.new_address(PREFIX, "other"))
     admitted: list[socket.socket] = []
     admitting = threading.Thread(target=lambda: admitted.append(transport.accept_only(other)))
     admitting.start()
@@ -108,9 +113,9 @@ def ready(sock: socket.socket) -> bool:
     return bool(poller.poll(200))
 
 
-def test_a_call_that_waits_can_be_given_up_by_another_thread() -> None:
-    tls.use(OF_THE_RUN.issue("a test"))
-    with closing(transport.listen(transport.new_address(PLACE, "mute"))) as listener:
+def test_abort_from_another_thread() -> None:
+    tls.use(AUTHORITY.issue("a test"))
+    with closing(transport.listen(transport.new_address(PREFIX, "mute"))) as listener:
         admitting = threading.Thread(target=listener.admit)
         admitting.start()
         caller = transport.Remote(listener.address, LIMIT_SECONDS)
@@ -123,21 +128,48 @@ def test_a_call_that_waits_can_be_given_up_by_another_thread() -> None:
         caller.close()
 
 
-def test_a_process_that_is_frozen_is_silent_and_none_is_unreachable() -> None:
-    tls.use(OF_THE_RUN.issue("a test"))
-    with closing(transport.listen(transport.new_address(PLACE, "frozen"))) as listener:
+def test_unresponsive_and_unreachable() -> None:
+    tls.use(AUTHORITY.issue("a test"))
+    with closing(transport.listen(transport.new_address(PREFIX, "frozen"))) as listener:
         with pytest.raises(transport.UnresponsiveError):
             transport.Remote(listener.address, 0.2)
         address = listener.address
     with pytest.raises(transport.UnreachableError):
         transport.Remote(address, LIMIT_SECONDS)
-    for nonsense in ("tls:", "tls:127.0.0.1", "tls:127.0.0.1:x", "tls:127.0.0.1:99999", "tls:x:1"):
+    for nonsense in ("tls:", "tls:127.0.0.1", "tls:127.0.0.1:x", "tls:127.0.0.1:99999"):
         with pytest.raises(transport.UnreachableError):
             transport.Remote(nonsense, LIMIT_SECONDS)
 
 
-def test_a_peer_that_speaks_something_else_is_unreachable() -> None:
-    tls.use(OF_THE_RUN.issue("a test"))
+PAUSED_HANDSHAKE = """
+import os, select, signal, threading
+from control.remote.certificates import CertificateAuthority
+from rpc import tls
+
+tls.use(CertificateAuthority().issue("test"))
+listener = tls.listen("tls:127.0.0.1:0")
+
+def admit_after_pause():
+    select.select([listener], [], [])  # the client has connected, so its timeout is running
+    os.kill(os.getpid(), signal.SIGSTOP)
+    listener.admit()
+
+threading.Thread(target=admit_after_pause, daemon=True).start()
+tls.connect(listener.address, 2)
+"""
+
+
+@pytest.mark.long
+def test_pause_during_handshake() -> None:
+    with subprocess.Popen([sys.executable, "-c", PAUSED_HANDSHAKE], cwd=ROOT) as process:
+        assert os.WIFSTOPPED(os.waitpid(process.pid, os.WUNTRACED)[1])
+        time.sleep(2.5)  # the pause outlasts the timeout
+        process.send_signal(signal.SIGCONT)
+        assert process.wait(LIMIT_SECONDS) == 0
+
+
+def test_peer_without_tls() -> None:
+    tls.use(AUTHORITY.issue("a test"))
     with socket.create_server(("127.0.0.1", 0)) as server:
 
         def answer() -> None:
@@ -149,74 +181,74 @@ def test_a_peer_that_speaks_something_else_is_unreachable() -> None:
         answering = threading.Thread(target=answer)
         answering.start()
         with pytest.raises(transport.UnreachableError, match="WRONG_VERSION_NUMBER"):
-            transport.connect(f"{PLACE}:{server.getsockname()[1]}", LIMIT_SECONDS)
+            transport.connect(f"{PREFIX}:{server.getsockname()[1]}", LIMIT_SECONDS)
         answering.join()
 
 
-def test_a_key_is_never_in_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_key_stays_off_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    tls.use(OF_THE_RUN.issue("a test"))
+    tls.use(AUTHORITY.issue("a test"))
     assert [*tmp_path.iterdir()] == []
 
 
 @pytest.mark.parametrize("seconds", [1.0, 127.0, 128.0, 86400.0])
-def test_the_loss_of_a_machine_is_noticed_after_any_time_that_an_option_allows(host: Host, seconds: float) -> None:
+def test_host_timeout_range(host: EchoServer, seconds: float) -> None:
     with closing(transport.connect(host.address, LIMIT_SECONDS)) as ours:
         tls.detect_loss(ours, seconds)
         assert ours.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == seconds * 1000
         assert ours.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
 
 
-# -- strangers -----------------------------------------------------------------------------------------------
+# -- unauthenticated peers -------------------------------------------------------------------------------
 
 
-def visitor(host: Host) -> socket.socket:
+def connect_plain(host: EchoServer) -> socket.socket:
     return socket.create_connection(("127.0.0.1", host.port), LIMIT_SECONDS)
 
 
 @contextmanager
-def visit(host: Host, kind: str) -> Iterator[socket.socket]:
-    with closing(visitor(host)) as sock:
+def bad_connection(host: EchoServer, kind: str) -> Iterator[socket.socket]:
+    with closing(connect_plain(host)) as sock:
         if kind == "plain text":
             sock.sendall(b"joinServer 0\n" * 100)
         elif kind == "half a handshake":
-            sock.sendall(stranger.hello()[:50])
+            sock.sendall(unauthenticated.hello()[:50])
         yield sock
 
 
 @pytest.mark.parametrize("kind", ["silent", "plain text", "half a handshake"])
-def test_a_stranger_gets_nothing_and_blocks_nobody(host: Host, kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_incomplete_handshake_blocks_nobody(host: EchoServer, kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_serves(host)
     monkeypatch.setattr(tls, "HANDSHAKE_SECONDS", 0.5)
-    with visit(host, kind) as sock:
+    with bad_connection(host, kind) as sock:
         assert_serves(host)
         with suppress(ConnectionResetError):
-            while got := sock.recv(1000):  # until it is closed: an alert of TLS is all that there may be
+            while got := sock.recv(1000):  # only a TLS alert may precede the close
                 assert len(got) == 7 and got[0] == 21
-    assert len(host.made) == 2
+    assert len(host.services) == 2
 
 
 @pytest.mark.parametrize("kind", ["no certificate", "the certificate of another run", "an older TLS"])
-def test_a_stranger_who_speaks_tls_gets_nothing(host: Host, kind: str) -> None:
-    context = stranger.context()
+def test_unauthenticated_client_is_refused(host: EchoServer, kind: str) -> None:
+    context = unauthenticated.context()
     if kind == "the certificate of another run":
-        tls._load(context, Authority().issue("a test"))
+        tls._load(context, CertificateAuthority().issue("a test"))
     elif kind == "an older TLS":
-        tls._load(context, OF_THE_RUN.issue("a test"))
+        tls._load(context, AUTHORITY.issue("a test"))
         context.maximum_version = ssl.TLSVersion.TLSv1_2
     got = b""
-    with suppress(OSError), context.wrap_socket(visitor(host)) as sock:
+    with suppress(OSError), context.wrap_socket(connect_plain(host)) as sock:
         sock.sendall(b"x" * 1000)
         got = sock.recv(1000)
     assert got == b""
     assert_serves(host)
-    assert len(host.made) == 1
+    assert len(host.services) == 1
 
 
-def test_a_member_does_not_talk_to_a_stranger(host: Host) -> None:
-    """Who listens in place of a process that has ended doesn't get what is for that one."""
+def test_unauthenticated_server_is_refused(host: EchoServer) -> None:
+    """Another program may have taken over the port of a dead process."""
     theirs = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls._load(theirs, Authority().issue("a test"))
+    tls._load(theirs, CertificateAuthority().issue("a test"))
     with socket.create_server(("127.0.0.1", 0)) as server:
         got: list[bytes] = []
 
@@ -232,21 +264,21 @@ def test_a_member_does_not_talk_to_a_stranger(host: Host) -> None:
         assert got == []
 
 
-def test_a_crowd_of_silent_strangers_keeps_nobody_out(host: Host) -> None:
-    crowd = [visitor(host) for _ in range(tls.MOST_HANDSHAKES * 3)]
+def test_handshake_limit(host: EchoServer) -> None:
+    crowd = [connect_plain(host) for _ in range(tls.MAX_HANDSHAKES * 3)]
     assert_serves(host)
     assert isinstance(host.listener, tls.TlsListener)
-    assert len(host.listener._handshakes) <= tls.MOST_HANDSHAKES
-    assert len(host.made) == 1
+    assert len(host.listener._handshakes) <= tls.MAX_HANDSHAKES
+    assert len(host.services) == 1
     for sock in crowd:
         sock.close()
     assert_serves(host)
 
 
-def test_a_stranger_who_is_faster_does_not_get_the_one_connection() -> None:
+def test_accept_only_skips_unauthenticated() -> None:
     """A watchdog, a client and an agent serve only the first process that they admit."""
-    tls.use(OF_THE_RUN.issue("a test"))
-    listener = transport.listen(transport.new_address(PLACE, "one"))
+    tls.use(AUTHORITY.issue("a test"))
+    listener = transport.listen(transport.new_address(PREFIX, "one"))
     port = int(listener.address.rpartition(":")[2])
     with socket.create_connection(("127.0.0.1", port)) as sock:
         admitted: list[socket.socket] = []

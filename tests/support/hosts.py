@@ -1,10 +1,6 @@
-"""Labs for tests: several hosts, reached by ssh or with a Dask cluster on them; skipped, with the reason, where they
-can't be had.
+"""Fixtures for ssh and Dask clusters in a lab. They skip the test if this machine can't provide one.
 
-May live here: fixtures, and the stranger on a host. May not: how hosts and clusters are made
-(tools/dev/lab.py), how a stranger knocks (tests/support/stranger.py), nor any test.
-
-Tests say which *way* they want by parametrizing `cluster` or `fresh_cluster`, with `indirect=True`: "ssh", or "dask".
+A test selects "ssh" or "dask" by parametrizing `cluster` or `fresh_cluster` with `indirect=True`.
 """
 
 from __future__ import annotations
@@ -16,102 +12,96 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
-from support import stranger
-from support.stranger import Attempt
-from tools.dev.lab import why_not
+from support import unauthenticated
+from support.unauthenticated import Attempt
+from tools.dev.lab import LabCluster, LabHost, ssh_in_a_lab, why_no_ssh, why_not
+from tools.dev.lab_cluster import cluster_in_a_lab
 
-if TYPE_CHECKING:
-    from tools.dev.lab import LabCluster, LabHost
-
-WAYS = ("ssh", "dask")
+BACKENDS = ("ssh", "dask")
 
 WORKERS = ("alpha", "beta", "gamma")
-"""The hosts for servers and clients. The others are the driver's, a stranger's, and the Dask scheduler's."""
+"""The hosts for servers and clients. A lab also has "driver", "outsider" and, with Dask, "head"."""
 
 
-def in_all_ways(metafunc: pytest.Metafunc) -> None:
-    """Have a test use a shared cluster that is reached by ssh, and with --hosts also one of Dask's."""
-    ways = WAYS if metafunc.config.getoption("--hosts") else WAYS[:1]
-    metafunc.parametrize("cluster", ways, indirect=True)
+def parametrize_backends(metafunc: pytest.Metafunc) -> None:
+    """Run a test on the shared ssh cluster, and with --hosts on the Dask cluster too."""
+    backends = BACKENDS if metafunc.config.getoption("--hosts") else BACKENDS[:1]
+    metafunc.parametrize("cluster", backends, indirect=True)
 
 
 @pytest.fixture(scope="session")
 def hosts_can_be_had() -> None:
-    """Skip the test where there can be no lab."""
+    """Skip the test if a lab is unavailable."""
     if reason := why_not():
-        pytest.skip(f"hosts can't be had here: {reason}")
+        pytest.skip(f"the lab is unavailable: {reason}")
 
 
 @pytest.fixture(scope="session")
 def clusters_can_be_had(hosts_can_be_had: None) -> None:
-    """Skip the test where there can be no Dask cluster in a lab."""
+    """Skip the test if a lab with Dask is unavailable."""
     _need("distributed", "cryptography")
 
 
 def _need(*packages: str) -> None:
     if missing := [name for name in packages if find_spec(name) is None]:
-        pytest.skip(f"no cluster can be had here: {' and '.join(missing)} not installed")
+        pytest.skip(f"{' and '.join(missing)} not installed")
 
 
-def _cluster(way: str) -> AbstractContextManager[LabCluster]:
-    _need("cryptography", *(["distributed"] if way == "dask" else []))
-    if way == "dask":
-        from tools.dev.lab_cluster import cluster_in_a_lab
-
-        return cluster_in_a_lab(WORKERS, ["stranger"])
-    from tools.dev.lab import ssh_in_a_lab, why_no_ssh
+def _cluster(backend: str) -> AbstractContextManager[LabCluster]:
+    _need("cryptography", *(["distributed"] if backend == "dask" else []))
+    if backend == "dask":
+        return cluster_in_a_lab(WORKERS, ["outsider"])
 
     if reason := why_no_ssh():
-        pytest.skip(f"no ssh can be had here: {reason}")
-    return ssh_in_a_lab(WORKERS, ["stranger"])
+        pytest.skip(f"ssh is unavailable: {reason}")
+    return ssh_in_a_lab(WORKERS, ["outsider"])
 
 
 @pytest.fixture(scope="session")
 def cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
-    """A cluster that tests share: they must leave it as they have found it."""
+    """Provide a shared cluster, which tests must leave as they found it."""
     with _cluster(request.param) as cluster:
         yield cluster
 
 
 @pytest.fixture
 def fresh_cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
-    """A cluster that a test may kill, freeze and cut as it likes."""
+    """Provide a cluster that the test may break."""
     with _cluster(request.param) as cluster:
         yield cluster
 
 
-class Siege(subprocess.Popen[bytes]):
-    """A program that holds connections to ports until it is killed."""
+class ConnectionHolder(subprocess.Popen[bytes]):
+    """A process that holds idle connections open until it is killed."""
 
     held = 0
-    """How many it got at first."""
+    """The number of connections that it opened initially."""
 
 
-class Stranger:
-    """Somebody on a host of the lab that has no part in the run."""
+class UnauthenticatedClient:
+    """Runs unauthenticated.py on a lab host outside the cluster."""
 
-    PROGRAM = str(Path(stranger.__file__))
+    PROGRAM = str(Path(unauthenticated.__file__))
 
     def __init__(self, host: LabHost) -> None:
         self._start = (*host.prefix, sys.executable, "-I", self.PROGRAM)
 
-    def knock(self, ports: str, seconds: float, certificates: list[tuple[str, str]]) -> list[Attempt]:
-        """Knock at the ports in all ways; see the program."""
+    def probe(self, ports: str, seconds: float, certificates: list[tuple[str, str]]) -> list[Attempt]:
+        """Try every kind of unauthenticated connection on each port."""
         files = [file for pair in certificates for file in pair]
         command = [*self._start, "try", str(seconds), *files]
         done = subprocess.run(command, input=ports.encode(), stdout=subprocess.PIPE, check=True)
         return [Attempt(*json.loads(line)) for line in done.stdout.splitlines()]
 
-    def besiege(self, ports: str, count: int) -> Siege:
-        """Hold connections to the ports, until this program is killed; returns once they stand."""
-        siege = Siege([*self._start, "besiege", str(count)], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        assert siege.stdin is not None
-        assert siege.stdout is not None
-        siege.stdin.write(ports.encode())
-        siege.stdin.close()
-        siege.held = int(siege.stdout.readline())
-        return siege
+    def hold_connections(self, ports: str, count: int) -> ConnectionHolder:
+        """Start holding idle connections to the ports, and return once they are open."""
+        holder = ConnectionHolder([*self._start, "hold", str(count)], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert holder.stdin is not None
+        assert holder.stdout is not None
+        holder.stdin.write(ports.encode())
+        holder.stdin.close()
+        holder.held = int(holder.stdout.readline())
+        return holder

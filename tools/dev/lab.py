@@ -1,20 +1,14 @@
-"""Hosts that share nothing but a network: Linux namespaces, joined by a bridge.
+"""A lab of simulated hosts for tests and benchmarks: Linux namespaces connected by a bridge.
 
-May live here: namespaces, cables, what runs on a host, and ssh with keys and configurations of its own. May not: Dask,
-certificates, and what Daadkvs does there (lab_cluster.py).
+A lab is a network namespace with a bridge, plus a PID namespace whose init process waits for its standard input to
+close. However this program ends, even by SIGKILL, that process exits and the kernel removes everything in the lab. Each
+lab has its own network, so several can run at once with the same addresses.
 
-A *lab* is a network namespace with a bridge, and the first process of a world of process ids (pid_namespaces(7)). It
-waits for the end of its standard input, whose other end is held here. So however this program ends, even by SIGKILL,
-the lab's first process ends as well, and with it the system kills every process of the lab, and removes its networks
-and its folders. Since each lab has a network of its own, labs run side by side, and all use the same addresses.
+Each host is nested in the lab, with its own pids, network interface, hostname and /tmp. The rest of the file system is
+the machine's, read-only. Only /tmp/shared is writable by all hosts, like a network disk. From outside, a host's files
+are under /proc/PID/root, and its processes can be listed and signalled as usual.
 
-A *host* is nested in the lab. It has process ids, a network with one cable to the bridge, a hostname, and a /tmp of its
-own. All other folders are those of the machine, for reading only. So two hosts share what is installed, but nothing
-that one of them has written. From outside, /proc/PID/root shows the files of a host, and its processes have ordinary
-process ids as well, so that they can be listed and signalled from here.
-
-It takes root or a user namespace, and unshare, nsenter, setpriv and ip (util-linux, iproute2). Hosts with ssh take
-root, and OpenSSH with its server.
+A lab needs root or user namespaces, util-linux and iproute2. Hosts with ssh also need root and OpenSSH's server.
 """
 
 from __future__ import annotations
@@ -32,34 +26,37 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple, Self
 
+from rpc import process_table
 from tools.dev.driver import ROOT, send_signal, titles, wait_until
 
 PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "mount", "hostname", "env")
-"""What must be installed."""
+"""The programs that a lab needs."""
 
 NETWORK = "10.77.0"
-"""The first three numbers of all addresses. It is the lab's own network, so it may exist elsewhere as well."""
+"""The prefix of all addresses. The network is private to the lab, so it can't clash with a real one."""
 
 _KEEP_OPEN = "echo ready; exec env --ignore-signal=CHLD"
-"""How the first process of a world of process ids goes on: whoever ignores SIGCHLD needn't reap what it adopts."""
+"""The end of an init script. Ignoring SIGCHLD makes the kernel reap orphans."""
 
-_GROUND = f"""
+_LAB_INIT = f"""
 ip link set lo up
+mount -t tmpfs -o mode=1777 tmpfs /dev/shm
 ip link add bridge type bridge
 ip link set bridge up
 {_KEEP_OPEN} cat
 """
 
-_ENDS_WITH_ITS_PARENT = ("setpriv", "--pdeathsig", "KILL")
+_DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
-_HOST = f"""
+_HOST_INIT = f"""
 hostname "$1"; hosts=$2; shift 2
 mount -t tmpfs -o mode=1777 tmpfs /mnt
 for kept; do
     mkdir -p "/mnt/${{kept#/tmp/}}"
     mount --rbind "$kept" "/mnt/${{kept#/tmp/}}"
 done
-mkdir /mnt/home
+mkdir -p /mnt/home /mnt/shared
+mount --bind /dev/shm /mnt/shared
 printf %s "$hosts" > /mnt/hosts
 mount --bind /mnt/hosts /etc/hosts
 rm /mnt/hosts
@@ -69,16 +66,16 @@ mount -o remount,bind,ro /
 ip link set lo up
 {_KEEP_OPEN} sleep infinity
 """
-"""The script of a host's first process: of its name, /etc/hosts, and the folders below /tmp that must stay."""
+"""A host's init script. Its arguments are the hostname, /etc/hosts, and the folders under /tmp to keep visible."""
 
 
-class Process(NamedTuple):
+class LabProcess(NamedTuple):
     """A process of a host."""
 
     pid: int
-    """Its process id outside of the lab."""
+    """The pid as seen from outside the lab."""
     session: int
-    """That of the leader of its session."""
+    """The pid of its session leader."""
     title: str
 
 
@@ -90,11 +87,11 @@ class Listening(NamedTuple):
 
 
 class LabError(Exception):
-    """No lab can be made; the text says why."""
+    """The lab can't be created."""
 
 
 def why_not() -> str | None:
-    """Return the reason why there can be no lab on this machine; None if there can."""
+    """Return why this machine can't run a lab, or None if it can."""
     missing = [program for program in PROGRAMS if shutil.which(program) is None]
     if missing:
         return f"no {', '.join(missing)}"
@@ -105,12 +102,8 @@ def why_not() -> str | None:
         return f"no namespaces: {error}"
 
 
-def _children(pid: int) -> list[int]:
-    return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
-
-
-def _world(pid: int) -> str | None:
-    """What tells the process ids of a process from those of other worlds; None if it has ended, or is none of ours."""
+def _pid_namespace(pid: int) -> str | None:
+    """Return the PID namespace of a process, or None if it has exited or isn't ours."""
     try:
         return os.readlink(f"/proc/{pid}/ns/pid")
     except OSError:
@@ -118,13 +111,13 @@ def _world(pid: int) -> str | None:
 
 
 def only_child(pid: int) -> int:
-    """The process id of the one child of a process, as of the program that a `LabHost.prefix` has become."""
-    (child,) = _children(pid)
+    """Return the pid of a process's only child, such as the command after a `LabHost.prefix`."""
+    (child,) = process_table.children(pid)
     return child
 
 
 class Lab:
-    """Hosts, by name. At the end of its `with` block, nothing of it is left."""
+    """A set of hosts, indexed by name. Leaving the `with` block removes everything."""
 
     def __init__(self, names: Iterable[str]) -> None:
         """Start a host for each name. Raises LabError."""
@@ -132,8 +125,8 @@ class Lab:
         self._programs: list[subprocess.Popen[bytes]] = []
         self._started: list[subprocess.Popen[bytes]] = []
         try:
-            self._ground = only_child(self._first([*user, "--mount", "--net"], _GROUND).pid)
-            self._inside = ("nsenter", "--target", str(self._ground), "--all")
+            self._init = only_child(self._start_init([*user, "--mount", "--net"], _LAB_INIT).pid)
+            self._inside = ("nsenter", "--target", str(self._init), "--all")
             addresses = {name: f"{NETWORK}.{number}" for number, name in enumerate(names, 1)}
             hosts_file = "127.0.0.1 localhost\n" + "".join(f"{at} {name}\n" for name, at in addresses.items())
             self.hosts = {name: self._add(name, address, hosts_file) for name, address in addresses.items()}
@@ -141,10 +134,10 @@ class Lab:
             self.close()
             raise
 
-    def _first(
+    def _start_init(
         self, namespaces: list[str], script: str, *words: str, inside: Iterable[str] = ()
     ) -> subprocess.Popen[bytes]:
-        """Start the first process of new namespaces, and wait until its script is ready; returns an ancestor of it."""
+        """Start an init process in new namespaces, wait until it is ready, and return its launcher."""
         program = subprocess.Popen(
             [*inside, "unshare", *namespaces, "--pid", "--fork", "--kill-child", "--mount-proc",
              "sh", "-euc", script, "sh", *words],
@@ -160,25 +153,25 @@ class Lab:
 
     def _add(self, name: str, address: str, hosts_file: str) -> LabHost:
         kept = [str(path) for path in _installed() if path.is_relative_to("/tmp")]
-        program = self._first(
-            ["--mount", "--net", "--uts", "--ipc"], _HOST, name, hosts_file, *kept, inside=self._inside
+        program = self._start_init(
+            ["--mount", "--net", "--uts", "--ipc"], _HOST_INIT, name, hosts_file, *kept, inside=self._inside
         )
         host = LabHost(self, name, address, only_child(only_child(program.pid)))
         self.wire(f"link add {name} type veth peer name eth0 netns {host.init}", f"link set {name} up")
-        host.join()
+        host.reconnect()
         host.do("ip", "address", "add", f"{address}/24", "dev", "eth0")
         host.do("ip", "link", "set", "eth0", "up")
         return host
 
     def wire(self, *commands: str) -> None:
-        """Carry out commands of ip(8) where all cables end. Process ids in them are those from outside."""
-        enter = ["nsenter", "--target", str(self._ground), "--net"]
+        """Run ip(8) commands in the bridge's namespace. Pids in them are as seen from outside."""
+        enter = ["nsenter", "--target", str(self._init), "--net"]
         if os.geteuid() != 0:
             enter += ["--user", "--preserve-credentials"]
         subprocess.run([*enter, "ip", "-batch", "-"], input="\n".join(commands).encode(), check=True)
 
-    def will_end(self, program: subprocess.Popen[bytes]) -> None:
-        """Wait for this program when the lab ends, and so its host."""
+    def reap_on_close(self, program: subprocess.Popen[bytes]) -> None:
+        """Register a process to be reaped when the lab closes."""
         self._started.append(program)
 
     def __getitem__(self, name: str) -> LabHost:
@@ -191,12 +184,12 @@ class Lab:
         self.close()
 
     def close(self) -> None:
-        """End every process of the lab, and wait for that."""
+        """Kill all processes of the lab and wait for them."""
         for program in self._programs:
             assert program.stdin is not None
             program.stdin.close()
         for started in self._started:
-            # What was frozen has frozen its nsenter as well, which must be awake to see the end of it.
+            # nsenter stops when its child does, and must be resumed to see it exit.
             while started.poll() is None:
                 started.send_signal(signal.SIGCONT)
                 time.sleep(0.005)
@@ -211,7 +204,7 @@ class Lab:
 
 
 def _installed() -> list[Path]:
-    """The folders with what runs on the hosts."""
+    """Return the folders with the checkout and with Python."""
     folders = {ROOT, *(Path(folder).resolve() for folder in (sys.prefix, sys.base_prefix))}
     return sorted(folder for folder in folders if not any(other in folder.parents for other in folders))
 
@@ -224,74 +217,77 @@ class LabHost:
         self.name = name
         self.address = address
         self.init = init
-        """The process id, outside of the lab, of its first process; all others end with that."""
+        """The outside pid of the host's init process."""
         self.prefix = (
-            *_ENDS_WITH_ITS_PARENT, "nsenter", "--target", str(init), "--all",
-            *_ENDS_WITH_ITS_PARENT, "env", "--chdir=/tmp", "HOME=/tmp/home",
+            *_DIE_WITH_PARENT, "nsenter", "--target", str(init), "--all",
+            *_DIE_WITH_PARENT, "env", "--chdir=/tmp", "HOME=/tmp/home",
         )  # fmt: skip
-        """A command that becomes a process of this host, in its /tmp. (What was started is nsenter: the process is its
-        child, ends as soon as nsenter does, and its exit status is nsenter's.)"""
+        """A command prefix that runs a program on this host, in /tmp. The program is a child of nsenter, dies with it,
+        and passes its exit status on to it.
+        """
 
-    # -- what runs there -----------------------------------------------------------------------------------
+    # -- processes -------------------------------------------------------------------------------------------
 
     def do(self, *command: str, timeout: float = 60.0) -> str:
-        """Run a command on this host; returns its stdout. Raises CalledProcessError."""
+        """Run a command on this host and return its stdout. Raises CalledProcessError."""
         done = subprocess.run([*self.prefix, *command], stdout=subprocess.PIPE, check=True, timeout=timeout)
         return done.stdout.decode("utf-8", "surrogateescape")
 
     def start(self, *command: str, log: str) -> subprocess.Popen[bytes]:
-        """Start a program on this host, in a session of its own, with its output in the file *log* of this host."""
+        """Start a program in a new session on this host, appending its output to the host's file *log*."""
         with self.path(log).open("ab") as output:
             program = subprocess.Popen(
                 [*self.prefix, "setsid", *command], stdin=subprocess.DEVNULL, stdout=output, stderr=output
             )
-        self._lab.will_end(program)
+        self._lab.reap_on_close(program)
         return program
 
     def path(self, path: str) -> Path:
-        """Where a file of this host is found from outside."""
+        """Translate a path on this host to one that works from outside."""
         return Path(f"/proc/{self.init}/root{path}")
 
-    def processes(self) -> list[Process]:
-        """All processes of this host but the first and those that have ended; those that share its process ids."""
-        worlds = {pid: _world(pid) for pid in map(int, filter(str.isdigit, os.listdir("/proc")))}
+    def processes(self) -> list[LabProcess]:
+        """List this host's live processes, except init."""
+        namespaces = {pid: _pid_namespace(pid) for pid in process_table.all_pids()}
         found = []
-        for pid, title in titles(*(pid for pid, world in worlds.items() if world == worlds[self.init])).items():
+        for pid, title in titles(
+            *(pid for pid, namespace in namespaces.items() if namespace == namespaces[self.init])
+        ).items():
             try:
                 if pid != self.init:
-                    found.append(Process(pid, os.getsid(pid), title))
+                    found.append(LabProcess(pid, os.getsid(pid), title))
             except OSError:
                 pass  # it has just ended
         return found
 
     def signal(self, pid: int, signum: int) -> None:
-        """Send a signal to a process of this host, by its id outside of the lab, and wait until it has taken effect."""
+        """Signal a process by its outside pid, and wait until the signal has taken effect."""
         send_signal(pid, signum, f"process {pid}")
 
-    # -- its network ---------------------------------------------------------------------------------------
+    # -- network ---------------------------------------------------------------------------------------------
 
     def cut(self) -> None:
-        """Cut the cable: no packet comes or goes. Nobody is told, as where a switch far away fails."""
+        """Drop all packets to and from this host silently, as a failed switch would."""
         self._lab.wire(f"link set {self.name} nomaster")
 
-    def join(self) -> None:
-        """Mend the cable."""
+    def reconnect(self) -> None:
+        """Connect this host to the network."""
         self._lab.wire(f"link set {self.name} master bridge")
 
     def connections_to(self, other: LabHost) -> list[int]:
-        """The TCP connections with another host, as far as this one knows: of each, how much is not acknowledged."""
+        """Return the number of unacknowledged bytes on each TCP connection to another host."""
         table = Path(f"/proc/{self.init}/net/tcp").read_text()
         address = socket.inet_aton(other.address)[::-1].hex().upper()
         sent = re.findall(rf"^ *\d+: \w+:\w+ {address}:\w+ 01 (\w+):", table, re.MULTILINE)
         return [int(count, 16) for count in sent]
 
     def closing(self) -> int:
-        """How many TCP connections were closed here, and the other host has not acknowledged that yet."""
+        """Count the TCP connections whose closing the other host hasn't acknowledged yet."""
         table = Path(f"/proc/{self.init}/net/tcp").read_text()
         return len(re.findall(r"^ *\d+: \w+:\w+ \w+:\w+ 0[49B] ", table, re.MULTILINE))  # FIN_WAIT1, LAST_ACK, CLOSING
 
     def listening(self) -> list[Listening]:
-        """The TCP ports that accept connections here, except from this host only."""
+        """List the listening TCP ports, except those on loopback."""
         found = []
         for family, length in ((socket.AF_INET, 8), (socket.AF_INET6, 32)):
             table = Path(f"/proc/{self.init}/net/tcp{'6' if length == 32 else ''}").read_text()
@@ -303,42 +299,39 @@ class LabHost:
         return sorted(found)
 
 
-# -- a cluster: hosts that a master can use --------------------------------------------------------------------
-
-
 class LabCluster:
-    """Hosts on which a master on the driver's host can run servers and clients, in whatever way it gets there."""
+    """A driver host for the master, and worker hosts that it reaches with ssh or Dask."""
 
     def __init__(self, lab: Lab, workers: Iterable[str], driver: str, *others: str) -> None:
-        """*others*: hosts of the cluster where nothing of a run is to be."""
+        """Select the hosts. *others* belong to the cluster but run no servers or clients."""
         self.lab = lab
         self.driver = lab[driver]
         self.workers = [lab[name] for name in workers]
         self.hosts = [self.driver, *(lab[name] for name in others), *self.workers]
         self.prefix: tuple[str, ...] = self.driver.prefix
-        """A command that becomes a master on the driver's host."""
+        """A command prefix that runs the master on the driver."""
         self.options: list[str] = []
-        """The options with which that master uses this cluster."""
+        """The master's options for using this cluster."""
         self.own_ports: set[Listening] = set()
-        """What was listened at before any run."""
+        """The ports that were open before any run."""
         self._own_files: dict[str, set[str]] = {}
         """Host -> what was in its /tmp before any run."""
 
-    def has_started(self) -> None:
-        """Note what is there before any run."""
+    def record_baseline(self) -> None:
+        """Record the files and ports that exist before any run."""
         self._own_files = self._files_in_tmp()
         self.own_ports = {port for host in self.hosts for port in host.listening()}
 
-    def is_own(self, process: Process) -> bool:
-        """Whether a process belongs to the cluster, and not to a run."""
+    def is_own(self, process: LabProcess) -> bool:
+        """Return whether a process belongs to the cluster itself rather than to a run."""
         raise NotImplementedError
 
     def leave(self, host: LabHost) -> None:
-        """Have a host leave the cluster, with no run on it."""
+        """Remove an idle host from the cluster."""
         raise NotImplementedError
 
-    def others(self) -> dict[str, list[str]]:
-        """The processes on all hosts that aren't the cluster's own: host -> command lines."""
+    def run_processes(self) -> dict[str, list[str]]:
+        """Return the command lines of the runs' processes, by host."""
         found = {host.name: [each.title for each in host.processes() if not self.is_own(each)] for host in self.hosts}
         return {name: titles for name, titles in found.items() if titles}
 
@@ -346,17 +339,15 @@ class LabCluster:
         return {host.name: {file.name for file in host.path("/tmp").iterdir()} for host in self.hosts}
 
     def files(self) -> dict[str, list[str]]:
-        """The files in the /tmp of all hosts that a run has put there: host -> names."""
+        """Return the names of the runs' files in /tmp, by host."""
         found = {name: files - self._own_files[name] for name, files in self._files_in_tmp().items()}
         return {name: sorted(files) for name, files in found.items() if files}
 
 
-# -- hosts with ssh ------------------------------------------------------------------------------------------
-
 FOLDER = "/tmp/ssh"
-"""Where keys and configurations are, on each host: only there. No file of the user's is read or written."""
+"""The folder for keys and configuration on each host. The user's own files are never used."""
 
-SERVER = """
+SSHD_CONFIG = """
 Port 22
 ListenAddress {address}
 ListenAddress 127.0.0.1
@@ -369,16 +360,15 @@ PasswordAuthentication no
 KbdInteractiveAuthentication no
 PermitUserRC no
 PermitUserEnvironment no
-MaxStartups 100
 SetEnv PATH={path}
-ForceCommand echo "Welcome!"; eval "$SSH_ORIGINAL_COMMAND"
+ForceCommand . {folder}/login; eval "$SSH_ORIGINAL_COMMAND"
 """
-"""Users' shells may print something when they start, so these do."""
+"""The sshd configuration. The `login` file stands in for a shell start-up file."""
 
 PATH = f"{sys.base_prefix}/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-"""Where hosts find Python, without any packages."""
+"""The hosts' PATH, which has a Python without any packages."""
 
-CLIENT = """
+SSH_CONFIG = """
 Host *
 IdentityFile {folder}/user_key
 IdentitiesOnly yes
@@ -387,13 +377,13 @@ UserKnownHostsFile {folder}/known_hosts
 GlobalKnownHostsFile /dev/null
 """
 
-_SERVER = re.compile(r"\bsshd\b.*\[listener\]")
+_SSHD_TITLE = re.compile(r"\bsshd\b.*\[listener\]")
 
 
 def why_no_ssh() -> str | None:
-    """Return the reason why no host can have ssh here; None if they can."""
+    """Return why lab hosts can't run sshd here, or None if they can."""
     if os.geteuid() != 0:
-        return "sshd takes root"
+        return "sshd needs root"
     missing = [program for program in ("ssh", "sshd", "ssh-keygen") if _program(program) is None]
     return f"no {', '.join(missing)}" if missing else None
 
@@ -404,7 +394,7 @@ def _program(name: str) -> str | None:
 
 @contextmanager
 def ssh_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[SshCluster]:
-    """Hosts in a lab of their own, which the driver reaches by ssh. *others*: hosts with no part in it."""
+    """Create a lab whose driver reaches the workers by ssh. *others* are hosts outside the cluster."""
     workers = [*workers]
     with Lab(["driver", *workers, *others]) as lab:
         yield SshCluster(lab, workers, "driver")
@@ -419,7 +409,7 @@ class SshCluster(LabCluster):
         self._make_driver()
         for host in self.workers:
             self.start_server(host)
-        self.has_started()
+        self.record_baseline()
 
     def _make_driver(self) -> None:
         folder = self.driver.path(FOLDER)
@@ -433,38 +423,45 @@ class SshCluster(LabCluster):
         ssh.chmod(0o700)
         self.prefix = (*self.driver.prefix, "env", f"PATH={FOLDER}/bin:{os.environ['PATH']}")
 
-    def configure(self, more: str) -> None:
-        """Have the driver's user configure ssh in this way, besides what it takes to reach the hosts."""
-        self.driver.path(f"{FOLDER}/config").write_text(more + CLIENT.format(folder=FOLDER))
+    def configure(self, extra: str) -> None:
+        """Replace the extra lines at the top of the driver's ssh configuration."""
+        self.driver.path(f"{FOLDER}/config").write_text(extra + SSH_CONFIG.format(folder=FOLDER))
 
-    def start_server(self, host: LabHost, path: str = PATH) -> None:
-        """Start the sshd of a host, and have the driver know its key. *path*: where programs are found there."""
+    def on_login(self, host: LabHost, script: str) -> None:
+        """Set the shell commands that a host runs at each login."""
+        host.path(f"{FOLDER}/login").write_text(script)
+
+    def start_server(self, host: LabHost, settings: str = "") -> None:
+        """Start a host's sshd with extra *settings*, and make the driver trust its key."""
         folder = host.path(FOLDER)
         if not (folder / "host_key").exists():
             folder.mkdir(mode=0o700, exist_ok=True)
             host.do("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{FOLDER}/host_key")
             host.do("sh", "-c", "mount -t tmpfs -o mode=755 tmpfs /run && mkdir -m 755 /run/sshd")
-            host.do("sh", "-c", "for file in ~root/.*rc; do mount --bind /dev/null $file; done")  # this machine's own
+            host.do("sh", "-c", "for file in ~root/.*rc; do mount --bind /dev/null $file; done")  # hide the real ones
             shutil.copy(self.driver.path(f"{FOLDER}/user_key.pub"), folder / "authorized_keys")
             with self.driver.path(f"{FOLDER}/known_hosts").open("a") as known:
                 known.write(f"{host.name},{host.address} {(folder / 'host_key.pub').read_text()}")
-        (folder / "sshd_config").write_text(SERVER.format(folder=FOLDER, address=host.address, path=path))
+        (folder / "sshd_config").write_text(
+            settings + SSHD_CONFIG.format(folder=FOLDER, address=host.address, path=PATH)
+        )
+        self.on_login(host, "echo Welcome!")
         host.start(_program("sshd") or "sshd", "-D", "-e", "-f", f"{FOLDER}/sshd_config", log=f"{FOLDER}/log")
         wait_until(host.listening, f"the sshd of {host.name}")
 
-    def is_own(self, process: Process) -> bool:
-        """Also what serves a connection: where its cable was cut, sshd waits for long before it gives it up."""
-        return process.title.startswith("sshd: ")
+    def is_own(self, process: LabProcess) -> bool:
+        """Count sshd's session processes too: they linger after a network failure."""
+        return process.title.startswith(("sshd: ", "sshd-session: "))
 
     def leave(self, host: LabHost) -> None:
         host.signal(self.server(host), signal.SIGKILL)
 
     def server(self, host: LabHost) -> int:
-        """The process id of a host's sshd, outside of the lab."""
-        (found,) = [each.pid for each in host.processes() if _SERVER.search(each.title)]
+        """Return the outside pid of a host's sshd."""
+        (found,) = [each.pid for each in host.processes() if _SSHD_TITLE.search(each.title)]
         return found
 
     def connection(self, host: LabHost) -> int:
-        """The process id of the sshd that serves the connection of a run, outside of the lab."""
-        found = [each.pid for each in host.processes() if re.match(r"sshd: \S+@notty", each.title)]
+        """Return the outside pid of the sshd process that serves the run's login."""
+        found = [each.pid for each in host.processes() if re.match(r"sshd(-session)?: \S+@notty", each.title)]
         return found[0]

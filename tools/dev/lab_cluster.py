@@ -1,14 +1,7 @@
-"""Clusters on the hosts of a lab: what a user of `--engine` brings, a Dask cluster with mutual TLS; and a master there.
-
-May live here: certificates; starting, finding and stopping Dask's own processes; a master on the driver's host, and its
-processes on all hosts; chaos, in which workers and agents are killed and cables are cut. May not: how hosts are made
-(lab.py), and which answers are possible (chaos.py). It needs the packages distributed and cryptography.
-"""
+"""A cluster of lab hosts, and a master that runs on it."""
 
 from __future__ import annotations
 
-import datetime
-import ipaddress
 import os
 import re
 import signal
@@ -22,21 +15,17 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
-
 from checking.history.verdict import check
+from rpc.tls import Credentials
 from tools.dev.chaos import Nemesis, Round, ViolationError, wake
 from tools.dev.driver import MasterProcess, Result, run, wait_until
-from tools.dev.lab import Lab, LabCluster, LabHost, Process, only_child
+from tools.dev.lab import Lab, LabCluster, LabHost, LabProcess, only_child
 
 PORT = 8786
-"""Where the scheduler listens."""
+"""The scheduler's port."""
 
 START_SECONDS = 90.0
-"""How long Dask may take to start. Importing it takes seconds where other work is done."""
+"""How long Dask may take to start on a busy machine."""
 
 _LOG = "/tmp/dask.log"
 
@@ -46,7 +35,7 @@ _WORKER = re.compile(r"^dask worker \[|multiprocessing\.spawn")
 
 @contextmanager
 def cluster_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iterator[LabDaskCluster]:
-    """A running cluster with these workers in a lab of its own. *others*: hosts with no part in it. Raises LabError."""
+    """Create a lab with a running Dask cluster. *others* are hosts outside the cluster. Raises LabError."""
     workers = [*workers]
     with Lab(["driver", "head", *workers, *others]) as lab:
         cluster = LabDaskCluster(lab, "head", workers, "driver")
@@ -55,11 +44,13 @@ def cluster_in_a_lab(workers: Iterable[str], others: Iterable[str] = ()) -> Iter
 
 
 class LabDaskCluster(LabCluster):
-    """A scheduler on one host, and a worker with its nanny on each of some others."""
+    """A Dask scheduler on one host, and a worker with its nanny on each worker host."""
 
     def __init__(self, lab: Lab, head: str, workers: Iterable[str], driver: str) -> None:
+        from control.remote.certificates import CertificateAuthority  # needs an optional package
+
         super().__init__(lab, workers, driver, head)
-        self.authority = Authority("the lab's")
+        self.authority = CertificateAuthority("Dask")
         self.head = lab[head]
         self._files = {host.name: self._certify(host) for host in self.hosts}
         self._programs: dict[str, subprocess.Popen[bytes]] = {}
@@ -70,11 +61,11 @@ class LabDaskCluster(LabCluster):
             "--tls-ca", files.authority, "--tls-cert", files.certificate, "--tls-key", files.key,
         ]  # fmt: skip
 
-    def is_own(self, process: Process) -> bool:
+    def is_own(self, process: LabProcess) -> bool:
         return _DASK.search(process.title) is not None
 
-    def _certify(self, host: LabHost) -> Files:
-        return self.authority.certify(host.name, host.address, host.path("/tmp/tls"), "/tmp/tls")
+    def _certify(self, host: LabHost) -> TlsFiles:
+        return write_credentials(self.authority.issue(host.name), "/tmp/tls", host)
 
     def start(self) -> None:
         """Start the scheduler and all workers, and wait until these are registered."""
@@ -84,17 +75,14 @@ class LabDaskCluster(LabCluster):
         self._await(self.head, "Scheduler at:", 1)
         for host in self.workers:
             self.await_worker(host, 0)
-        self.has_started()
+        self.record_baseline()
 
     def registrations(self, host: LabHost) -> int:
-        """How many workers of a host have been registered so far, one after another."""
-        return _told(host).count("Registered to:")
+        """Count how many times a worker on this host has registered with the scheduler."""
+        return _read_log(host).count("Registered to:")
 
     def await_worker(self, host: LabHost, registrations: int) -> None:
-        """Wait until a host has had more *registrations*: its nanny starts a new worker where one has died.
-
-        If the nanny has ended as well, both are started again.
-        """
+        """Wait until a host has more than *registrations*, restarting its nanny if that has died too."""
         if self._programs[host.name].poll() is not None:
             self._start_worker(host)
         self._await(host, "Registered to:", registrations + 1)
@@ -102,53 +90,50 @@ class LabDaskCluster(LabCluster):
     def _start_worker(self, host: LabHost) -> None:
         self._start(host, "worker", self.address, "--host", host.address, "--name", host.name, "--nthreads", "1")
 
-    def _start(self, host: LabHost, kind: str, *words: str) -> None:
+    def _start(self, host: LabHost, kind: str, *argv: str) -> None:
         authority, certificate, key = self._files[host.name]
         self._programs[host.name] = host.start(
-            sys.executable, "-m", "dask", kind, *words, "--dashboard-address", "127.0.0.1:0",
+            sys.executable, "-P", "-m", "dask", kind, *argv, "--dashboard-address", "127.0.0.1:0",
             "--tls-ca-file", authority, "--tls-cert", certificate, "--tls-key", key,
             log=_LOG,
         )  # fmt: skip
 
     def _await(self, host: LabHost, text: str, times: int) -> None:
         def found() -> bool:
-            assert self._programs[host.name].poll() is None, f"Dask has ended on {host.name}: {_told(host)}"
-            return _told(host).count(text) >= times
+            assert self._programs[host.name].poll() is None, f"Dask has ended on {host.name}: {_read_log(host)}"
+            return _read_log(host).count(text) >= times
 
         wait_until(found, f"{text!r} of Dask on {host.name}", START_SECONDS, 0.05)
 
     def leave(self, host: LabHost) -> None:
         host.signal(self.nanny(host), signal.SIGKILL)
-        wait_until(lambda: not host.processes(), "the end of the worker, which its nanny takes along")
+        wait_until(lambda: not host.processes(), "the worker's exit")
 
     # -- its processes -------------------------------------------------------------------------------------
 
     def nanny(self, host: LabHost) -> int:
-        """The process id of a worker's nanny, outside of the lab."""
+        """Return the outside pid of a host's nanny."""
         (found,) = [each.pid for each in host.processes() if self.is_own(each) and each.pid == each.session]
         return found
 
     def worker(self, host: LabHost) -> int:
-        """The process id of a host's worker, outside of the lab."""
+        """Return the outside pid of a host's worker."""
         (found,) = [each.pid for each in host.processes() if _WORKER.search(each.title)]
         return found
 
 
-def _told(host: LabHost) -> str:
-    """What Dask has logged on a host."""
+def _read_log(host: LabHost) -> str:
+    """Read Dask's log on a host."""
     return host.path(_LOG).read_text(errors="replace")
 
 
-# -- a master in a lab --------------------------------------------------------------------------------------
-
-
 def run_on(cluster: LabCluster, script: str | bytes, *options: str, timeout: float = 60.0) -> Result:
-    """Pipe a script into a master on the driver's host, and wait for its end."""
+    """Run a script to completion with a master on the driver."""
     return run(script, *cluster.options, *options, prefix=cluster.prefix, timeout=timeout)
 
 
 def ports(cluster: LabCluster) -> str:
-    """All ports of a cluster's hosts that accept connections from the network, but for its own, a line each."""
+    """List the ports that runs have opened to the network, as lines of `ADDRESS PORT`."""
     return "".join(
         f"{host.address} {listening.port}\n"
         for host in cluster.hosts
@@ -158,19 +143,19 @@ def ports(cluster: LabCluster) -> str:
 
 
 class LabMasterProcess(MasterProcess):
-    """A running master. At the end of its `with` block it is ended, and nothing of it may be left on any host."""
+    """A master on the driver. Leaving the `with` block stops it and checks that it left nothing on any host."""
 
     def __init__(self, cluster: LabCluster, *options: str) -> None:
         self.cluster = cluster
         super().__init__(*cluster.options, *options, prefix=cluster.prefix)
 
     @property
-    def master(self) -> int:
-        """The process id of the master, outside of the lab."""
+    def master_pid(self) -> int:
+        """The master's outside pid."""
         return only_child(self.process.pid)
 
     def where(self) -> dict[str, tuple[LabHost, int]]:
-        """The processes of the run: name, as "server 3" or "agent alpha" -> host, and process id outside of the lab."""
+        """Map process names, such as "server 3" or "agent alpha", to their hosts and outside pids."""
         found = {}
         for host in self.cluster.hosts:
             for process in host.processes():
@@ -179,145 +164,79 @@ class LabMasterProcess(MasterProcess):
         return found
 
     def pids(self) -> dict[str, int]:
-        """The processes of the run: name, as "server 3" or "agent alpha" -> process id outside of the lab."""
+        """Map process names to their outside pids."""
         return {name: pid for name, (_, pid) in self.where().items()}
 
     def signal(self, name: str, signum: int) -> None:
-        """Send a signal to one process by its name, and wait until it has taken effect, also on the other hosts."""
+        """Signal a process by name, and wait until the other hosts have seen its connections close."""
         host, pid = self.where()[name]
         host.signal(pid, signum)
-        wait_until(lambda: not host.closing(), f"other hosts that know what {name} has closed")
+        wait_until(lambda: not host.closing(), f"the closing of {name}'s connections")
 
     def on(self, host: LabHost) -> set[str]:
-        """The names of the run's processes on a host."""
+        """Return the names of the run's processes on a host."""
         return {name for name, (where, _) in self.where().items() if where is host}
 
     def __exit__(self, *reason: object) -> None:
         super().__exit__(*reason)
-        self.await_nothing()
+        self.await_cleanup()
 
-    def await_nothing(self) -> None:
-        """Wait until no process of the run is left on any host that can be reached or not, and no file of it."""
-        wait_until(lambda: not self.cluster.others(), f"the end of {self.cluster.others()}")
+    def await_cleanup(self) -> None:
+        """Wait until no host, reachable or not, has a process or file of the run."""
+        wait_until(lambda: not self.cluster.run_processes(), f"the end of {self.cluster.run_processes()}")
         wait_until(lambda: not self.cluster.files(), f"the removal of {self.cluster.files()}")
 
 
-# -- certificates -------------------------------------------------------------------------------------------
-
-_DAY = datetime.timedelta(days=1)
-
-_SIGNING_ONLY = x509.KeyUsage(
-    digital_signature=False,
-    content_commitment=False,
-    key_encipherment=False,
-    data_encipherment=False,
-    key_agreement=False,
-    key_cert_sign=True,
-    crl_sign=False,
-    encipher_only=False,
-    decipher_only=False,
-)
-
-
-class Files(NamedTuple):
-    """Where the files of one party are, on its own host."""
+class TlsFiles(NamedTuple):
+    """The paths of a set of credentials."""
 
     authority: str
     certificate: str
     key: str
 
 
-class Authority:
-    """A certificate authority whose key is only in this process's memory."""
-
-    def __init__(self, name: str) -> None:
-        self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        self._key = ec.generate_private_key(ec.SECP256R1())
-        builder = self._builder(self._name, self._key.public_key())
-        identifier = x509.SubjectKeyIdentifier.from_public_key(self._key.public_key())
-        self._certificate = (
-            builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_SIGNING_ONLY, critical=True)
-            .add_extension(identifier, critical=False)
-            .sign(self._key, hashes.SHA256())
-        )
-
-    def _builder(
-        self, name: x509.Name, key: ec.EllipticCurvePublicKey, until: datetime.timedelta = _DAY
-    ) -> x509.CertificateBuilder:
-        now = datetime.datetime.now(datetime.UTC)
-        return x509.CertificateBuilder(
-            issuer_name=self._name,
-            subject_name=name,
-            public_key=key,
-            serial_number=x509.random_serial_number(),
-            not_valid_before=now - _DAY,
-            not_valid_after=now + until,
-        )
-
-    def certify(self, name: str, address: str, folder: Path, seen_as: str, expired: bool = False) -> Files:
-        """Write a new key and its certificate, and the authority's, into *folder*; returns their paths below *seen_as*.
-
-        The certificate holds for both ends of a connection, for the host *name* and its IP *address*.
-        """
-        key = ec.generate_private_key(ec.SECP256R1())
-        names = [x509.DNSName(name), x509.IPAddress(ipaddress.ip_address(address))]
-        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        builder = self._builder(subject, key.public_key(), -_DAY / 2 if expired else _DAY)
-        issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
-        certificate = (
-            builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-            .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(issuer, critical=False)
-            .sign(self._key, hashes.SHA256())
-        )
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        pem = serialization.Encoding.PEM
-        files = {
-            "ca.pem": self._certificate.public_bytes(pem),
-            "me.pem": certificate.public_bytes(pem),
-            "me.key": key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
-        }
-        for file, content in files.items():
-            (folder / file).write_bytes(content)
-        return Files(*(f"{seen_as}/{file}" for file in files))
-
-
-# -- chaos on hosts ----------------------------------------------------------------------------------------
+def write_credentials(credentials: Credentials, folder: str, host: LabHost | None = None) -> TlsFiles:
+    """Write credentials into a folder of a lab host, or of this machine, and return their paths there."""
+    locate = host.path if host else Path
+    locate(folder).mkdir(mode=0o700, parents=True, exist_ok=True)
+    files = TlsFiles(f"{folder}/ca.pem", f"{folder}/me.pem", f"{folder}/me.key")
+    for path, content in zip(files, credentials, strict=True):
+        locate(path).write_bytes(content)
+    return files
 
 
 HOST_TIMEOUT_SECONDS = 1.0
 
-CUTS_SECONDS = (0.1, 0.4, HOST_TIMEOUT_SECONDS + 2.0)
-"""How long cables are cut. Only the last is long enough for a host to be lost."""
+OUTAGE_SECONDS = (0.1, 0.4, HOST_TIMEOUT_SECONDS + 2.0)
+"""The durations of network outages. Only the last is long enough to lose a host."""
 
 HOST_EVENTS = {True: 0.08, False: 0.03}
-"""Calm or not -> which part of all events happens to a host."""
+"""Whether the epoch is calm -> the fraction of faults that affect a whole host."""
 
 RUNS = count(1)
 
 
 class ClusterNemesis(Nemesis):
-    """Also kills workers and agents, and cuts cables: one host at a time."""
+    """A nemesis that also kills workers and agents, and disconnects one host at a time."""
 
     def __init__(self, conversation: LabMasterProcess, random: Random, log: list[str], calm: bool) -> None:
         assert isinstance(conversation.cluster, LabDaskCluster)
         self._cluster = conversation.cluster
         self._where = conversation.where
-        self._hosts_part = HOST_EVENTS[calm]
-        self._cut: list[tuple[float, LabHost]] = []  # (when to mend its cable, host)
-        self.settled = 0.0
-        """From when on no host is lost any more because of a cable that was cut."""
+        self._host_fraction = HOST_EVENTS[calm]
+        self._cut: list[tuple[float, LabHost]] = []  # (time to reconnect, host)
+        self.stable_at = 0.0
+        """The time after which past outages can no longer cause the loss of a host."""
         self.without_worker: dict[str, int] = {}
-        """Host whose worker was killed -> how often a worker had been registered there before."""
+        """Host whose worker was killed -> its number of registrations before that."""
         super().__init__(conversation, random, log, calm)
 
     def _act(self, weights: tuple[int, int, int]) -> None:
-        if self._cut or self._random.random() >= self._hosts_part:
+        if self._cut or self._random.random() >= self._host_fraction:
             super()._act(weights)
             return
         host = self._random.choice(self._cluster.workers)
-        event = self._random.choice((self._kill_worker, self._kill_agent, self._cut_cable, self._cut_cable))
+        event = self._random.choice((self._kill_worker, self._kill_agent, self._disconnect, self._disconnect))
         event(host)
 
     def _kill_worker(self, host: LabHost) -> None:
@@ -331,10 +250,10 @@ class ClusterNemesis(Nemesis):
             if where is host and name.startswith("agent"):
                 self._hit(name, pid, 0.0)
 
-    def _cut_cable(self, host: LabHost) -> None:
-        seconds = self._random.choice(CUTS_SECONDS)
+    def _disconnect(self, host: LabHost) -> None:
+        seconds = self._random.choice(OUTAGE_SECONDS)
         host.cut()
-        self.kills["cable"] += 1
+        self.kills["network"] += 1
         self._log.append(f"{time.monotonic():.4f} cut {host.name} for {seconds} s")
         self._cut.append((time.monotonic() + seconds, host))
 
@@ -342,14 +261,14 @@ class ClusterNemesis(Nemesis):
         super()._wake(now)
         for when, host in [cut for cut in self._cut if cut[0] <= now]:
             self._cut.remove((when, host))
-            host.join()
-            self.settled = time.monotonic() + 2 * HOST_TIMEOUT_SECONDS
+            host.reconnect()
+            self.stable_at = time.monotonic() + 2 * HOST_TIMEOUT_SECONDS
 
 
 class ClusterRound(Round):
-    """A round on several hosts. Its stores are kept, since those of a run are gone with the agent of their host.
+    """A chaos round on several hosts, which also checks the last master's history.
 
-    The history of its last master must be valid as well.
+    It always uses --data-dir, because temporary stores are removed with their agent.
     """
 
     def __init__(self, seed: int, cluster: LabDaskCluster) -> None:
@@ -381,16 +300,16 @@ class ClusterRound(Round):
         return left
 
     def _heal(self) -> None:
-        """Wait until every host has a worker, and until it is clear which hosts are lost."""
+        """Wait until every host has a worker and all host timeouts have expired."""
         for nemesis in self._nemeses:
-            time.sleep(max(0.0, nemesis.settled - time.monotonic()))
+            time.sleep(max(0.0, nemesis.stable_at - time.monotonic()))
             for host in self._cluster.workers:
                 if host.name in nemesis.without_worker:
                     self._cluster.await_worker(host, nemesis.without_worker.pop(host.name))
 
     def _kill(self) -> None:
-        os.kill(self._conversation.master, signal.SIGKILL)
+        os.kill(self._conversation.master_pid, signal.SIGKILL)
         self._conversation.process.wait()
         for pid in self._conversation.pids().values():
             wake(pid)  # a frozen process cannot notice that the master is gone
-        self._conversation.await_nothing()
+        self._conversation.await_cleanup()

@@ -1,4 +1,4 @@
-"""What the master brings to hosts is all that an agent needs, also where there is another Python and no package."""
+"""Tests that the bundle is all that an agent needs, even with another Python version and no packages."""
 
 from __future__ import annotations
 
@@ -12,13 +12,11 @@ from pathlib import Path
 
 import pytest
 
-pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.txt")
-
 from control.remote import bootstrap, bundle
-from control.remote.bundle import Code
+from control.remote.bundle import Bundle
 
 FOR_ANOTHER_PYTHON = bytes(len(MAGIC_NUMBER))
-"""How compiled files begin that this Python can't use."""
+"""A bytecode magic number that this Python rejects."""
 
 IMPORTING = """
 import json, sys
@@ -31,12 +29,12 @@ print(json.dumps([own, msgpack.Packer.__module__]))
 
 
 @pytest.fixture(scope="module")
-def code() -> Code:
-    return bundle.packed_code()
+def code() -> Bundle:
+    return bundle.build_bundle()
 
 
-def unpack(code: Code, folder: Path, is_same: bool) -> list[str]:
-    """Unpack the code as for this Python, or as another one has it; returns where modules are."""
+def unpack(code: Bundle, folder: Path, is_same: bool) -> list[str]:
+    """Unpack the bundle as the same Python or a different one would see it. Return the module search path."""
     archive, packages = folder / "modules.zip", folder / "packages"
     archive.write_bytes(code.modules)
     with zipfile.ZipFile(archive) as packed:
@@ -55,30 +53,34 @@ def unpack(code: Code, folder: Path, is_same: bool) -> list[str]:
 
 
 @pytest.mark.parametrize("is_same", [True, False], ids=["the same Python", "another Python"])
-def test_a_host_needs_nothing_but_python(code: Code, is_same: bool, tmp_path: Path) -> None:
-    asked = [sys.executable, "-I", "-S", "-c"]
-    library = subprocess.run([*asked, "import json, sys; print(json.dumps(sys.path))"], capture_output=True, check=True)
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable: agents need Linux")
+def test_bundle_is_self_contained(code: Bundle, is_same: bool, tmp_path: Path) -> None:
+    python = [sys.executable, "-I", "-S", "-c"]
+    library = subprocess.run(
+        [*python, "import json, sys; print(json.dumps(sys.path))"], capture_output=True, check=True
+    )
     path = json.dumps(unpack(code, tmp_path, is_same) + json.loads(library.stdout))
-    done = subprocess.run([*asked, IMPORTING, path], capture_output=True, check=False, cwd=tmp_path)
+    done = subprocess.run([*python, IMPORTING, path], capture_output=True, check=False, cwd=tmp_path)
     assert done.stderr == b""
     own, packer = json.loads(done.stdout)
-    brought = {name: Path(file) for name, file in own.items() if file.startswith(str(tmp_path))}
-    assert {"control.remote.agent", "server", "client", "rpyc", "msgpack", "setproctitle"} <= brought.keys()
-    assert brought["server"].suffix == (".pyc" if is_same else ".py")
+    bundled = {name: Path(file) for name, file in own.items() if file.startswith(str(tmp_path))}
+    assert {"control.remote.agent", "server", "client", "rpyc", "msgpack", "setproctitle"} <= bundled.keys()
+    assert bundled["server"].suffix == (".pyc" if is_same else ".py")
     assert packer == ("msgpack._cmsgpack" if is_same else "msgpack.fallback")
     assert "master" not in own
 
 
-def test_what_is_wrong_is_told_in_one_line_and_nothing_is_left(code: Code, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Terms without anything in them: the agent ends, but it has been imported by then."""
+@pytest.mark.long
+def test_failed_start_is_reported_and_cleaned_up(code: Bundle, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first agent has an empty configuration, and the second has no code."""
     monkeypatch.setattr(
         sys, "path", [entry for entry in sys.path if Path(entry) not in (bundle.ROOT, bundle.ROOT / "tests")]
     )
-    said: list[str] = []
-    mark = "0123456789ab"
-    bootstrap.deliver(pickle.dumps((*code, b"{}", mark)), said.append, lambda: True)
-    bootstrap.deliver(pickle.dumps((b"no archive", code.packages, b"{}", mark)), said.append, lambda: True)
-    first, second = (json.loads(line)["error"] for line in said)
+    reports: list[str] = []
+    checkout = "0123456789ab"
+    bootstrap.run_agent(pickle.dumps((*code, b"{}", checkout)), reports.append, lambda: True)
+    bootstrap.run_agent(pickle.dumps((b"no archive", code.packages, b"{}", checkout)), reports.append, lambda: True)
+    first, second = (json.loads(line)["error"] for line in reports)
     assert "credentials" in first
     assert "No module named 'control'" in second
-    assert list(Path("/tmp").glob(f"daadkvs-*-{mark}-*")) == []
+    assert list(Path("/tmp").glob(f"daadkvs-*-{checkout}-*")) == []

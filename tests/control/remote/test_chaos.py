@@ -1,25 +1,23 @@
-"""Random scripts on several hosts, while workers and agents are killed and cables are cut: nothing promised is broken.
+"""Chaos tests on several hosts, with killed workers and agents and with network outages.
 
-Each round is judged by the contract (tools/dev/chaos.py), and its history by the checker. --hosts ROUNDS runs more and
-longer rounds; scripts/chaos.py --hosts goes on for as long as one likes.
+`--hosts ROUNDS` runs more and longer rounds. `scripts/chaos.py --hosts` runs for any length of time.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import pytest
 
-pytestmark = pytest.mark.long
+from tools.dev.chaos import EPOCHS, run_rounds
+from tools.dev.lab_cluster import (
+    ClusterRound,
+    LabDaskCluster,
+)
 
-if TYPE_CHECKING:
-    from tools.dev.lab_cluster import LabDaskCluster
+pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)
 def test_chaos_on_several_hosts(fresh_cluster: LabDaskCluster, pytestconfig: pytest.Config) -> None:
-    from tools.dev.chaos import EPOCHS, run_rounds
-    from tools.dev.lab_cluster import ClusterRound
 
     times = pytestconfig.getoption("--hosts")
 
@@ -32,4 +30,4 @@ def test_chaos_on_several_hosts(fresh_cluster: LabDaskCluster, pytestconfig: pyt
     assert rounds == max(1, times)
     assert killed.total() > 0
     assert counts["acknowledged puts"] > 0
-    assert fresh_cluster.others() == {}
+    assert fresh_cluster.run_processes() == {}

@@ -1,8 +1,7 @@
-"""The table of failures in docs/cluster.md, row by row: what a user sees of each, and that nothing is left of it.
+"""Tests of each row in the failure tables of docs/cluster.md: what the user sees, and that nothing is left behind.
 
-Servers 0, 1 and 2, with clients 10, 11 and 12, are on alpha, beta and gamma; failures happen to beta, or to what all
-of them need. --hosts TIMES tries each row so many times, each time on new hosts, which are reached by ssh, and again
-with Dask; without it, some are tried once.
+Servers 0, 1 and 2 and clients 10, 11 and 12 run on alpha, beta and gamma. Faults hit beta or a shared component.
+`--hosts N` runs every test N times on new hosts, with ssh and with Dask. By default, a selection runs once.
 """
 
 from __future__ import annotations
@@ -12,24 +11,23 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
-from support.hosts import WAYS
+from support.hosts import BACKENDS
 from support.terminal import Terminal
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
+from tools.dev.lab import LabCluster, LabHost, SshCluster, only_child
+from tools.dev.lab_cluster import LabDaskCluster, LabMasterProcess, run_on
 
 pytestmark = pytest.mark.long
 
-if TYPE_CHECKING:
-    from tools.dev.lab import LabCluster, LabHost, SshCluster
-    from tools.dev.lab_cluster import LabDaskCluster, LabMasterProcess
 
 PLACES = "0: alpha\n1: beta\n2: gamma\n10: alpha\n11: beta\n12: gamma\n"
 
-BEGIN = """
+SETUP = """
 joinServer 0
 joinServer 1
 joinServer 2
@@ -40,121 +38,123 @@ put 11 a 1
 stabilize
 """
 
-OFTEN = {
+DEFAULT_TESTS = {
     "ssh": (
-        "the_master_is_killed",
-        "the_master_is_killed_while_agents_start",
-        "the_master_is_killed_while_another_host_is_cut_off",
-        "the_connection_is_killed",
-        "an_agent_is_killed",
-        "an_agent_is_frozen",
-        "an_agent_reaps_what_has_lost_its_parent",
-        "a_cable_is_cut",
-        "a_host_is_lost_in_the_middle_of_a_group",
-        "a_later_run_does_not_start_a_server_elsewhere",
+        "master_killed",
+        "master_killed_during_start",
+        "master_killed_with_host_disconnected",
+        "ssh_session_killed",
+        "agent_killed",
+        "agent_frozen",
+        "agent_reaps_orphans",
+        "host_disconnected",
+        "host_lost_during_batch",
+        "store_on_missing_host",
+        "no_route_for_put",
+        "no_route_for_batch",
+        "no_route_for_stabilize",
+        "whole_run_paused",
     ),
-    "dask": ("the_master_is_killed_while_agents_start", "a_worker_is_killed", "an_agent_is_frozen"),
+    "dask": ("master_killed_during_start", "worker_killed", "agent_frozen"),
 }
-"""The tests that are run without --hosts, by the way in which hosts are reached; each with its first parameters."""
+"""The tests that run without --hosts, by backend. Each runs with its first parameters only."""
 
 by_ssh = pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
 with_dask = pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)
 
-ONLY_THERE = "breakConnection 0 1\nbreakConnection 1 2\nput 11 b only-there"
+UNREPLICATED_PUT = "breakConnection 0 1\nbreakConnection 1 2\nput 11 b only-there"
 """A put that only server 1 has."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     marks = metafunc.definition.iter_markers("parametrize")
     if all("fresh_cluster" not in mark.args[0] for mark in marks):
-        metafunc.parametrize("fresh_cluster", WAYS, indirect=True)
-    metafunc.parametrize("time", range(max(1, metafunc.config.getoption("--hosts"))))
+        metafunc.parametrize("fresh_cluster", BACKENDS, indirect=True)
+    metafunc.parametrize("repetition", range(max(1, metafunc.config.getoption("--hosts"))))
 
 
 @pytest.fixture(autouse=True)
-def _times(time: int, request: pytest.FixtureRequest) -> None:
-    """Each test is run as many times as --hosts says; without that, only some are run."""
-    if not request.config.getoption("--hosts") and not is_tried_often(request.node):
-        pytest.skip("tried with --hosts")
+def _select(repetition: int, request: pytest.FixtureRequest) -> None:
+    """Skip the tests outside the default selection, unless --hosts is given."""
+    if not request.config.getoption("--hosts") and not runs_by_default(request.node):
+        pytest.skip("not applicable without --hosts")
 
 
-def is_tried_often(test: pytest.Function) -> bool:
-    others = [value for name, value in test.callspec.params.items() if name not in ("fresh_cluster", "time")]
+def runs_by_default(test: pytest.Function) -> bool:
+    others = [value for name, value in test.callspec.params.items() if name not in ("fresh_cluster", "repetition")]
     name = test.originalname.removeprefix("test_")
-    return name in OFTEN[test.callspec.params["fresh_cluster"]] and others in ([], ["worker"], [1])
+    return name in DEFAULT_TESTS[test.callspec.params["fresh_cluster"]] and others in ([], ["worker"], [1])
 
 
-def master(cluster: LabCluster, *options: str) -> LabMasterProcess:
-    """A master with three servers and three clients, which keeps their stores."""
-    from tools.dev.lab_cluster import LabMasterProcess
+def start_master(cluster: LabCluster, *options: str) -> LabMasterProcess:
+    """Start a master with three servers, three clients and a data directory."""
 
     cluster.driver.path("/tmp/home/places").write_text(PLACES)
-    conversation = LabMasterProcess(
+    master = LabMasterProcess(
         cluster, "--gossip-interval", "0", "--host-timeout", "1", "--timeout", "3",
         "--data-dir", "/tmp/home/data", "--place", "/tmp/home/places", *options,
     )  # fmt: skip
-    assert conversation.do(BEGIN) == (b"", [])
-    assert {"server 1", "watchdog 1", "client 11"} <= conversation.on(beta(cluster))
-    return conversation
+    assert master.do(SETUP) == (b"", [])
+    assert {"server 1", "watchdog 1", "client 11"} <= master.on(beta(cluster))
+    return master
 
 
 def beta(cluster: LabCluster) -> LabHost:
     return next(host for host in cluster.workers if host.name == "beta")
 
 
-def agent(conversation: LabMasterProcess, host: LabHost) -> int:
-    """The process id of the agent of a host."""
-    (found,) = [pid for name, (where, pid) in conversation.where().items() if where is host and "agent" in name]
+def agent(master: LabMasterProcess, host: LabHost) -> int:
+    """Return the pid of a host's agent."""
+    (found,) = [pid for name, (where, pid) in master.where().items() if where is host and "agent" in name]
     return found
 
 
-def await_end(conversation: LabMasterProcess, host: LabHost) -> None:
+def await_end(master: LabMasterProcess, host: LabHost) -> None:
     """Wait until nothing of the run is left on a host."""
-    wait_until(lambda: not conversation.on(host), f"the end of the run's processes on {host.name}")
+    wait_until(lambda: not master.on(host), f"the end of the run's processes on {host.name}")
 
 
-def kill(conversation: LabMasterProcess) -> None:
-    """Kill the master by SIGKILL, and wait for its end."""
-    os.kill(conversation.master, signal.SIGKILL)
-    assert conversation.process.wait(60) == -signal.SIGKILL
+def kill(master: LabMasterProcess) -> None:
+    """Kill the master with SIGKILL and wait for it."""
+    os.kill(master.master_pid, signal.SIGKILL)
+    assert master.process.wait(60) == -signal.SIGKILL
 
 
 def deaths(errors: list[str]) -> list[str]:
-    """Who has died, according to the errors."""
+    """List the processes that the errors report as dead."""
     return sorted(found[0] for error in errors if (found := re.findall(r"(?:server|client) \d+(?= died)", error)))
 
 
-def check_the_others_go_on(conversation: LabMasterProcess) -> None:
-    """Check that server 1 and client 11 count as died, once, and that all others do their work."""
-    output = conversation.do("get 10 a\nput 12 c 3\nstabilize\nget 10 c\nprintStore 0")
+def check_others_survive(master: LabMasterProcess) -> None:
+    """Check that server 1 and client 11 are reported dead once, and that the others still work."""
+    output = master.do("get 10 a\nput 12 c 3\nstabilize\nget 10 c\nprintStore 0")
     assert output.stdout == b"a:1\nc:3\na:1\nc:3\n"
     assert deaths(output.errors) == ["client 11", "server 1"]
     assert len(output.errors) == 2
-    assert conversation.do("get 10 a\nprintStore 1\nget 11 a") == (
+    assert master.do("get 10 a\nprintStore 1\nget 11 a") == (
         b"a:1\n",
         ["printStore: server 1 is not running", "get: client 11 is not running"],
     )
 
 
-def check_beta_comes_back(conversation: LabMasterProcess) -> None:
-    """Check that server 1 can be revived on its host, with what it had on its disk."""
-    assert conversation.do("joinServer 1\njoinClient 11 1\nprintStore 1") == (b"a:1\nb:only-there\n", [])
-    assert {"server 1", "watchdog 1", "client 11"} <= conversation.on(beta(conversation.cluster))
-    assert conversation.do("stabilize\nget 10 b\nget 12 b") == (b"b:only-there\nb:only-there\n", [])
+def check_beta_comes_back(master: LabMasterProcess) -> None:
+    """Check that server 1 can be revived on beta with its data."""
+    assert master.do("joinServer 1\njoinClient 11 1\nprintStore 1") == (b"a:1\nb:only-there\n", [])
+    assert {"server 1", "watchdog 1", "client 11"} <= master.on(beta(master.cluster))
+    assert master.do("stabilize\nget 10 b\nget 12 b") == (b"b:only-there\nb:only-there\n", [])
 
 
-# -- the master and its end ----------------------------------------------------------------------------------
+# -- the master ------------------------------------------------------------------------------------------
 
 
-def test_the_master_is_killed(fresh_cluster: LabCluster) -> None:
-    with master(fresh_cluster) as conversation:
-        kill(conversation)
+def test_master_killed(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster) as master:
+        kill(master)
 
 
 @pytest.mark.parametrize("hosts", [1, 2, 3])
-def test_the_master_is_killed_while_agents_start(fresh_cluster: LabCluster, hosts: int) -> None:
-    """It is killed as soon as there is something of the run on so many hosts."""
-    from tools.dev.lab import only_child
+def test_master_killed_during_start(fresh_cluster: LabCluster, hosts: int) -> None:
+    """The master is killed as soon as the run has a process on that many hosts."""
 
     before = {host: len(host.processes()) for host in fresh_cluster.workers}
 
@@ -165,29 +165,29 @@ def test_the_master_is_killed_while_agents_start(fresh_cluster: LabCluster, host
         wait_until(begun, f"something on {hosts} hosts")
         os.kill(only_child(run.pid), signal.SIGKILL)
         run.wait(60)
-    wait_until(lambda: not fresh_cluster.others(), "the end of all that was started", 5)
+    wait_until(lambda: not fresh_cluster.run_processes(), "the end of all that was started", 5)
     wait_until(lambda: not fresh_cluster.files(), "the removal of its files", 5)
 
 
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
-def test_the_master_is_ended_by_a_signal(fresh_cluster: LabCluster, signum: signal.Signals) -> None:
-    with master(fresh_cluster) as conversation:
-        os.kill(conversation.master, signum)
-        assert conversation.process.wait(60) == 128 + signum
+def test_master_signalled(fresh_cluster: LabCluster, signum: signal.Signals) -> None:
+    with start_master(fresh_cluster) as master:
+        os.kill(master.master_pid, signum)
+        assert master.process.wait(60) == 128 + signum
 
 
-def test_the_master_is_killed_while_its_cable_is_cut(fresh_cluster: LabCluster) -> None:
-    with master(fresh_cluster) as conversation:
+def test_master_killed_while_disconnected(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster) as master:
         fresh_cluster.driver.cut()
-        kill(conversation)
-        conversation.await_nothing()
+        kill(master)
+        master.await_cleanup()
 
 
-def test_the_master_is_killed_while_another_host_is_cut_off(fresh_cluster: LabCluster) -> None:
-    with master(fresh_cluster) as conversation:
+def test_master_killed_with_host_disconnected(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster) as master:
         beta(fresh_cluster).cut()
-        kill(conversation)
-        conversation.await_nothing()
+        kill(master)
+        master.await_cleanup()
 
 
 # -- Dask's processes ----------------------------------------------------------------------------------------
@@ -195,49 +195,49 @@ def test_the_master_is_killed_while_another_host_is_cut_off(fresh_cluster: LabCl
 
 @with_dask
 @pytest.mark.parametrize("victim", ["worker", "nanny", "both"])
-def test_a_worker_is_killed(fresh_cluster: LabDaskCluster, victim: str) -> None:
+def test_worker_killed(fresh_cluster: LabDaskCluster, victim: str) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
         registrations = fresh_cluster.registrations(host)
         victims = {"worker": fresh_cluster.worker(host), "nanny": fresh_cluster.nanny(host)}
         for name, pid in victims.items():
             if victim in (name, "both"):
                 host.signal(pid, signal.SIGKILL)
-        await_end(conversation, host)
-        check_the_others_go_on(conversation)
+        await_end(master, host)
+        check_others_survive(master)
         fresh_cluster.await_worker(host, registrations)
-        check_beta_comes_back(conversation)
+        check_beta_comes_back(master)
 
 
 @with_dask
-def test_the_worker_and_the_master_are_killed_together(fresh_cluster: LabDaskCluster) -> None:
+def test_worker_and_master_killed(fresh_cluster: LabDaskCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         host.signal(fresh_cluster.worker(host), signal.SIGKILL)
-        kill(conversation)
+        kill(master)
 
 
 @with_dask
 @pytest.mark.parametrize("victim", ["worker", "nanny"])
-def test_a_worker_is_frozen(fresh_cluster: LabDaskCluster, victim: str) -> None:
-    """Nothing depends on it: the agent starts processes, and ends with the master."""
+def test_worker_frozen(fresh_cluster: LabDaskCluster, victim: str) -> None:
+    """A running agent doesn't depend on its worker making progress."""
     host = beta(fresh_cluster)
     pid = fresh_cluster.worker(host) if victim == "worker" else fresh_cluster.nanny(host)
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         host.signal(pid, signal.SIGSTOP)
-        assert conversation.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+        assert master.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
 @with_dask
-def test_the_scheduler_is_killed(fresh_cluster: LabDaskCluster) -> None:
-    """Dask has its workers end, and so all hosts are lost."""
-    with master(fresh_cluster) as conversation:
+def test_scheduler_killed(fresh_cluster: LabDaskCluster) -> None:
+    """Dask then stops its workers, so all hosts are lost."""
+    with start_master(fresh_cluster) as master:
         for process in fresh_cluster.head.processes():
             fresh_cluster.head.signal(process.pid, signal.SIGKILL)
         for host in fresh_cluster.workers:
-            await_end(conversation, host)
-        output = conversation.do("get 10 a\njoinServer 1")
+            await_end(master, host)
+        output = master.do("get 10 a\njoinServer 1")
         assert output.stdout == b""
         assert deaths(output.errors) == ["client 10", "client 11", "client 12", "server 0", "server 1", "server 2"]
         assert "beta" in output.errors[-1]
@@ -245,109 +245,107 @@ def test_the_scheduler_is_killed(fresh_cluster: LabDaskCluster) -> None:
 
 @with_dask
 @pytest.mark.parametrize("how", ["frozen", "cut off"])
-def test_the_scheduler_does_not_answer(fresh_cluster: LabDaskCluster, how: str) -> None:
-    """A run that has its agents needs it no more."""
+def test_scheduler_unresponsive(fresh_cluster: LabDaskCluster, how: str) -> None:
+    """The scheduler isn't needed once the agents have started."""
     head = fresh_cluster.head
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         if how == "cut off":
             head.cut()
         else:
             for process in head.processes():
                 head.signal(process.pid, signal.SIGSTOP)
-        assert conversation.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+        assert master.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
 @with_dask
-def test_the_scheduler_comes_back(fresh_cluster: LabDaskCluster) -> None:
-    """A connection to it that has failed is not used again."""
+def test_scheduler_returns(fresh_cluster: LabDaskCluster) -> None:
+    """The failed connection to it isn't reused."""
     host, head = beta(fresh_cluster), fresh_cluster.head
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         head.cut()
-        host.signal(agent(conversation, host), signal.SIGKILL)
-        await_end(conversation, host)
-        first, second = conversation.do("joinServer 1\njoinServer 1").errors[-2:]
+        host.signal(agent(master, host), signal.SIGKILL)
+        await_end(master, host)
+        first, second = master.do("joinServer 1\njoinServer 1").errors[-2:]
         assert "server 1 could not be started: its store is on host beta, which can't be used" in first
         assert "NoneType" not in second
-        head.join()
-        wait_until(lambda: not conversation.do("joinServer 1").errors, "server 1")
+        head.reconnect()
+        wait_until(lambda: not master.do("joinServer 1").errors, "server 1")
 
 
 # -- ssh -----------------------------------------------------------------------------------------------------
 
 
 @by_ssh
-def test_the_connection_is_killed(fresh_cluster: SshCluster) -> None:
-    """The one that holds the agent: on the host, where sshd serves it."""
+def test_ssh_session_killed(fresh_cluster: SshCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
         host.signal(fresh_cluster.connection(host), signal.SIGKILL)
-        await_end(conversation, host)
-        check_the_others_go_on(conversation)
-        check_beta_comes_back(conversation)
+        await_end(master, host)
+        check_others_survive(master)
+        check_beta_comes_back(master)
 
 
 @by_ssh
-def test_sshd_is_killed(fresh_cluster: SshCluster) -> None:
-    """The connections that it has accepted go on. A lost host can be used again as soon as there is another sshd."""
+def test_sshd_killed(fresh_cluster: SshCluster) -> None:
+    """Existing sessions survive. A lost host can be used again once sshd is back."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         host.signal(fresh_cluster.server(host), signal.SIGKILL)
-        assert conversation.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
-        host.signal(agent(conversation, host), signal.SIGKILL)
-        await_end(conversation, host)
-        error = conversation.do("joinServer 1").errors[-1]
+        assert master.do("killServer 1\njoinServer 1\nput 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+        host.signal(agent(master, host), signal.SIGKILL)
+        await_end(master, host)
+        error = master.do("joinServer 1").errors[-1]
         assert (
             "its store is on host beta, which can't be used: no connection to port 22 of beta: Connection refused"
             in error
         )
         fresh_cluster.start_server(host)
-        assert conversation.do("joinServer 1\nprintStore 1") == (b"a:1\nb:2\n", [])
+        assert master.do("joinServer 1\nprintStore 1") == (b"a:1\nb:2\n", [])
 
 
 # -- agents --------------------------------------------------------------------------------------------------
 
 
-def test_the_process_that_removes_files_is_killed(fresh_cluster: LabCluster) -> None:
-    """It is there for the case that the master is killed."""
-    with master(fresh_cluster) as conversation:
-        os.kill(conversation.pids()["spawner driver"], signal.SIGKILL)
-        assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+def test_local_fork_server_killed(fresh_cluster: LabCluster) -> None:
+    """It only exists to remove files if the master is killed."""
+    with start_master(fresh_cluster) as master:
+        os.kill(master.pids()["spawner driver"], signal.SIGKILL)
+        assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_the_process_that_removes_files_is_frozen(fresh_cluster: LabCluster) -> None:
-    with master(fresh_cluster) as conversation:
-        os.kill(conversation.pids()["spawner driver"], signal.SIGSTOP)
-        assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+def test_local_fork_server_frozen(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster) as master:
+        os.kill(master.pids()["spawner driver"], signal.SIGSTOP)
+        assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_an_agent_is_killed(fresh_cluster: LabCluster) -> None:
+def test_agent_killed(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
-        host.signal(agent(conversation, host), signal.SIGKILL)
-        await_end(conversation, host)
-        check_the_others_go_on(conversation)
-        check_beta_comes_back(conversation)
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
+        host.signal(agent(master, host), signal.SIGKILL)
+        await_end(master, host)
+        check_others_survive(master)
+        check_beta_comes_back(master)
 
 
-def test_the_run_is_ended_while_a_host_gets_another_agent(fresh_cluster: LabCluster) -> None:
-    """The master does not know that agent yet."""
+def test_sigterm_during_agent_restart(fresh_cluster: LabCluster) -> None:
+    """The master hasn't connected to the new agent yet."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        host.signal(agent(conversation, host), signal.SIGKILL)
-        await_end(conversation, host)
-        without = len(host.processes())
-        conversation.send("joinServer 1\n")
-        wait_until(lambda: len(host.processes()) > without, "something on beta")
-        os.kill(conversation.master, signal.SIGTERM)
-        assert conversation.process.wait(60) == 128 + signal.SIGTERM
-        wait_until(lambda: len(host.processes()) <= without, "the end of what was started on beta", 5)
+    with start_master(fresh_cluster) as master:
+        host.signal(agent(master, host), signal.SIGKILL)
+        await_end(master, host)
+        baseline = len(host.processes())
+        master.send("joinServer 1\n")
+        wait_until(lambda: len(host.processes()) > baseline, "something on beta")
+        os.kill(master.master_pid, signal.SIGTERM)
+        assert master.process.wait(60) == 128 + signal.SIGTERM
+        wait_until(lambda: len(host.processes()) <= baseline, "the end of what was started on beta", 5)
 
 
-def test_ctrl_c_while_a_host_gets_another_agent(fresh_cluster: LabCluster, tmp_path: Path) -> None:
-    """The agent is ended, since nobody waits for it any more; the next join has another."""
-    from tools.dev.lab import only_child
+def test_ctrl_c_during_agent_restart(fresh_cluster: LabCluster, tmp_path: Path) -> None:
+    """The abandoned agent is stopped, and the next join starts another."""
 
     host = beta(fresh_cluster)
     options = ("--data-dir", "/tmp/home/data", "--host-timeout", "1", *fresh_cluster.options)
@@ -359,60 +357,60 @@ def test_ctrl_c_while_a_host_gets_another_agent(fresh_cluster: LabCluster, tmp_p
         host.signal(found, signal.SIGKILL)
         wait_until(lambda: not any("daadkvs" in process.title for process in host.processes()), "its end")
         terminal.do("stabilize")
-        without = len(host.processes())
+        baseline = len(host.processes())
         terminal.type("joinServer 1\r")
-        wait_until(lambda: len(host.processes()) > without, "something on beta")
+        wait_until(lambda: len(host.processes()) > baseline, "something on beta")
         os.kill(only_child(terminal.process.pid), signal.SIGINT)
         terminal.until_shown("gave up waiting; server 1 was not started")
         assert "error" not in "".join(terminal.do("joinServer 1"))
         agents = [process for process in host.processes() if process.title.startswith("daadkvs agent")]
         assert len(agents) == 1
         terminal.end("exit\r")
-    wait_until(lambda: not fresh_cluster.others(), "the end of all", 5)
+    wait_until(lambda: not fresh_cluster.run_processes(), "the end of all", 5)
 
 
-def test_an_agent_is_frozen_and_others_are_not_waited_for(fresh_cluster: LabCluster) -> None:
+def test_frozen_agent_blocks_no_other_host(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        host.signal(agent(conversation, host), signal.SIGSTOP)
-        output = conversation.do("joinClient 20 0\njoinClient 21 99\nput 20 b 2\nstabilize\nget 10 b")
+    with start_master(fresh_cluster) as master:
+        host.signal(agent(master, host), signal.SIGSTOP)
+        output = master.do("joinClient 20 0\njoinClient 21 99\nput 20 b 2\nstabilize\nget 10 b")
         assert output == (b"b:2\n", ["joinClient: server 99 is not running"])
 
 
-def test_an_agent_is_frozen(fresh_cluster: LabCluster) -> None:
-    """What runs on its host goes on. It is needed to start something, and is killed by force at the end."""
+def test_agent_frozen(fresh_cluster: LabCluster) -> None:
+    """The host's other processes keep working, and the agent is killed at the end."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        host.signal(agent(conversation, host), signal.SIGSTOP)
-        assert conversation.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+    with start_master(fresh_cluster) as master:
+        host.signal(agent(master, host), signal.SIGSTOP)
+        assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
 
 
-def test_an_agent_is_frozen_and_something_is_to_be_started(fresh_cluster: LabCluster) -> None:
+def test_frozen_agent_cannot_start_clients(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        host.signal(agent(conversation, host), signal.SIGSTOP)
-        output = conversation.do("joinClient 13 1\njoinClient 14 1\njoinClient 15 1\nget 10 a\nget 12 a")
+    with start_master(fresh_cluster) as master:
+        host.signal(agent(master, host), signal.SIGSTOP)
+        output = master.do("joinClient 13 1\njoinClient 14 1\njoinClient 15 1\nget 10 a\nget 12 a")
         assert output.stdout == b"a:1\na:1\n"
         assert output.errors
 
 
-def test_an_agent_is_frozen_and_the_master_is_killed(fresh_cluster: LabCluster) -> None:
+def test_agent_frozen_and_master_killed(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        host.signal(agent(conversation, host), signal.SIGSTOP)
-        kill(conversation)
+    with start_master(fresh_cluster) as master:
+        host.signal(agent(master, host), signal.SIGSTOP)
+        kill(master)
 
 
 @by_ssh
-def test_an_agent_reaps_what_has_lost_its_parent(fresh_cluster: SshCluster) -> None:
-    """Otherwise the first process of the host would have to, which in a container may be a worker."""
+def test_agent_reaps_orphans(fresh_cluster: SshCluster) -> None:
+    """In a container, pid 1 may be a Dask worker that never reaps."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        pids = conversation.pids()
+    with start_master(fresh_cluster) as master:
+        pids = master.pids()
         server = Path(f"/proc/{pids['server 1']}/stat")
         host.signal(pids["watchdog 1"], signal.SIGKILL)
         wait_until(lambda: server.read_text().rpartition(")")[2].split()[0] == "Z", "the end of server 1")
-        assert server.read_text().rpartition(")")[2].split()[1] == str(agent(conversation, host))
+        assert server.read_text().rpartition(")")[2].split()[1] == str(agent(master, host))
     assert not server.exists()
 
 
@@ -421,137 +419,181 @@ def test_an_agent_reaps_what_has_lost_its_parent(fresh_cluster: SshCluster) -> N
 
 @pytest.mark.parametrize("signum", [signal.SIGKILL, signal.SIGSTOP])
 @pytest.mark.parametrize("victim", ["server 1", "client 11", "watchdog 1"])
-def test_one_process_is_killed_or_frozen(fresh_cluster: LabCluster, victim: str, signum: signal.Signals) -> None:
-    """What a user sees is the same as on one machine."""
+def test_process_killed_or_frozen(fresh_cluster: LabCluster, victim: str, signum: signal.Signals) -> None:
+    """The user sees the same as on one machine."""
 
-    def told(conversation: MasterProcess) -> Output:
-        conversation.signal(victim, signum)
+    def observe(master: MasterProcess) -> Output:
+        master.signal(victim, signum)
         if victim == "watchdog 1" and signum == signal.SIGKILL:
-            wait_until(lambda: "server 1" not in conversation.pids(), "the end of server 1")
-        return conversation.do(
-            "put 11 b 1\nkillServer 1\njoinServer 1\njoinClient 11 1\nput 11 b 2\nstabilize\nget 10 b"
-        )
+            wait_until(lambda: "server 1" not in master.pids(), "the end of server 1")
+        return master.do("put 11 b 1\nkillServer 1\njoinServer 1\njoinClient 11 1\nput 11 b 2\nstabilize\nget 10 b")
 
     with MasterProcess("--gossip-interval", "0", "--timeout", "3") as here:
-        assert here.do(BEGIN) == (b"", [])
-        expected = told(here)
+        assert here.do(SETUP) == (b"", [])
+        expected = observe(here)
     assert expected.stdout == b"b:2\n"
-    with master(fresh_cluster) as there:
-        assert told(there) == expected
+    with start_master(fresh_cluster) as there:
+        assert observe(there) == expected
 
 
-# -- cables --------------------------------------------------------------------------------------------------
+# -- the network -----------------------------------------------------------------------------------------
 
 
-def test_a_cable_is_cut(fresh_cluster: LabCluster) -> None:
-    """The host is lost: here its servers and clients count as died, and there they end by themselves."""
+def test_host_disconnected(fresh_cluster: LabCluster) -> None:
+    """The master considers the host's processes dead, and they exit by themselves."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
         host.cut()
-        first = conversation.do("get 11 a")
+        first = master.do("get 11 a")
         assert first.stdout == b""
-        await_end(conversation, host)
-        second = conversation.do("get 10 a\nput 12 c 3\nstabilize\nget 10 c")
+        await_end(master, host)
+        second = master.do("get 10 a\nput 12 c 3\nstabilize\nget 10 c")
         assert second.stdout == b"a:1\nc:3\n"
         assert deaths(first.errors + second.errors) == ["client 11", "server 1"]
-        refused = conversation.do("joinServer 1")
+        refused = master.do("joinServer 1")
         assert refused.stdout == b""
         assert len(refused.errors) == 1
         assert "beta" in refused.errors[0]
-        host.join()
-        joined = conversation.do("joinServer 1\njoinClient 11 1\nprintStore 1")
+        host.reconnect()
+        joined = master.do("joinServer 1\njoinClient 11 1\nprintStore 1")
         assert joined == (b"a:1\nb:only-there\n", [])
 
 
-def test_a_client_is_to_be_started_on_a_host_that_is_cut_off(fresh_cluster: LabCluster) -> None:
-    from tools.dev.lab_cluster import LabMasterProcess
+def test_client_start_on_disconnected_host(fresh_cluster: LabCluster) -> None:
 
-    with LabMasterProcess(fresh_cluster, "--host-timeout", "1", "--timeout", "3") as conversation:
-        conversation.do("stabilize")
+    with LabMasterProcess(fresh_cluster, "--host-timeout", "1", "--timeout", "3") as master:
+        master.do("stabilize")
         beta(fresh_cluster).cut()
-        output = conversation.do("joinServer 0\njoinClient 7 0\njoinClient 8 0\njoinClient 9 0\nput 7 a b")
+        output = master.do("joinServer 0\njoinClient 7 0\njoinClient 8 0\njoinClient 9 0\nput 7 a b")
         assert output.errors == [
             "joinClient: client 7 could not be started: the agent on host beta is gone",
             "put: client 7 is not running",
         ]
-        found = {name: host.name for name, (host, _) in conversation.where().items() if "client" in name}
+        found = {name: host.name for name, (host, _) in master.where().items() if "client" in name}
         assert found == {"client 8": "gamma", "client 9": "alpha"}
 
 
-def test_a_cable_is_cut_while_nothing_is_asked(fresh_cluster: LabCluster) -> None:
+def test_idle_host_disconnected(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         host.cut()
-        await_end(conversation, host)
-        check_the_others_go_on(conversation)
+        await_end(master, host)
+        check_others_survive(master)
 
 
-def test_a_host_is_lost_and_servers_elsewhere_keep_no_connection_to_it(fresh_cluster: LabCluster) -> None:
-    """Nobody tells them, since the cable is never mended."""
+def test_connections_to_lost_host_close(fresh_cluster: LabCluster) -> None:
+    """The network is never restored, so only keepalives can close them."""
     host = beta(fresh_cluster)
     alpha = next(other for other in fresh_cluster.workers if other.name == "alpha")
-    with master(fresh_cluster) as conversation:
-        assert conversation.do("createConnection 11 0\nbreakConnection 11 1\nget 11 a") == (b"a:1\n", [])
+    with start_master(fresh_cluster) as master:
+        assert master.do("createConnection 11 0\nbreakConnection 11 1\nget 11 a") == (b"a:1\n", [])
         assert alpha.connections_to(host)
         wait_until(lambda: not any(alpha.connections_to(host)), "the acknowledgement of all that was sent")
         host.cut()
-        await_end(conversation, host)
+        await_end(master, host)
         wait_until(lambda: not alpha.connections_to(host), "the end of the connections")
-        assert conversation.do("get 10 a").stdout == b"a:1\n"
+        assert master.do("get 10 a").stdout == b"a:1\n"
 
 
-def test_a_cable_is_cut_for_a_moment(fresh_cluster: LabCluster) -> None:
-    """What is sent meanwhile arrives later."""
+def check_network_fault_is_named(cluster: LabCluster, script: str) -> None:
+    """Run a script while alpha and beta can reach the driver but not each other."""
+    alpha, host = cluster.workers[0], beta(cluster)
+    alpha.do("ip", "route", "add", "unreachable", host.address)
+    host.do("ip", "route", "add", "unreachable", alpha.address)
+    cluster.driver.path("/tmp/home/places").write_text(PLACES)
+    with LabMasterProcess(cluster, "--gossip-interval", "0", "--place", "/tmp/home/places") as master:
+        assert master.do("joinServer 0\njoinServer 1\njoinClient 10 1\njoinClient 11 1") == (b"", [])
+        (port,) = [each.port for each in host.listening() if each not in cluster.own_ports]
+        errors = master.do(script).errors
+        assert errors[0].endswith(f"host alpha can't reach port {port} of host beta: No route to host")
+        assert deaths(errors) == []
+
+
+def test_no_route_for_put(fresh_cluster: LabCluster) -> None:
+    check_network_fault_is_named(fresh_cluster, "put 10 k v")
+
+
+def test_no_route_for_batch(fresh_cluster: LabCluster) -> None:
+    check_network_fault_is_named(fresh_cluster, "put 10 k v\n" * 20)
+
+
+def test_no_route_for_stabilize(fresh_cluster: LabCluster) -> None:
+    check_network_fault_is_named(fresh_cluster, "put 11 k v\nstabilize")
+
+
+def test_packets_between_hosts_are_dropped(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster) as master:
+        fresh_cluster.lab.wire(*(f"link set {name} type bridge_slave isolated on" for name in ("alpha", "beta")))
+        errors = master.do("createConnection 10 1\nbreakConnection 10 0\nput 10 k v").errors
+        assert re.search(r"host alpha can't reach port \d+ of host beta: timed out$", errors[0])
+
+
+def test_whole_run_paused(fresh_cluster: LabCluster) -> None:
+    """All processes stop during a put, for longer than both --timeout and --host-timeout."""
+    with start_master(fresh_cluster) as master:
+        master.signal("server 1", signal.SIGSTOP)
+        master.send("put 11 b 2\nput 10 c logged\n")
+        await_logged(fresh_cluster, 0, b"logged")
+        pids = [process.pid for host in fresh_cluster.hosts for process in host.processes()]
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        time.sleep(4)
+        for pid in (*pids, master.process.pid):  # nsenter stops together with the master
+            os.kill(pid, signal.SIGCONT)
+        assert master.do("stabilize\nget 10 b") == (b"b:2\n", [])
+
+
+def test_brief_outage(fresh_cluster: LabCluster) -> None:
+    """Messages sent during the outage arrive afterwards."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster, "--host-timeout", "20") as conversation:
+    with start_master(fresh_cluster, "--host-timeout", "20") as master:
         host.cut()
-        conversation.send("put 11 b 2\nget 11 b\n")
-        host.join()
-        assert conversation.do("stabilize\nget 10 b") == (b"b:2\nb:2\n", [])
+        master.send("put 11 b 2\nget 11 b\n")
+        host.reconnect()
+        assert master.do("stabilize\nget 10 b") == (b"b:2\nb:2\n", [])
 
 
-def test_a_host_is_lost_and_the_run_ends(fresh_cluster: LabCluster) -> None:
+def test_run_ends_with_lost_host(fresh_cluster: LabCluster) -> None:
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
+    with start_master(fresh_cluster) as master:
         host.cut()
-        conversation.end()
-        conversation.await_nothing()
+        master.end()
+        master.await_cleanup()
 
 
-def test_a_host_is_lost_and_cleanup_ends_the_run(fresh_cluster: LabCluster) -> None:
-    """It names the host of which nobody can tell whether anything is left there."""
-    with master(fresh_cluster) as conversation:
+def test_cleanup_with_lost_host(fresh_cluster: LabCluster) -> None:
+    """The script names the host, because it can't check what is left there."""
+    with start_master(fresh_cluster) as master:
         beta(fresh_cluster).cut()
         command = [*fresh_cluster.driver.prefix, str(ROOT / "scripts" / "cleanup.sh")]
         done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
-        assert conversation.process.wait(60) == -signal.SIGKILL
-        assert "ended master " in done.stdout
-        left = "what is left there ends by itself 1 s after it was cut off"
-        assert done.stderr == f"error: host beta can't be reached; {left}\n"
+        assert master.process.wait(60) == -signal.SIGKILL
+        assert " master " in done.stdout
+        assert re.fullmatch(r"error: host beta can't be reached; .* 1 s .*\n", done.stderr)
         assert done.returncode == 1
-        conversation.await_nothing()
+        master.await_cleanup()
 
 
-def test_a_host_is_lost_in_the_middle_of_a_group(fresh_cluster: LabCluster) -> None:
-    """What its server has logged of the group was never acknowledged: it isn't there when the server is revived."""
+def test_host_lost_during_batch(fresh_cluster: LabCluster) -> None:
+    """The logged part of the batch was never acknowledged, so the revived server doesn't have it."""
     host = beta(fresh_cluster)
-    with master(fresh_cluster, "--timeout", "60", "--host-timeout", "5") as conversation:
-        client = conversation.pids()["client 11"]
+    with start_master(fresh_cluster, "--timeout", "60", "--host-timeout", "5") as master:
+        client = master.pids()["client 11"]
         host.signal(client, signal.SIGSTOP)
-        conversation.send("put 11 k lost\nput 10 other there\n")
-        await_logged(fresh_cluster, 0, b"there")  # and so client 11 has its part as well
+        master.send("put 11 k lost\nput 10 other there\n")
+        await_logged(fresh_cluster, 0, b"there")  # so client 11 has received its sub-batch too
         host.cut()
         os.kill(client, signal.SIGCONT)
         await_logged(fresh_cluster, 1, b"lost")
-        await_end(conversation, host)
-        failed = conversation.do("")
+        await_end(master, host)
+        failed = master.do("")
         assert failed.stdout == b""
         assert deaths(failed.errors) == ["client 11", "server 1"]
         assert failed.errors[-1] == "put: client 11 is not running"
-        host.join()
-        assert conversation.do("joinServer 1\nprintStore 1") == (b"a:1\n", [])
-        assert conversation.do("stabilize\nprintStore 1") == (b"a:1\nother:there\n", [])
+        host.reconnect()
+        assert master.do("joinServer 1\nprintStore 1") == (b"a:1\n", [])
+        assert master.do("stabilize\nprintStore 1") == (b"a:1\nother:there\n", [])
 
 
 def await_logged(cluster: LabCluster, server: int, value: bytes) -> None:
@@ -561,21 +603,20 @@ def await_logged(cluster: LabCluster, server: int, value: bytes) -> None:
     wait_until(lambda: any(value in path.read_bytes() for path in logs), f"{value!r} in the log of server {server}")
 
 
-# -- what is lost with a host --------------------------------------------------------------------------------
+# -- persisted stores ------------------------------------------------------------------------------------
 
 
-def test_a_later_run_does_not_start_a_server_elsewhere(fresh_cluster: LabCluster) -> None:
-    """Where a kept store is on a host that is missing, the join says so; on its host, the server has its store."""
-    from tools.dev.lab_cluster import run_on
+def test_store_on_missing_host(fresh_cluster: LabCluster) -> None:
+    """The join fails instead of starting the server empty on another host."""
 
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
-    keeping = ["--gossip-interval", "0", "--data-dir", "/tmp/home/data"]
-    again = run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *keeping)
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
+    options = ["--gossip-interval", "0", "--data-dir", "/tmp/home/data"]
+    again = run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *options)
     assert (again.stdout, again.stderr, again.status) == (b"a:1\nb:only-there\n", "", 0)
     fresh_cluster.leave(host)
-    missing = run_on(fresh_cluster, "joinServer 1\njoinServer 0\nprintStore 0\n", *keeping)
+    missing = run_on(fresh_cluster, "joinServer 1\njoinServer 0\nprintStore 0\n", *options)
     assert (missing.stdout, missing.status) == (b"a:1\n", 1)
     (error,) = [line for line in missing.errors if line.startswith("error: ")]
     assert "line 1: joinServer: server 1 could not be started: its store is on host beta, which can't be used" in error
@@ -586,18 +627,17 @@ def test_a_later_run_does_not_start_a_server_elsewhere(fresh_cluster: LabCluster
     [("ssh", "the folder is gone"), ("dask", "the folder is gone"), ("ssh", "another machine has the name")],
     indirect=["fresh_cluster"],
 )
-def test_a_kept_store_is_not_replaced_by_an_empty_one(fresh_cluster: LabCluster, how: str) -> None:
-    from tools.dev.lab_cluster import run_on
+def test_missing_store_is_not_recreated(fresh_cluster: LabCluster, how: str) -> None:
 
     host = beta(fresh_cluster)
-    with master(fresh_cluster) as conversation:
-        assert conversation.do(ONLY_THERE) == (b"", [])
+    with start_master(fresh_cluster) as master:
+        assert master.do(UNREPLICATED_PUT) == (b"", [])
     if how == "the folder is gone":
         shutil.rmtree(host.path("/tmp/home/data/server-1"))
     else:
         fresh_cluster.configure("Host beta\nHostname gamma\nHostKeyAlias gamma\n")
-    keeping = ["--gossip-interval", "0", "--data-dir", "/tmp/home/data"]
-    refused = run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *keeping)
+    options = ["--gossip-interval", "0", "--data-dir", "/tmp/home/data"]
+    refused = run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *options)
     assert (refused.stdout, refused.status) == (b"", 1)
     assert refused.errors[0] == (
         "error: line 1: joinServer: server 1 could not be started: its store should be in /tmp/home/data/server-1 on "
@@ -606,4 +646,4 @@ def test_a_kept_store_is_not_replaced_by_an_empty_one(fresh_cluster: LabCluster,
     assert len(refused.errors) == 2
     hosts = fresh_cluster.driver.path("/tmp/home/data/hosts")
     hosts.write_text(hosts.read_text().replace("1 beta\n", ""))
-    assert run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *keeping).status == 0
+    assert run_on(fresh_cluster, "joinServer 1\nprintStore 1\n", *options).status == 0

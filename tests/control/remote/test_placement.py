@@ -1,72 +1,20 @@
-"""The file of --place, the order of hosts, and what DIR remembers of them."""
+"""Tests of where a server with persisted data may start."""
 
 from __future__ import annotations
 
+import fcntl
+import shutil
 from pathlib import Path
 
 import pytest
 
 from control.data_directory import DataDirectory
-from control.remote.host import natural
-from control.remote.placement import Places
-from control.remote.ssh_hosts import host_names
 from formats.wal import StorageError
+from tools.dev.driver import Result, run
+from tools.dev.lab import SshCluster
 
 
-def test_ids_and_ranges_are_placed_and_the_last_line_counts() -> None:
-    places = Places.parse(["# who is where", "", "0: alpha", " 1 - 3 :  beta two ", "2: gamma", "007: delta"])
-    assert [places.of(ident) for ident in range(9)] == [
-        "alpha", "beta two", "gamma", "beta two", None, None, None, "delta", None,
-    ]  # fmt: skip
-    assert Places.parse([]).of(0) is None
-
-
-@pytest.mark.parametrize(
-    ("line", "told"),
-    [
-        ("0", "of the form"),
-        ("0 alpha", "of the form"),
-        ("0:", "of the form"),
-        ("x: alpha", "of the form"),
-        ("-1: alpha", "of the form"),
-        ("1-: alpha", "of the form"),
-        ("1-2-3: alpha", "of the form"),
-        ("²: alpha", "of the form"),
-        (f"{10**18}: alpha", "of the form"),
-        ("3-2: alpha", "no ids are from 3 to 2"),
-    ],
-)
-def test_a_line_that_places_nobody_is_named(line: str, told: str) -> None:
-    with pytest.raises(ValueError, match=f"^line 2: .*{told}"):
-        Places.parse(["0: alpha", line])
-
-
-def test_hosts_are_in_the_order_of_the_numbers_in_their_names() -> None:
-    names = ["worker-10", "worker-2", "10.0.0.9", "10.0.0.10", "alpha", "2", "worker"]
-    assert sorted(names, key=natural) == ["2", "10.0.0.9", "10.0.0.10", "alpha", "worker", "worker-2", "worker-10"]
-
-
-@pytest.mark.parametrize(
-    ("text", "names"),
-    [
-        ("alpha", ["alpha"]),
-        ("beta,me@alpha, beta\n", ["beta", "me@alpha"]),
-        ("node[08-10,3],gpu1", ["node08", "node09", "node10", "node3", "gpu1"]),
-        ("r[1-2]n[3-4]-x", ["r1n3-x", "r1n4-x", "r2n3-x", "r2n4-x"]),
-        ("10.0.0.1 ::1", ["10.0.0.1", "::1"]),
-    ],
-)
-def test_hosts_are_listed_as_people_and_slurm_do(text: str, names: list[str]) -> None:
-    assert host_names(text) == names
-
-
-@pytest.mark.parametrize("text", ["", " , ", "a[1", "a1]", "a[]", "a[x]", "a[2-1]", "a[1-99999]", "-oProxyCommand=x"])
-def test_what_lists_no_hosts_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"^(not a |no )host|^not a range"):
-        host_names(text)
-
-
-def test_the_data_directory_remembers_hosts(tmp_path: Path) -> None:
+def test_hosts_file_round_trip(tmp_path: Path) -> None:
     data = DataDirectory(tmp_path / "data")
     assert data.read_hosts() == {}
     hosts = {0: "gamma", 10: "beta two/ä\n", 3: "10.0.0.3"}
@@ -81,10 +29,62 @@ def test_the_data_directory_remembers_hosts(tmp_path: Path) -> None:
     assert data.read_hosts() == {0: "alpha"}
 
 
-@pytest.mark.parametrize("damaged", [b"0 alpha\n1\n", b"0 alpha\nx beta\n", b"0 alpha\n\n", b"\xff\n"])
-def test_a_file_of_hosts_that_is_damaged_is_not_half_believed(tmp_path: Path, damaged: bytes) -> None:
-    """Otherwise a server would start empty where its store is not."""
+@pytest.mark.parametrize("corrupt", [b"0 alpha\n1\n", b"0 alpha\nx beta\n", b"0 alpha\n\n", b"\xff\n"])
+def test_corrupt_hosts_file(tmp_path: Path, corrupt: bytes) -> None:
+    """Trusting part of the file could start a server empty on the wrong host."""
     data = DataDirectory(tmp_path / "data")
-    (tmp_path / "data" / "hosts").write_bytes(damaged)
+    (tmp_path / "data" / "hosts").write_bytes(corrupt)
     with pytest.raises(StorageError, match="hosts: "):
         data.read_hosts()
+
+
+SHARED = "/tmp/shared/data"
+WRITE = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\n"
+READ = "joinServer 0\nprintStore 0\n"
+SUCCESS = (b"k:v\n", "", 0)
+
+
+def run_job(cluster: SshCluster, hosts: str, directory: str, script: str, *options: str) -> Result:
+    return run(script, "--hosts", hosts, "--data-dir", directory, *options, prefix=cluster.prefix)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
+class TestDataDirectoryOnHosts:
+    def test_shared_store_moves(self, fresh_cluster: SshCluster) -> None:
+        hosts = fresh_cluster.driver.path(f"{SHARED}/hosts")
+        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
+        assert run_job(fresh_cluster, "beta,gamma", SHARED, READ + "joinServer 1\n") == SUCCESS
+        assert hosts.read_text() == "0 beta\n1 gamma\n"
+        fresh_cluster.driver.path("/tmp/places").write_text("0: gamma\n")
+        assert run_job(fresh_cluster, "beta,gamma", SHARED, READ, "--place", "/tmp/places") == SUCCESS
+        assert hosts.read_text() == "0 gamma\n1 gamma\n"
+
+    def test_store_in_use_is_refused(self, fresh_cluster: SshCluster) -> None:
+        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
+        with fresh_cluster.driver.path(f"{SHARED}/server-0/lock").open("r+b") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            result = run_job(fresh_cluster, "beta", SHARED, READ, "--timeout", "3")
+        assert (result.stdout, result.status) == (b"", 1)
+        assert "in use" in result.errors[0]
+        assert run_job(fresh_cluster, "gamma", SHARED, READ) == SUCCESS
+
+    def test_copy_is_refused(self, fresh_cluster: SshCluster) -> None:
+        alpha, beta, _ = fresh_cluster.workers
+        assert run_job(fresh_cluster, "alpha", "/tmp/data", WRITE).status == 0
+        shutil.copytree(alpha.path("/tmp/data"), beta.path("/tmp/data"))
+        result = run_job(fresh_cluster, "beta", "/tmp/data", READ)
+        assert (result.stdout, result.status) == (b"", 1)
+        assert "its store is on host alpha, which can't be used" in result.errors[0]
+
+    def test_emptied_store_is_refused(self, fresh_cluster: SshCluster) -> None:
+        assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
+        for file in fresh_cluster.driver.path(f"{SHARED}/server-0").iterdir():
+            file.unlink()
+        assert run_job(fresh_cluster, "beta", SHARED, READ).status == 1
+
+    def test_relative_path_is_explained(self, fresh_cluster: SshCluster) -> None:
+        fresh_cluster.workers[0].path("/tmp/project").touch()
+        result = run_job(fresh_cluster, "alpha", "project/data", READ)
+        assert result.status == 2
+        assert "--data-dir is /tmp/project/data on every host (a relative path" in result.stderr

@@ -1,4 +1,4 @@
-"""The recipe by hand of docs/cluster.md works as it is written, on hosts with these names."""
+"""Runs the Dask recipes of docs/cluster.md as written, on lab hosts."""
 
 from __future__ import annotations
 
@@ -6,27 +6,28 @@ import re
 import shutil
 import sys
 from collections.abc import Iterator
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 
 from tools.dev.driver import ROOT, run, wait_until
 from tools.dev.lab import Lab, LabHost
+from tools.dev.lab_cluster import write_credentials
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("clusters_can_be_had")]
 
 NAMES = ("driver", "head", "alpha", "beta", "gamma")
 
 ENVIRONMENT = ("env", f"PATH={Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin")
-"""`dask` and `openssl` are found."""
+"""Puts `dask` and `openssl` on the PATH."""
 
 
 def steps() -> list[tuple[str, str]]:
-    """What is to be done in the recipe: (where, commands)."""
+    """Extract the recipe's steps as (host, commands)."""
     text = (ROOT / "docs" / "cluster.md").read_text()
-    (section,) = re.findall(r"^### By hand.*?(?=^##)", text, re.MULTILINE | re.DOTALL)
-    found = re.findall(r"\bOn ([^.]*):\n\n((?:    .*\n|\n)+)", section)
-    return [(where, re.sub("^    ", "", block, flags=re.MULTILINE)) for where, block in found]
+    (section,) = re.findall(r"^### Manual setup.*?(?=^##)", text, re.MULTILINE | re.DOTALL)
+    return re.findall(r"\bOn ([^.]*):\n\n```sh\n(.*?)```", section, re.DOTALL)
 
 
 @pytest.fixture
@@ -46,7 +47,7 @@ def start_dask(host: LabHost, commands: str, until: str) -> None:
 
 
 def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
-    """Start the cluster; returns the command that runs the tour there."""
+    """Start the cluster, and return the command that runs the tour on it."""
     if shutil.which("openssl") is None:
         pytest.skip("no openssl")
     driver = lab["driver"]
@@ -65,7 +66,7 @@ def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
 
     assert scheduler[0] == "head"
     start_dask(lab["head"], scheduler[1], "Scheduler at:")
-    assert workers[0] == "alpha, on beta and on gamma"
+    assert workers[0] == "alpha, beta and gamma"
     for name in ("alpha", "beta", "gamma"):
         start_dask(lab[name], workers[1], "Registered to:")
 
@@ -73,22 +74,40 @@ def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
     return in_shell(f"exec 2>&1; cd {ROOT}\n" + master[1].replace("./master", f"{sys.executable} master.py"))
 
 
-def test_the_recipe_by_hand(lab: Lab) -> None:
+def test_manual_setup(lab: Lab) -> None:
     printed = lab["driver"].do(*follow_the_recipe(lab))
     assert printed.encode() == run((ROOT / "examples" / "tour.txt").read_bytes()).stdout
     assert printed
 
 
-def test_a_host_comes_back_after_dask_has_given_it_up(lab: Lab, request: pytest.FixtureRequest) -> None:
-    """Dask does that after half a minute. The next run uses the host, and has no warning about it."""
+@pytest.mark.skipif(find_spec("dask_jobqueue") is None, reason="not applicable without dask-jobqueue")
+def test_slurm_recipe_exposes_no_dashboard(lab: Lab) -> None:
+    """Slurm itself is replaced by an `sbatch` that runs each job on the spot."""
+    from control.remote.certificates import CertificateAuthority
+
+    head = lab["head"]
+    head.do("ip", "route", "add", "default", "dev", "eth0")  # Dask finds its own address by the default route
+    write_credentials(CertificateAuthority().issue("all"), "/tmp/home/daadkvs-tls/all", head)
+    head.path("/tmp/sbatch").write_text('#!/bin/sh\nbash -c "$(cat "$1")" >> /tmp/log 2>&1 &\necho $!\n')
+    head.path("/tmp/sbatch").chmod(0o700)
+    (recipe,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "cluster.md").read_text(), re.DOTALL)
+    program = recipe.replace("/home/me", "/tmp/home") + "import signal; signal.pause()\n"
+    head.path("/tmp/recipe.py").write_text(program)
+    start_dask(head, f"PATH=/tmp:$PATH {sys.executable} -u recipe.py", "tls://")
+    wait_until(lambda: head.path("/tmp/log").read_text().count("Registered to:") == 3, "the workers", 120, 0.2)
+    assert len(head.listening()) == 1 + 3 * 2  # the TLS ports of the scheduler, and of each worker and its nanny
+
+
+def test_worker_restarts_after_outage(lab: Lab, request: pytest.FixtureRequest) -> None:
+    """Dask drops the worker after 30 s. The recipe's loop replaces it, and the next run uses the host."""
     if not request.config.getoption("--hosts"):
-        pytest.skip("tried with --hosts")
+        pytest.skip("not applicable without --hosts")
     *shell, tour = follow_the_recipe(lab)
     log, scheduler = lab["beta"].path("/tmp/log"), lab["head"].path("/tmp/log")
     lab["beta"].cut()
     wait_until(lambda: "Stopping worker" in log.read_text(), "the end of the worker", 120, 0.2)
     wait_until(lambda: "Remove worker" in scheduler.read_text(), "a scheduler without it", 120, 0.2)
-    lab["beta"].join()
+    lab["beta"].reconnect()
     wait_until(lambda: log.read_text().count("Registered to:") > 1, "another worker", 120, 0.2)
     lab["driver"].path("/tmp/places").write_text("0-99: beta\n")
     printed = lab["driver"].do(*shell, f"{tour.rstrip()} --place /tmp/places")

@@ -1,49 +1,49 @@
-"""Hosts that are reached by ssh: which hosts are meant, whatever their user has set for ssh, and what is wrong."""
+"""Tests of --hosts against a real sshd: configuration, login shells, interpreters and error messages."""
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
-from tools.dev.driver import Result, run
-
-if TYPE_CHECKING:
-    from tools.dev.lab import SshCluster
+from tools.dev.driver import MasterProcess, Result, run, wait_until
+from tools.dev.lab import SshCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", ["ssh"], indirect=True)]
 
 SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 colour red\nstabilize\nprintStore 1\n"
+SUCCESS = (b"colour:red\n", "", 0)
 
 
 @pytest.fixture(autouse=True)
-def _as_before(cluster: SshCluster) -> Iterator[None]:
+def _restore_configuration(cluster: SshCluster) -> Iterator[None]:
     yield
     cluster.configure("")
+    cluster.on_login(cluster.workers[0], "echo Welcome!")
 
 
 def run_on(cluster: SshCluster, hosts: str, *options: str) -> Result:
     return run(SCRIPT, "--hosts", hosts, *options, prefix=cluster.prefix)
 
 
-def test_the_settings_of_the_user_hold_but_for_those_of_terminals(cluster: SshCluster) -> None:
+def test_user_configuration(cluster: SshCluster) -> None:
     cluster.configure(
         "Host here\nHostname alpha\nProxyJump gamma\n"
         "Host here beta\nRequestTTY force\nRemoteCommand ls\nLocalForward 7000 localhost:22\nLogLevel DEBUG\n"
     )
-    assert run_on(cluster, "here,root@beta") == (b"colour:red\n", "", 0)
-    assert cluster.others() == {}
+    assert run_on(cluster, "here,root@beta") == SUCCESS
+    assert cluster.run_processes() == {}
 
 
-def test_a_file_lists_hosts_also_as_slurm_does(cluster: SshCluster) -> None:
+def test_host_file(cluster: SshCluster) -> None:
     addresses = [host.address.rpartition(".") for host in cluster.workers]
     ranges = f"{addresses[0][0]}.[{addresses[0][2]}-{addresses[1][2]}]"
-    cluster.driver.path("/tmp/home/hosts").write_text(f"# two of them\n{ranges}\n\n{ranges}\n")
-    assert run_on(cluster, "/tmp/home/hosts") == (b"colour:red\n", "", 0)
+    cluster.driver.path("/tmp/home/hosts").write_text(f"# two of them\n{ranges}  # not nowhere\n\n{ranges} slots=4\n")
+    assert run_on(cluster, "/tmp/home/hosts") == SUCCESS
     cluster.driver.path("/tmp/home/hosts").unlink()
 
 
@@ -54,52 +54,102 @@ REASONS = {
     "jumped": "Host key verification failed.",
     "nobody@alpha": "nobody@alpha: Permission denied (publickey).",
     "nowhere": "no connection to port 22 of nowhere: ",
-    "stranger": "no connection to port 22 of stranger: Connection refused",
+    "outsider": "no connection to port 22 of outsider: Connection refused",
 }
 
 
-def test_why_hosts_can_t_be_used(cluster: SshCluster) -> None:
-    """That is an error if there is no other host, and else a warning."""
+def test_unusable_hosts(cluster: SshCluster) -> None:
+    """An unusable host is a warning, or an error if no other host is left."""
     cluster.configure(
-        "Host behind\nHostname 127.0.0.1\nHostKeyAlias alpha\nProxyJump alpha\n"  # as with an address that is forwarded
+        "Host behind\nHostname 127.0.0.1\nHostKeyAlias alpha\nProxyJump alpha\n"  # like a forwarded port
         "Host changed\nHostname alpha\nHostKeyAlias another\nHost jumped\nHostname alpha\nProxyJump changed\n"
     )
     some = run_on(cluster, f"{','.join(REASONS)},gamma")
     assert (some.stdout, some.status, len(some.errors)) == (b"colour:red\n", 0, len(REASONS))
-    for told, (host, reason) in zip(sorted(some.errors), REASONS.items(), strict=True):
-        assert told.startswith(f"warning: host {host} is not used: {reason}")
-    alone = run_on(cluster, "stranger")
-    assert (alone.stdout, alone.errors, alone.status) == (b"", [f"error: host stranger: {REASONS['stranger']}"], 2)
+    for message, (host, reason) in zip(sorted(some.errors), REASONS.items(), strict=True):
+        assert message.startswith(f"warning: host {host} is not used: {reason}")
+    alone = run_on(cluster, "outsider")
+    assert (alone.stdout, alone.errors, alone.status) == (b"", [f"error: host outsider: {REASONS['outsider']}"], 2)
 
 
-@pytest.mark.parametrize("which", ["none", "another"])
-def test_hosts_need_no_more_than_some_python(cluster: SshCluster, which: str) -> None:
-    """It may be another one than the driver's, if it is not too old."""
-    alpha, folder = cluster.workers[0], "/tmp/ssh/programs"
-    found = []
-    if which == "another":
-        found = [*Path(sys.base_prefix).parent.glob("*3.1[2-9]*/bin/python3")]
-        if not found:
-            pytest.skip("no other Python beside that of the tests")
-    alpha.do("sh", "-c", f"mkdir -p {folder} && ln -sf /bin/sh {folder}")
-    alpha.signal(cluster.server(alpha), signal.SIGKILL)
-    cluster.start_server(alpha, f"{found[0].parent}:{folder}" if found else folder)
+def test_host_list_from_a_pipe(cluster: SshCluster) -> None:
+    shell = ("bash", "-c", 'exec "$@" --hosts <(echo alpha)', "bash")
+    assert run(SCRIPT, prefix=(*cluster.prefix, *shell)) == SUCCESS
+
+
+@pytest.mark.parametrize("script", [r'printf "Welcome\n\033[0m"', "echo 'daadkvs: hello'", "head -c 5000000 /dev/zero"])
+def test_output_of_login_shell(cluster: SshCluster, script: str) -> None:
+    cluster.on_login(cluster.workers[0], script)
+    assert run_on(cluster, "alpha") == SUCCESS
+
+
+def test_many_hosts_behind_one_jump_host(cluster: SshCluster) -> None:
+    """The jump host drops every unauthenticated connection beyond the tenth, where the default drops 30% or more."""
+    cluster.configure("Host node*\nHostname alpha\nProxyJump driver\n")
+    cluster.start_server(cluster.driver, "MaxStartups 10\n")
+    result = run_on(cluster, "node[1-18]")
+    cluster.leave(cluster.driver)
+    assert result == SUCCESS
+
+
+def test_only_connection_is_the_login(cluster: SshCluster) -> None:
+    """sshd's PerSourcePenalties punishes connections that don't authenticate."""
+    log = cluster.driver.path("/tmp/ssh/log")
+    log.write_text("")
+    cluster.start_server(cluster.driver, "LogLevel VERBOSE\n")
+    result = run_on(cluster, "driver")
+    cluster.leave(cluster.driver)
+    assert result == SUCCESS
+    assert log.read_text().count("Connection from") == 1
+
+
+def test_slow_sshd_is_not_a_lost_host(cluster: SshCluster) -> None:
+    alpha = cluster.workers[0]
+    sshd = cluster.server(alpha)
+    alpha.signal(sshd, signal.SIGSTOP)
+    with MasterProcess("--hosts", "alpha", "--host-timeout", "1", prefix=cluster.prefix) as master:
+        try:
+            wait_until(lambda: "ConnectTimeout=20" in str(cluster.driver.processes()), "the second attempt")
+        finally:
+            os.kill(sshd, signal.SIGCONT)
+        assert master.do(SCRIPT) == (b"colour:red\n", [])
+
+
+def test_python_not_on_path(cluster: SshCluster) -> None:
+    alpha = cluster.workers[0]
+    alpha.do("sh", "-ec", f"mkdir /tmp/ssh/bare; cd /tmp/ssh/bare; ln -s /bin/sh; ln -s '{sys.executable}' 'my python'")
+    cluster.on_login(alpha, "PATH=/tmp/ssh/bare HOME=/tmp/ssh")
+    assert run_on(cluster, "alpha") == SUCCESS
+    assert run_on(cluster, "alpha", "--host-python", "~/bare/my python") == SUCCESS
+    error = "error: host alpha: it has no Python 3.11 or later at /missing; name one with --host-python\n"
+    assert run_on(cluster, "alpha", "--host-python", "/missing") == (b"", error, 2)
+
+
+def test_no_python(cluster: SshCluster) -> None:
+    alpha, python = cluster.workers[0], os.path.realpath(sys.executable)
+    cluster.on_login(alpha, "mkdir /tmp/ssh/shell; ln -s /bin/sh /tmp/ssh/shell; PATH=/tmp/ssh/shell")
+    alpha.do("mount", "--bind", "/dev/null", python)  # hides it from this host only
     result = run_on(cluster, "alpha")
-    alpha.signal(cluster.server(alpha), signal.SIGKILL)
-    cluster.start_server(alpha)
-    if found:
-        assert result == (b"colour:red\n", "", 0)
-    else:
-        assert result == (b"", "error: host alpha: it has no Python 3.11 or later\n", 2)
+    alpha.do("umount", python)
+    assert result.status == 2
+    assert result.stderr.endswith(f"non-interactive PATH or at {sys.executable}; name one with --host-python\n")
 
 
-def test_this_machine_among_others(cluster: SshCluster) -> None:
-    """They would try to reach it at an address that is their own."""
+def test_other_python_version(cluster: SshCluster) -> None:
+    siblings = Path(sys.base_prefix).parent.glob("*3.1[2-9]*/bin/python3")
+    python = os.environ.get("DAADKVS_OTHER_PYTHON") or max(siblings, default=None)
+    if python is None:
+        pytest.skip("not applicable without a second Python; set DAADKVS_OTHER_PYTHON")
+    assert run_on(cluster, "alpha", "--host-python", str(python)) == SUCCESS
+
+
+def test_loopback_among_other_hosts(cluster: SshCluster) -> None:
+    """The other hosts would connect to themselves at that address."""
     cluster.configure("Host localhost\nHostKeyAlias driver\n")
     cluster.start_server(cluster.driver)
-    assert run_on(cluster, "localhost") == (b"colour:red\n", "", 0)
-    assert run_on(cluster, "driver,beta") == (b"colour:red\n", "", 0)
+    assert run_on(cluster, "localhost") == SUCCESS
+    assert run_on(cluster, "driver,beta") == SUCCESS
     mixed = run_on(cluster, "localhost,beta")
     cluster.driver.signal(cluster.server(cluster.driver), signal.SIGKILL)
-    told = "the others can't reach its address, 127.0.0.1; use the name that they have for it"
-    assert mixed == (b"", f"error: host localhost: {told}\n", 2)
+    message = "the other hosts can't reach it at 127.0.0.1; use its network name"
+    assert mixed == (b"", f"error: host localhost: {message}\n", 2)

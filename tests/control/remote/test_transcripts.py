@@ -1,7 +1,7 @@
-"""The transcripts of tests/transcripts/, with servers and clients on several hosts: they print the same bytes there.
+"""Runs the transcripts of tests/transcripts/ on several hosts, where they must print the same bytes.
 
-With --hosts all of them are told, on hosts that are reached by ssh and on those of a Dask cluster. Without it, one of
-each family is told (the first word of their names), by ssh.
+By default one transcript of each family (the first word of its name) runs over ssh. With --hosts, all of them run with
+both ssh and Dask.
 """
 
 from __future__ import annotations
@@ -10,18 +10,17 @@ import shutil
 from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
-from support.hosts import in_all_ways
+from support.hosts import parametrize_backends
 from support.transcripts import Ground, Story
 
 from tools.dev.driver import MasterProcess
+from tools.dev.lab import LabCluster
+from tools.dev.lab_cluster import LabMasterProcess
 
 pytestmark = pytest.mark.long
 
-if TYPE_CHECKING:
-    from tools.dev.lab import LabCluster
 
 TRANSCRIPTS = sorted((Path(__file__).parents[2] / "transcripts").glob("*.txt"))
 
@@ -31,22 +30,21 @@ FEW = {path.stem.partition("-")[0]: path for path in reversed(TRANSCRIPTS)}.valu
 NUMBERS = count(1)
 
 
-class ClusterGround(Ground):
-    """The hosts of a cluster; each has a folder of this name of its own."""
+class ClusterBackend(Ground):
+    """Runs a transcript on a lab cluster, with a data directory of the same name on each host."""
 
     def __init__(self, cluster: LabCluster) -> None:
-        super().__init__(Path(f"/tmp/home/story-{next(NUMBERS)}"))
+        super().__init__(Path(f"/tmp/home/transcript-{next(NUMBERS)}"))
         self._cluster = cluster
 
     def start(self, options: list[str]) -> MasterProcess:
-        from tools.dev.lab_cluster import LabMasterProcess
 
         return LabMasterProcess(self._cluster, *options)
 
     def find(self, name: str) -> Path:
-        """Where a file or folder of a server is, on the one host that has it."""
-        places = [host.path(str(self.directory / name)) for host in self._cluster.workers]
-        (found,) = [place for place in places if place.exists()]
+        """Locate a server's file or folder on the one host that has it."""
+        paths = [host.path(str(self.directory / name)) for host in self._cluster.workers]
+        (found,) = [path for path in paths if path.exists()]
         return found
 
     def clear(self) -> None:
@@ -56,18 +54,18 @@ class ClusterGround(Ground):
 
 
 @pytest.fixture
-def ground(cluster: LabCluster) -> Iterator[ClusterGround]:
-    ground = ClusterGround(cluster)
+def ground(cluster: LabCluster) -> Iterator[ClusterBackend]:
+    ground = ClusterBackend(cluster)
     yield ground
     ground.clear()
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    told = TRANSCRIPTS if metafunc.config.getoption("--hosts") else sorted(FEW)
-    metafunc.parametrize("path", told, ids=[path.stem for path in told])
-    in_all_ways(metafunc)
+    paths = TRANSCRIPTS if metafunc.config.getoption("--hosts") else sorted(FEW)
+    metafunc.parametrize("path", paths, ids=[path.stem for path in paths])
+    parametrize_backends(metafunc)
 
 
-def test_transcript_on_several_hosts(path: Path, ground: ClusterGround) -> None:
+def test_transcript_on_several_hosts(path: Path, ground: ClusterBackend) -> None:
     lines = path.read_bytes().split(b"\n")
     assert Story(lines, ground).tell() == lines

@@ -1,14 +1,13 @@
-"""A stranger, who may send packets to a host but is no part of a run: what it gets out of a port. A program by itself.
+"""A client without the run's certificates, for testing that the run's ports refuse it.
 
-May live here: ways to knock, and what came back. May not: what should come back; an import of anything of ours, since
-this file is run alone, on the stranger's own host:
+It runs as a standalone program on a lab host, and reads lines of `ADDRESS PORT` from stdin:
 
-    python -I stranger.py try SECONDS [CERTIFICATE KEY]… < ports     ports: lines of ADDRESS PORT
-    python -I stranger.py besiege COUNT < ports
+    python -I unauthenticated.py try SECONDS [CERTIFICATE KEY]...
+    python -I unauthenticated.py hold COUNT
 
-`try` knocks at each port in all ways at once, and waits up to SECONDS until it is turned away; it prints a line of JSON
-for each attempt. `besiege` opens COUNT connections to each port in each of two ways, silent and with half a handshake,
-prints how many it has got, opens each anew that the other side closes, and goes on until it is killed.
+`try` makes every kind of attempt on each port, waits up to SECONDS to be disconnected, and prints a line of JSON per
+attempt. `hold` opens COUNT idle connections and COUNT incomplete handshakes per port, prints how many it opened, and
+reopens closed ones until it is killed.
 """
 
 from __future__ import annotations
@@ -25,20 +24,19 @@ from typing import NamedTuple, NoReturn
 
 
 class Attempt(NamedTuple):
-    """What came of knocking at a port in one way."""
+    """The result of one attempt on one port."""
 
-    way: str
+    kind: str
     address: str
     port: int
     ended: str
-    """How it ended: "not reached", "closed", "reset", "open" where the other side had not ended it in time, or the name
-    of what TLS has refused."""
+    """One of "not reached", "closed", "reset", "open" (not disconnected in time), or a TLS error name."""
     received: str
-    """What came back, in hexadecimal digits, beyond the handshake of TLS."""
+    """The data received apart from the TLS handshake, in hexadecimal."""
 
 
 Target = tuple[str, int]
-Way = Callable[[Target, float], tuple[str, bytes]]
+Probe = Callable[[Target, float], tuple[str, bytes]]
 
 
 def _connect(target: Target, seconds: float) -> socket.socket:
@@ -51,63 +49,63 @@ def _until_end(sock: socket.socket, deadline: float) -> tuple[str, bytes]:
     while True:
         try:
             sock.settimeout(max(0.001, deadline - time.monotonic()))
-            piece = sock.recv(1 << 16)
+            chunk = sock.recv(1 << 16)
         except TimeoutError:
             return "open", received
         except ssl.SSLError as error:
             return error.reason or type(error).__name__, received
         except ConnectionError:
             return "reset", received
-        if not piece:
+        if not chunk:
             return "closed", received
-        received += piece
+        received += chunk
 
 
-def _sends(data: bytes) -> Way:
-    """Way: send *data*, which may be nothing, and wait."""
+def _sends(data: bytes) -> Probe:
+    """Make a probe that sends *data*, which may be empty, and waits."""
 
-    def knock(target: Target, seconds: float) -> tuple[str, bytes]:
+    def probe(target: Target, seconds: float) -> tuple[str, bytes]:
         deadline = time.monotonic() + seconds
         with _connect(target, seconds) as sock:
             sock.sendall(data)
             ended, received = _until_end(sock, deadline)
-        is_alert = received[:2] == b"\x15\x03" and len(received) == 7  # that of TLS, which says only "no"
+        is_alert = received[:2] == b"\x15\x03" and len(received) == 7  # a TLS alert reveals nothing
         return ended, b"" if is_alert else received
 
-    return knock
+    return probe
 
 
 def context(*certificate: str, newest: ssl.TLSVersion = ssl.TLSVersion.MAXIMUM_SUPPORTED) -> ssl.SSLContext:
-    """What a stranger speaks TLS with: it takes whatever certificate it gets. *certificate*: its own, and the key."""
-    made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    made.check_hostname = False
-    made.verify_mode = ssl.CERT_NONE
-    made.maximum_version = newest
+    """Create a TLS context that trusts any server. *certificate* is an optional certificate file and key file."""
+    tls_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls_context.check_hostname = False
+    tls_context.verify_mode = ssl.CERT_NONE
+    tls_context.maximum_version = newest
     if certificate:
-        made.load_cert_chain(*certificate)
-    return made
+        tls_context.load_cert_chain(*certificate)
+    return tls_context
 
 
-def _speaks_tls(spoken: ssl.SSLContext) -> Way:
-    """Way: shake hands, then ask for anything, and wait."""
+def _speaks_tls(tls_context: ssl.SSLContext) -> Probe:
+    """Make a probe that performs a handshake, sends some data and waits."""
 
-    def knock(target: Target, seconds: float) -> tuple[str, bytes]:
+    def probe(target: Target, seconds: float) -> tuple[str, bytes]:
         deadline = time.monotonic() + seconds
         try:
-            with spoken.wrap_socket(_connect(target, seconds)) as sock:
+            with tls_context.wrap_socket(_connect(target, seconds)) as sock:
                 try:
                     sock.sendall(bytes(64))
                 except OSError:
-                    pass  # why it is refused comes with the next read
+                    pass  # the next read reports the reason
                 return _until_end(sock, deadline)
         except ssl.SSLError as error:
             return error.reason or type(error).__name__, b""
 
-    return knock
+    return probe
 
 
 def hello() -> bytes:
-    """The first message of a handshake, which a TLS client begins with."""
+    """Return a TLS ClientHello."""
     outgoing = ssl.MemoryBIO()
     try:
         context().wrap_bio(ssl.MemoryBIO(), outgoing).do_handshake()
@@ -117,7 +115,7 @@ def hello() -> bytes:
 
 
 def _stops_after_hello(target: Target, seconds: float) -> tuple[str, bytes]:
-    """Way: begin a handshake, and never finish it. What comes back is the server's half of the handshake."""
+    """Start a handshake and never finish it. The server's half of the handshake is ignored."""
     deadline = time.monotonic() + seconds
     with _connect(target, seconds) as sock:
         sock.sendall(hello())
@@ -125,8 +123,8 @@ def _stops_after_hello(target: Target, seconds: float) -> tuple[str, bytes]:
         return ended, b""
 
 
-def ways(certificates: list[tuple[str, str]]) -> Iterator[tuple[str, Way]]:
-    """All ways to knock; *certificates*: files of certificates that aren't the run's, with their keys."""
+def probes(certificates: list[tuple[str, str]]) -> Iterator[tuple[str, Probe]]:
+    """Yield all probes by name. *certificates* are (certificate, key) files from other authorities."""
     yield "silence", _sends(b"")
     yield "plain text", _sends(b"GET / HTTP/1.0\r\n\r\n")
     yield "zeros", _sends(bytes(4096))
@@ -139,10 +137,10 @@ def ways(certificates: list[tuple[str, str]]) -> Iterator[tuple[str, Way]]:
 
 
 def attempts(targets: list[Target], seconds: float, certificates: list[tuple[str, str]]) -> list[Attempt]:
-    """Knock at each port in all ways, all at once."""
+    """Run every probe on every port concurrently."""
     done: list[Attempt] = []
 
-    def knock(way: str, how: Way, target: Target) -> None:
+    def probe(kind: str, how: Probe, target: Target) -> None:
         try:
             ended, received = how(target, seconds)
         except ConnectionRefusedError:
@@ -151,10 +149,12 @@ def attempts(targets: list[Target], seconds: float, certificates: list[tuple[str
             ended, received = "open", b""
         except ConnectionError:
             ended, received = "reset", b""
-        done.append(Attempt(way, *target, ended, received.hex()))
+        done.append(Attempt(kind, *target, ended, received.hex()))
 
     threads = [
-        threading.Thread(target=knock, args=(way, how, target)) for target in targets for way, how in ways(certificates)
+        threading.Thread(target=probe, args=(kind, how, target))
+        for target in targets
+        for kind, how in probes(certificates)
     ]
     for thread in threads:
         thread.start()
@@ -164,8 +164,8 @@ def attempts(targets: list[Target], seconds: float, certificates: list[tuple[str
     return sorted(done)
 
 
-def besiege(targets: list[Target], count: int) -> NoReturn:
-    """Hold *count* silent connections and as many with half a handshake at each port, and never let go."""
+def hold_connections(targets: list[Target], count: int) -> NoReturn:
+    """Keep *count* idle connections and as many incomplete handshakes open on each port."""
     part = hello()[:50]
     wanted = [(target, first) for target in targets for first in (b"", part) for _ in range(count)]
     poller = select.poll()
@@ -176,7 +176,7 @@ def besiege(targets: list[Target], count: int) -> NoReturn:
             sock = _connect(target, 5.0)
             sock.sendall(first)
         except OSError:
-            return  # nobody listens there any more, or it is full
+            return  # the port is closed or its backlog is full
         held[sock.fileno()] = sock, target, first
         poller.register(sock, select.POLLIN)
 
@@ -199,11 +199,11 @@ def besiege(targets: list[Target], count: int) -> NoReturn:
 
 
 def main(arguments: list[str]) -> None:
-    """Read ports from stdin, and knock at them."""
+    """Run the requested mode on the ports listed on stdin."""
     targets = [(address, int(port)) for address, port in map(str.split, sys.stdin)]
     mode, number, *files = arguments
-    if mode == "besiege":
-        besiege(targets, int(number))
+    if mode == "hold":
+        hold_connections(targets, int(number))
     for attempt in attempts(targets, float(number), list(zip(files[::2], files[1::2], strict=True))):
         print(json.dumps(attempt))
 

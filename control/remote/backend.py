@@ -1,0 +1,33 @@
+"""The interface that ssh and Dask implement to start agents."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple, Protocol
+
+
+class HostInfo(NamedTuple):
+    """A host's name, and the address of its Dask worker if it has one."""
+
+    name: str
+    worker: str = ""
+
+    @property
+    def ip(self) -> str:
+        """The worker's IP address, or "" if there is no worker."""
+        return self.worker.rpartition("://")[2].rpartition(":")[0].strip("[]")
+
+
+class Backend(Protocol):
+    """Starts and stops agents. The methods are thread-safe and may block."""
+
+    def hosts(self) -> list[HostInfo]:
+        """List the hosts that are available now. Raises EngineError."""
+
+    def start_agent(self, host: HostInfo, payload: bytes) -> dict[str, Any]:
+        """Run `bootstrap.run_agent` on a host and return the agent's greeting. Raises EngineError, also on timeout."""
+
+    def stop_agent(self, host: HostInfo) -> None:
+        """Kill the host's latest agent, even if it is still starting."""
+
+    def close(self) -> None:
+        """Release local resources once the reachable agents have exited."""
