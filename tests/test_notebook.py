@@ -1,8 +1,6 @@
-"""examples/notebook.ipynb runs, and shows what stands in it.
+"""Run examples/notebook.ipynb and compare its stored output.
 
-    python -m pytest tests/test_notebook.py --rewrite
-
-writes what its cells show into it, to be looked at before it is committed.
+To update that output, run `pytest tests/test_notebook.py --rewrite` and review the diff.
 """
 
 from __future__ import annotations
@@ -17,50 +15,49 @@ from tools.dev.driver import ROOT, run
 
 pytestmark = pytest.mark.long
 
-nbclient = pytest.importorskip("nbclient", reason="needs tests/requirements-notebook.txt")
+nbclient = pytest.importorskip("nbclient", reason="needs the extra `notebook`")
 nbformat = pytest.importorskip("nbformat")
 pytest.importorskip("ipykernel")
 
 NOTEBOOK = ROOT / "examples" / "notebook.ipynb"
-KEPT = ("cell_type", "id", "source", "metadata", "outputs")
 
 
 @pytest.fixture(scope="module")
 def executed() -> Any:
-    """The notebook, after all of its cells have been run by a kernel of its own."""
+    """Run all cells in a new kernel, and return the notebook."""
     notebook = nbformat.read(NOTEBOOK, as_version=4)
     client = nbclient.NotebookClient(
         notebook,
         timeout=120,
         kernel_name="python3",
-        coalesce_streams=True,  # else the pieces of a cell's output depend on time
+        coalesce_streams=True,  # otherwise the chunks of a cell's output depend on timing
         resources={"metadata": {"path": str(NOTEBOOK.parent)}},
     )
     return client.execute()
 
 
-def shown(cell: Any) -> list[str]:
-    """What a cell has shown, as text; a picture is only that there is one, since its times differ."""
+def outputs_of(cell: Any) -> list[str]:
+    """Return a cell's output as text. Diagrams become a placeholder, because their timing varies."""
     texts = []
     for output in cell.get("outputs", ()):
         html = output.get("data", {}).get("text/html")
         text = html or output.get("text") or output.get("data", {}).get("text/plain", "")
-        texts.append("a picture" if "<svg" in text else text.strip())
+        texts.append("a diagram" if "<svg" in text else text.strip())
     return texts
 
 
-def test_it_shows_what_stands_in_it(executed: Any, request: pytest.FixtureRequest) -> None:
+def test_stored_output_is_current(executed: Any, request: pytest.FixtureRequest) -> None:
     if request.config.getoption("--rewrite"):
         rewrite(executed)
     stored = nbformat.read(NOTEBOOK, as_version=4)
     nbformat.validate(stored)
     for cell, now in zip(stored.cells, executed.cells, strict=True):
-        assert shown(cell) == shown(now), cell.source
-    assert sum(text == "a picture" for cell in stored.cells for text in shown(cell)) == 2
+        assert outputs_of(cell) == outputs_of(now), cell.source
+    assert sum(text == "a diagram" for cell in stored.cells for text in outputs_of(cell)) == 2
 
 
 def rewrite(notebook: Any) -> None:
-    """Keep what is shown, and nothing of when and where."""
+    """Save the notebook with its output, but without execution counts or machine-specific metadata."""
     for cell in notebook.cells:
         cell.metadata.clear()
         for output in cell.get("outputs", ()):
@@ -79,17 +76,16 @@ def rewrite(notebook: Any) -> None:
     nbformat.write(notebook, NOTEBOOK)
 
 
-def test_it_is_the_second_lesson(executed: Any) -> None:
-    """It prints what the script prints."""
+def test_matches_second_lesson(executed: Any) -> None:
     lesson = (ROOT / "examples" / "2-sessions.txt").read_text()
     printed = re.findall("ERR_DEP|ERR_KEY|swordfish|mellon", run(lesson, "--gossip-interval", "0").stdout.decode())
     cells = [cell for cell in executed.cells if cell.cell_type == "code" and ".get(" in cell.source]
-    said = "\n".join(text for cell in cells for text in shown(cell) if text != "a picture")
-    answers = re.findall(r"^'?\(?'?(ERR_DEP|ERR_KEY|swordfish|mellon)'?,?", said, re.MULTILINE)
+    output = "\n".join(text for cell in cells for text in outputs_of(cell) if text != "a diagram")
+    answers = re.findall(r"^'?\(?'?(ERR_DEP|ERR_KEY|swordfish|mellon)'?,?", output, re.MULTILINE)
     assert answers == printed
 
 
-def test_it_names_no_place_of_a_machine() -> None:
+def test_no_machine_specific_data() -> None:
     text = NOTEBOOK.read_text("utf-8")
     assert not re.search(r"/(?:home|root|tmp|work|usr)/|daadkvs-\d", text)
     assert str(Path.home()) not in text or str(Path.home()) == "/"

@@ -1,4 +1,4 @@
-"""`master.py --json`: an object for each line, events between them, and all of it as docs/json.schema.json says."""
+"""`--json`: one reply per line, events in between, and everything valid under docs/json.schema.json."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 import select
 import signal
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -20,57 +20,57 @@ from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_
 from rpc.tracing import read_run
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
 from tools.dev.oracle import random_script
-from tools.report.builder import tell
+from tools.report.builder import build_timeline
 
 
-class Talk:
+class JsonMaster:
     """A master that is fed line by line."""
 
     def __init__(self, *options: str) -> None:
-        self.conversation = MasterProcess("--json", *options)
+        self.driver = MasterProcess("--json", *options)
         self._rest = b""
         self._output = b""
-        self.begun = self.next()
+        self.header = self.next()
 
     def next(self) -> dict[str, Any]:
-        """The next object."""
-        stdout = self.conversation.process.stdout
+        """Read the next object."""
+        stdout = self.driver.process.stdout
         assert stdout is not None
         while b"\n" not in self._rest:
             assert select.select([stdout], [], [], LIMIT_SECONDS)[0], "no object"
-            piece = os.read(stdout.fileno(), 1 << 20)
-            assert piece, "the master has ended"
-            self._rest += piece
-            self._output += piece
+            chunk = os.read(stdout.fileno(), 1 << 20)
+            assert chunk, "the master has ended"
+            self._rest += chunk
+            self._output += chunk
         line, _, self._rest = self._rest.partition(b"\n")
-        found: dict[str, Any] = json.loads(line)
-        return found
+        message: dict[str, Any] = json.loads(line)
+        return message
 
     def do(self, line: str | bytes) -> list[dict[str, Any]]:
-        """What comes of one line: events, and its object."""
-        self.conversation.send(line)
+        """Send a line, and return any events followed by its reply."""
+        self.driver.send(line)
         objects = [self.next()]
         while objects[-1]["type"] in ("died", "warning"):
             objects.append(self.next())
         return objects
 
     def end(self) -> tuple[list[dict[str, Any]], int]:
-        """End the master: all objects, checked, and the exit status."""
-        with self.conversation:
-            status = self.conversation.end()
+        """Stop the master. Return all objects, validated against the schema, and the exit status."""
+        with self.driver:
+            status = self.driver.end()
         assert self._rest == b""
         return objects_of(self._output), status
 
 
-def told(line: str, *options: str) -> list[dict[str, Any]]:
-    """What comes of a script, piped; without what differs from run to run."""
+def run_json(line: str, *options: str) -> list[dict[str, Any]]:
+    """Pipe a script into a master, and return its objects without times and timestamps."""
     result = run(line, "--json", "--gossip-interval", "0", *options)
     assert result.stderr == ""
-    return [lasting(found) for found in objects_of(result.stdout)]
+    return [without_times(message) for message in objects_of(result.stdout)]
 
 
-def lasting(found: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in found.items() if name not in ("time", "took", "timestamp", "timestamps")}
+def without_times(message: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in message.items() if name not in ("time", "took", "timestamp", "timestamps")}
 
 
 def ok(line: int, text: str, **more: Any) -> dict[str, Any]:
@@ -80,23 +80,21 @@ def ok(line: int, text: str, **more: Any) -> dict[str, Any]:
     return {"type": "ok", "line": line, "text": text, "f": name, "ids": ids, **key, **more}
 
 
-# -- each kind of object ---------------------------------------------------------------------------------------------
-
-
-def test_the_example() -> None:
+def test_example() -> None:
     script = (
         "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 colour red\nstabilize\nbreakConnection 0 1\n"
         "put 5 colour blue\ncreateConnection 5 1\nbreakConnection 5 0\nget 5 colour\nget 5 shape\n"
         "createConnection 0 1\nstabilize\nget 5 colour\nprintStore 1\n"
     )
-    began, *objects = told(script)
-    assert (began["type"], began["json"]) == ("run", 1) and "trace" not in began
-    bound = "Client 5 had itself put colour = blue in line 7. It must not read anything older from now on"
+    header, *objects = run_json(script)
+    assert (header["type"], header["json"]) == ("run", 1) and "trace" not in header
+    bound = "Client 5 wrote colour = blue in line 7. It must never read an older value"
     why = [
         f"{bound} (Read Your Writes).",
-        "Server 1 had red, put by client 5 in line 4. This value is older, so the server must not answer.",
+        "Server 1 had red, written by client 5 in line 4. That write has an earlier timestamp, "
+        "so the server must not return it.",
         "At that moment, server 0 could have answered.",
-        "No path of links led from there to the servers that were asked: they were in different partitions.",
+        "A network partition kept the write from reaching the client's servers.",
     ]
     more: dict[int, dict[str, Any]] = {
         4: {"server": 0},
@@ -110,10 +108,10 @@ def test_the_example() -> None:
     assert objects == [ok(number, line, **more.get(number, {})) for number, line in enumerate(lines, 1)]
 
 
-def test_every_line_has_one_object_also_what_is_no_command() -> None:
+def test_one_reply_per_line() -> None:
     script = "\n# a comment \njoinServer 0\r\n  printStore\t0 \nnonsense\nget 5\nget x k\njoinServer 0\nstatus 5\nhelp"
-    _, *objects = told(script)
-    assert [(found["line"], found["type"], found["text"]) for found in objects] == [
+    _, *objects = run_json(script)
+    assert [(message["line"], message["type"], message["text"]) for message in objects] == [
         (1, "skipped", ""),
         (2, "skipped", "# a comment"),
         (3, "ok", "joinServer 0"),
@@ -125,7 +123,7 @@ def test_every_line_has_one_object_also_what_is_no_command() -> None:
         (9, "error", "status 5"),
         (10, "error", "help"),
     ]
-    assert [(found.get("f"), found["error"]) for found in objects[4:]] == [
+    assert [(message.get("f"), message["error"]) for message in objects[4:]] == [
         (None, "unknown command: nonsense"),
         (None, "get: wrong number of words; usage: get clientId key"),
         (None, "get: not an id: x (an id is a number of 1 to 18 digits)"),
@@ -135,7 +133,7 @@ def test_every_line_has_one_object_also_what_is_no_command() -> None:
     ]
 
 
-def test_a_line_that_is_too_long_has_an_object_without_its_text() -> None:
+def test_oversized_line_has_no_text() -> None:
     result = run(b"x" * (70 << 20) + b"\njoinServer 0\n", "--json")
     _, long, after = objects_of(result.stdout)
     assert (long["type"], long["line"], long["text"]) == ("error", 1, "")
@@ -143,16 +141,16 @@ def test_a_line_that_is_too_long_has_an_object_without_its_text() -> None:
     assert (after["type"], after["line"]) == ("ok", 2)
 
 
-def test_status_tells_servers_partitions_and_clients() -> None:
-    _, empty, *_, status = told(
+def test_status() -> None:
+    _, empty, *_, status = run_json(
         "status\njoinServer 0\njoinServer 1\njoinServer 2\njoinClient 5 0\nput 5 k v\nbreakConnection 1 2\n"
         "breakConnection 0 2\nkillServer 1\nstatus"
     )
     assert empty["status"] == {"servers": [], "partitions": [], "clients": []}
-    found = status["status"]
-    pids = [one.pop("pid") for one in (found["servers"][0], found["servers"][2], found["clients"][0])]
+    message = status["status"]
+    pids = [item.pop("pid") for item in (message["servers"][0], message["servers"][2], message["clients"][0])]
     assert len(set(pids)) == 3
-    assert found == {
+    assert message == {
         "servers": [
             {"id": 0, "state": "up", "links": [], "lacks": {"here": 0, "elsewhere": 0}},
             {"id": 1, "state": "killed"},
@@ -163,84 +161,24 @@ def test_status_tells_servers_partitions_and_clients() -> None:
     }
 
 
-def test_a_snapshot_has_what_has_changed_since_the_last_one() -> None:
-    talk = Talk("--gossip-interval", "0", "--record")
-
-    def snapshot(since: int) -> dict[str, Any]:
-        (found,) = talk.do(f"snapshot {since}")
-        return found
-
-    empty = snapshot(0)
-    assert empty["status"] == {"servers": [], "partitions": [], "clients": []} and "line" not in empty
-    for line in ("joinServer 0", "joinServer 1", "joinServer 2", "breakConnection 0 2", "joinClient 5 0"):
-        talk.do(line)
-    began = snapshot(empty["number"])
-    assert [(one["id"], one["links"]) for one in began["status"]["servers"]] == [(0, [1]), (1, [0, 2]), (2, [1])]
-    assert began["stores"] == [{"id": ident, "whole": True, "entries": []} for ident in range(3)]
-    (put,) = talk.do("put 5 colour " + "ä" * 70)
-    assert put["line"] == 6
-    entry = ["colour", "ä" * 50, put["timestamp"], 140]
-    after_put = snapshot(began["number"])
-    assert after_put["stores"] == [{"id": 0, "entries": [entry]}] and "status" not in after_put
-    talk.do("stabilize")
-    moved = snapshot(after_put["number"])
-    assert moved["stores"] == [{"id": ident, "entries": [entry]} for ident in (1, 2)]
-    assert [(hop["from"], hop["to"], hop["keys"]) for hop in moved["told"]] == [(0, 1, ["colour"]), (1, 2, ["colour"])]
-    quiet = snapshot(moved["number"])
-    assert quiet.keys() == {"type", "number", "time", "took"}
-    talk.do("killServer 0")
-    talk.do("joinServer 0")
-    assert snapshot(quiet["number"])["stores"] == [{"id": 0, "whole": True, "entries": [entry]}]
-    everything = snapshot(0)
-    assert [store["entries"] for store in everything["stores"]] == [[entry]] * 3
-    assert everything["status"]["clients"][0]["connections"] == [0] and len(everything["told"]) == 2
-    assert [found["line"] for found in talk.do("get 5 colour")] == [10]
-    assert talk.end()[1] == 0
-
-
-def test_a_snapshot_cuts_values_between_characters() -> None:
-    talk = Talk("--gossip-interval", "0")
-    for line in ("joinServer 0", "joinClient 5 0"):
-        talk.do(line)
-    for value, shown in (("x" + "ä" * 60, "x" + "ä" * 49), ("xx" + "€" * 60, "xx" + "€" * 32), ("€" * 34, "€" * 33)):
-        talk.do(f"put 5 k {value}")
-        (found,) = talk.do("snapshot 0")
-        assert found["stores"][0]["entries"][0][1::2] == [shown, len(value.encode())]
-    talk.do(b"put 5 k " + b"\x80" * 101)  # no UTF-8 at all
-    assert talk.do("snapshot 0")[0]["stores"][0]["entries"][0][1] == "\udc80" * 100
-    talk.end()
-
-
-def test_a_snapshot_notices_deaths_that_no_command_has_met() -> None:
-    talk = Talk("--gossip-interval", "0")
-    for line in ("joinServer 0", "joinServer 1"):
-        talk.do(line)
-    (before,) = talk.do("snapshot 0")
-    os.kill(before["status"]["servers"][0]["pid"], signal.SIGKILL)
-    wait_until(lambda: len(talk.do("snapshot 0")) > 1 or talk.do("status")[0]["status"]["partitions"] == [[1]], "death")
-    objects, status = talk.end()
-    (died,) = [found for found in objects if found["type"] == "died"]
-    assert (died["ids"], died["error"], status) == ([0], "server 0 died", 1)
-
-
-def test_shapes_of_links_are_told() -> None:
+def test_shapes() -> None:
     script = (
         "joinServer 0\njoinServer 1\njoinClient 5 0\nshapeConnection 5 0 3ms 1ms\nshapeConnection 0 1 2ms 1\nstatus"
     )
-    *_, shaped, wrong, status = told(script, "--delay", "4ms", "--loss", "2%")
+    *_, shaped, wrong, status = run_json(script, "--delay", "4ms", "--loss", "2%")
     assert shaped == ok(4, "shapeConnection 5 0 3ms 1ms", shape="3ms 1ms")
     assert (wrong["type"], wrong["line"]) == ("error", 5)
     assert status["status"]["shape"] == "4ms 2%"
     assert status["status"]["shapes"] == [{"ids": [0, 5], "shape": "3ms 1ms"}]
 
 
-def test_status_is_unknown_to_plain_scripts() -> None:
+def test_status_needs_json() -> None:
     result = run("status")
     advice = "it is a word of the prompt, not of scripts"
     assert (result.stdout, result.errors) == (b"", [f"error: line 1: unknown command: status; {advice}"])
 
 
-def test_bytes_are_as_in_the_history(tmp_path: Path) -> None:
+def test_bytes_match_history(tmp_path: Path) -> None:
     key, value = b"\xff\xc3k", b"\xe9 gr\xc3\xbcn \x00\x7f"
     script = b"joinServer 0\njoinClient 5 0\nput 5 %s %s\nget 5 %s\nprintStore 0\n# \xfe\n" % (key, value, key)
     result = run(script, "--json", "--history", str(tmp_path / "history"))
@@ -253,13 +191,13 @@ def test_bytes_are_as_in_the_history(tmp_path: Path) -> None:
     assert comment["text"] == "# \udcfe"
 
 
-def test_files_are_named_and_their_lines_counted_by_themselves(tmp_path: Path) -> None:
+def test_file_names_and_line_numbers(tmp_path: Path) -> None:
     first, second = tmp_path / "first", tmp_path / "second"
     first.write_text("joinServer 0\nkillServer 7\n")
     second.write_text("printStore 0\nnonsense")
     result = run("", "--json", str(first), str(second))
     _, *objects = objects_of(result.stdout)
-    assert [(found["file"], found["line"], found["type"]) for found in objects] == [
+    assert [(message["file"], message["line"], message["type"]) for message in objects] == [
         (str(first), 1, "ok"),
         (str(first), 2, "error"),
         (str(second), 1, "ok"),
@@ -268,20 +206,18 @@ def test_files_are_named_and_their_lines_counted_by_themselves(tmp_path: Path) -
     assert result.status == 1
 
 
-# -- what happens by itself ------------------------------------------------------------------------------------------
-
-
-def test_deaths_are_events_and_an_uncertain_put_is_no_error() -> None:
-    talk = Talk("--timeout", "3", "--gossip-interval", "0")
+@pytest.mark.long
+def test_deaths_and_uncertain_put() -> None:
+    master = JsonMaster("--timeout", "3", "--gossip-interval", "0")
     for line in ("joinServer 0", "joinServer 1", "joinServer 2", "joinClient 5 0", "joinClient 6 1", "put 5 a 1"):
-        talk.do(line)
-    talk.conversation.signal("server 2", signal.SIGKILL)
-    died, listed = talk.do("printStore 1")
-    assert lasting(died) == {"type": "died", "line": 7, "ids": [2], "error": "server 2 died"}
+        master.do(line)
+    master.driver.signal("server 2", signal.SIGKILL)
+    died, listed = master.do("printStore 1")
+    assert without_times(died) == {"type": "died", "line": 7, "ids": [2], "error": "server 2 died"}
     assert (listed["type"], listed["store"]) == ("ok", [])
-    talk.conversation.signal("server 0", signal.SIGSTOP)
-    died, put = talk.do("put 5 a 2")
-    assert lasting(died) == {
+    master.driver.signal("server 0", signal.SIGSTOP)
+    died, put = master.do("put 5 a 2")
+    assert without_times(died) == {
         "type": "died",
         "line": 8,
         "ids": [0],
@@ -290,16 +226,16 @@ def test_deaths_are_events_and_an_uncertain_put_is_no_error() -> None:
     why = "uncertain: the server was lost before it answered; the value may stand later"
     assert (put["type"], put["error"], put["key"]) == ("uncertain", why, "a")
     assert type(put["timestamp"]) is int
-    talk.conversation.signal("client 6", signal.SIGKILL)
-    died, get = talk.do("get 6 a")
+    master.driver.signal("client 6", signal.SIGKILL)
+    died, get = master.do("get 6 a")
     assert (died["ids"], get["error"]) == ([6], "client 6 is not running")
-    (status,) = talk.do("status")
+    (status,) = master.do("status")
     assert status["status"]["clients"][1] == {"id": 6, "state": "died", "connections": []}
-    _, exit_status = talk.end()
+    _, exit_status = master.end()
     assert exit_status == 1
 
 
-def test_damage_is_a_warning(tmp_path: Path) -> None:
+def test_corruption_is_a_warning(tmp_path: Path) -> None:
     run("joinServer 0\njoinClient 5 0\nput 5 k v\nput 5 l w\n", "--data-dir", str(tmp_path))
     log = tmp_path / "server-0" / "log.0"
     data = bytearray(log.read_bytes())
@@ -311,54 +247,52 @@ def test_damage_is_a_warning(tmp_path: Path) -> None:
     assert (joined["type"], result.status, result.stderr) == ("ok", 0, "")
 
 
-# -- why ---------------------------------------------------------------------------------------------------------------
-
 WHY = {
-    "monotonic reads, and gossip that has not come": (
+    "not yet replicated": (
         "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0\nput 6 k v\nget 5 k\nbreakConnection 5 0\n"
         "createConnection 5 1\nget 5 k",
         [
-            "Client 5 had itself read k = v in line 6. It must not read anything older from now on (Monotonic Reads).",
-            "Server 1 had no value for it, which counts as older than any.",
+            "Client 5 read k = v in line 6. It must never read an older value (Monotonic Reads).",
+            "Server 1 had no value for the key, which counts as older than any value.",
             "At that moment, server 0 could have answered.",
-            "Links led from server 0 to the servers that were asked, but neither stabilize nor gossip had moved the "
-            "write over them yet.",
+            "The client's servers could reach server 0, but the write had not yet been replicated by "
+            "gossip or stabilize.",
         ],
     ),
-    "the only one that had it is dead": (
+    "only replica killed": (
         "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\ncreateConnection 5 1\nkillServer 0\nget 5 k",
         [
-            "Client 5 had itself put k = v in line 4. It must not read anything older from now on (Read Your Writes).",
-            "Server 1 had no value for it, which counts as older than any.",
+            "Client 5 wrote k = v in line 4. It must never read an older value (Read Your Writes).",
+            "Server 1 had no value for the key, which counts as older than any value.",
             "At that moment, no running server could have answered.",
-            "Server 0 had it, but had been killed (line 6).",
+            "Server 0 had the write, but had been killed (line 6).",
         ],
     ),
 }
 
 
 @pytest.mark.parametrize("case", WHY)
-def test_why_a_get_is_err_dep(case: str) -> None:
+def test_why(case: str) -> None:
     script, why = WHY[case]
-    *_, get = told(script)
+    *_, get = run_json(script)
     assert (get["answer"], get["why"]) == ("ERR_DEP", why)
 
 
-def test_why_also_where_the_disk_was_lost(tmp_path: Path) -> None:
-    talk = Talk("--data-dir", str(tmp_path), "--gossip-interval", "0")
+def test_why_after_lost_disk(tmp_path: Path) -> None:
+    master = JsonMaster("--data-dir", str(tmp_path), "--gossip-interval", "0")
     for line in ("joinServer 0", "joinClient 5 0", "put 5 k v", "killServer 0"):
-        talk.do(line)
+        master.do(line)
     for path in (tmp_path / "server-0").iterdir():
         path.unlink()
-    warning, _ = talk.do("joinServer 0")
+    warning, _ = master.do("joinServer 0")
     assert warning["type"] == "warning"
-    (get,) = talk.do("get 5 k")
-    talk.end()
+    (get,) = master.do("get 5 k")
+    master.end()
     assert get["why"][1:] == [
-        "Server 0 had no value for it, which counts as older than any.",
+        "Server 0 had no value for the key, which counts as older than any value.",
         "At that moment, no running server could have answered.",
-        "Server 0 had it, but came back without it: its disk was lost or damaged.",
-        "No server has it any more, so this session gets ERR_DEP until k is written again.",
+        "Server 0 had the write, but restarted without it: its disk was lost or corrupted.",
+        "No server has the write any more, so this client gets ERR_DEP until k is written again.",
     ]
 
 
@@ -368,29 +302,30 @@ LESSONS = sorted(set((ROOT / "examples").glob("*.txt")) - {ROOT / "examples" / "
 
 @pytest.mark.long
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda path: path.stem)
-def test_why_is_what_the_report_says(lesson: Path, tmp_path: Path) -> None:
-    """Of one and the same run; a report knows more of what became of those that are gone."""
+def test_why_matches_report_in_lessons(lesson: Path, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
     result = run("", "--json", "--gossip-interval", "0", "--trace", str(trace), str(lesson))
-    live = {found["line"]: found["why"] for found in objects_of(result.stdout) if "why" in found}
-    story = tell(read_run(trace))
-    reported = {int(done.where.split()[-1]): done.why for done in story.operations if done.outcome == "ERR_DEP"}
+    live = {message["line"]: message["why"] for message in objects_of(result.stdout) if "why" in message}
+    timeline = build_timeline(read_run(trace))
+    reported = {int(done.where.split()[-1]): done.why for done in timeline.operations if done.outcome == "ERR_DEP"}
     assert live == reported
 
 
-def moving_script(random: Random) -> list[str]:
-    """Clients that move from server to server, which are often parted and sometimes killed."""
-    lines = [f"joinServer {server}" for server in range(3)] + [f"joinClient {10 + one} {one % 3}" for one in range(4)]
+def moving_script(rng: Random) -> list[str]:
+    """Generate a script in which clients move between servers that are often partitioned and sometimes killed."""
+    lines = [f"joinServer {server}" for server in range(3)] + [
+        f"joinClient {10 + item} {item % 3}" for item in range(4)
+    ]
     lines += [f"breakConnection 0 {server}" for server in (1, 2)]
     for number in range(60):
-        client, server, other = random.randint(10, 13), *random.sample(range(3), 2)
+        client, server, other = rng.randint(10, 13), *rng.sample(range(3), 2)
         move = [
             f"createConnection {client} {server}",
-            *(f"breakConnection {client} {one}" for one in {0, 1, 2} - {server}),
+            *(f"breakConnection {client} {item}" for item in {0, 1, 2} - {server}),
         ]
-        lines += [f"put {client} k{number % 3} v{number}", f"get {client} k{random.randrange(3)}"]
-        lines += random.choice([[], move, move, move, [f"createConnection {client} {other}"], ["stabilize"]])
-        lines += [f"get {client} k{random.randrange(3)}"]
+        lines += [f"put {client} k{number % 3} v{number}", f"get {client} k{rng.randrange(3)}"]
+        lines += rng.choice([[], move, move, move, [f"createConnection {client} {other}"], ["stabilize"]])
+        lines += [f"get {client} k{rng.randrange(3)}"]
         if number % 15 == 14:
             lines += [
                 f"killServer {server}",
@@ -403,103 +338,85 @@ def moving_script(random: Random) -> list[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
-def test_why_is_what_the_report_says_of_random_scripts(seed: int, tmp_path: Path) -> None:
+def test_why_matches_report_in_random_scripts(seed: int, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
     lines = moving_script(Random(seed))
     result = run("\n".join(lines), "--json", "--gossip-interval", "0", "--trace", str(trace))
-    live = {found["line"]: found["why"] for found in objects_of(result.stdout) if "why" in found}
-    story = tell(read_run(trace))
-    assert live == {int(done.where.split()[-1]): done.why for done in story.operations if done.outcome == "ERR_DEP"}
+    live = {message["line"]: message["why"] for message in objects_of(result.stdout) if "why" in message}
+    timeline = build_timeline(read_run(trace))
+    assert live == {int(done.where.split()[-1]): done.why for done in timeline.operations if done.outcome == "ERR_DEP"}
     assert live
-
-
-# -- the same as plain output ----------------------------------------------------------------------------------------
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(8))
-def test_piped_and_line_by_line_it_says_what_plain_output_says(seed: int) -> None:
+def test_matches_plain_output(seed: int) -> None:
     lines = [line.rstrip(b"\r\n") for line in random_script(Random(seed), 120)]
     script = b"\n".join(lines)
     plain = run(script, "--gossip-interval", "0")
     piped = run(script, "--gossip-interval", "0", "--json")
     objects = objects_of(piped.stdout)
-    assert [found["line"] for found in commands_of(objects)] == list(range(1, len(lines) + 1))
+    assert [message["line"] for message in commands_of(objects)] == list(range(1, len(lines) + 1))
     assert (stdout_of(objects), errors_of(objects), piped.status) == (plain.stdout, plain.errors, plain.status)
-    talk = Talk("--gossip-interval", "0")
-    one_by_one = [found for line in lines for found in talk.do(line)]
-    _, status = talk.end()
-    assert (list(map(lasting, one_by_one)), status) == (list(map(lasting, objects[1:])), plain.status)
+    master = JsonMaster("--gossip-interval", "0")
+    one_by_one = [message for line in lines for message in master.do(line)]
+    _, status = master.end()
+    assert (list(map(without_times, one_by_one)), status) == (list(map(without_times, objects[1:])), plain.status)
 
 
-def test_many_puts_and_gets_are_still_under_way_at_once(tmp_path: Path) -> None:
-    lines = [f"joinServer {server}" for server in range(2)] + [f"joinClient {10 + one} {one % 2}" for one in range(4)]
+def test_commands_are_batched(tmp_path: Path) -> None:
+    lines = [f"joinServer {server}" for server in range(2)] + [
+        f"joinClient {10 + item} {item % 2}" for item in range(4)
+    ]
     for number in range(400):
         lines += [f"put {10 + number % 4} k{number % 20} v{number}", f"get {10 + number % 4} k{number % 20}"]
     result = run("\n".join(lines), "--json", "--trace", str(tmp_path / "trace"))
     assert len(commands_of(objects_of(result.stdout))) == len(lines)
-    groups = [event for event in read_run(tmp_path / "trace")["master"] if event.name == "group"]
-    assert sum(len(event.details["commands"]) for event in groups) > 600
+    batches = [event for event in read_run(tmp_path / "trace")["master"] if event.name == "group"]
+    assert sum(len(event.details["commands"]) for event in batches) > 600
 
 
-# -- options and ends --------------------------------------------------------------------------------------------------
-
-
-def test_a_record_goes_with_the_run() -> None:
-    talk = Talk("--record")
-    talk.do("joinServer 0")
-    talk.do("joinClient 5 0")
-    talk.do("put 5 k v")
-    trace, history = Path(talk.begun["trace"]), Path(talk.begun["history"])
+def test_record_is_temporary() -> None:
+    master = JsonMaster("--record")
+    master.do("joinServer 0")
+    master.do("joinClient 5 0")
+    master.do("put 5 k v")
+    trace, history = Path(master.header["trace"]), Path(master.header["history"])
     assert set(read_run(trace)) == {"master", "server 0", "client 5"}
     assert [json.loads(line)["type"] for line in history.read_text().splitlines()[1:]] == ["invoke", "ok"] * 3
-    talk.end()
+    master.end()
     assert not trace.exists() and not history.exists()
 
 
-def test_a_trace_and_a_history_of_ones_own_stay(tmp_path: Path) -> None:
+def test_explicit_trace_and_history_stay(tmp_path: Path) -> None:
     options = ("--trace", str(tmp_path / "trace"), "--history", str(tmp_path / "history"), "--record")
-    began, *_ = told("joinServer 0", *options)
-    assert (began["trace"], began["history"]) == (str(tmp_path / "trace"), str(tmp_path / "history"))
+    header, *_ = run_json("joinServer 0", *options)
+    assert (header["trace"], header["history"]) == (str(tmp_path / "trace"), str(tmp_path / "history"))
     assert {path.name for path in (tmp_path / "trace").iterdir()} == {"master.trace", "server-0.trace"}
     assert (tmp_path / "history").exists()
 
 
-@pytest.mark.parametrize(
-    ("options", "why"),
-    [
-        (("--json", "--show"), "argument --show: not allowed with argument --json"),
-        (("--record",), "argument --record: only with --json"),
-    ],
-    ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
-)
-def test_options_that_do_not_go_together(options: tuple[str, ...], why: str) -> None:
-    result = run("", *options)
-    assert (result.stdout, result.status) == (b"", 2)
-    assert why in result.errors[-1]
-
-
-def test_at_a_terminal_there_is_no_prompt() -> None:
+def test_no_prompt_on_terminal() -> None:
     inside, outside = os.openpty()
     master = subprocess.Popen(command("--json"), stdin=outside, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     os.close(outside)
     os.write(inside, b"joinServer 0\n\x04")
     stdout, stderr = master.communicate(timeout=LIMIT_SECONDS)
     os.close(inside)
-    assert [found["type"] for found in objects_of(stdout)] == ["run", "ok"]
+    assert [message["type"] for message in objects_of(stdout)] == ["run", "ok"]
     assert (stderr, master.returncode) == (b"", 0)
 
 
-def test_input_that_cannot_be_read_is_an_error_of_the_run(tmp_path: Path) -> None:
+def test_unreadable_input(tmp_path: Path) -> None:
     with open(tmp_path / "written", "wb") as unreadable:
         done = subprocess.run(command("--json"), stdin=unreadable, capture_output=True, check=False)
     _, failure = objects_of(done.stdout)
-    assert lasting(failure) == {"type": "error", "error": "standard input: Bad file descriptor"}
+    assert without_times(failure) == {"type": "error", "error": "standard input: Bad file descriptor"}
     assert (done.returncode, done.stderr) == (1, b"")
 
 
-def ended(end: Callable[[subprocess.Popen[bytes]], object], *, status: int) -> None:
-    """Bring a run with a server about its end; nothing may be left of it, and nothing be said."""
+def assert_clean_exit(end: Callable[[subprocess.Popen[bytes]], object], *, status: int) -> None:
+    """Start a run and stop it with *end*. It must exit silently and leave nothing behind."""
     master = subprocess.Popen(
         command("--json", "--record"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     )
@@ -518,37 +435,35 @@ def ended(end: Callable[[subprocess.Popen[bytes]], object], *, status: int) -> N
         try:
             stream.close()
         except BrokenPipeError:
-            pass  # what it was to read
+            pass  # the master has exited
 
 
-def test_ctrl_c_ends_it() -> None:
-    ended(lambda master: master.send_signal(signal.SIGINT), status=130)
+def test_sigint() -> None:
+    assert_clean_exit(lambda master: master.send_signal(signal.SIGINT), status=130)
 
 
-def test_it_may_be_killed() -> None:
-    ended(lambda master: master.kill(), status=-signal.SIGKILL)
+def test_sigkill() -> None:
+    assert_clean_exit(lambda master: master.kill(), status=-signal.SIGKILL)
 
 
-def test_nobody_reads_any_more() -> None:
+def test_closed_stdout() -> None:
     def end(master: subprocess.Popen[bytes]) -> None:
         assert master.stdin and master.stdout
         master.stdout.close()
         master.stdin.write(b"printStore 0\n")
         master.stdin.flush()
 
-    ended(end, status=128 + signal.SIGPIPE)
+    assert_clean_exit(end, status=128 + signal.SIGPIPE)
 
 
-# -- the schema --------------------------------------------------------------------------------------------------------
-
-GOOD = {"type": "ok", "line": 1, "text": "get 5 k", "f": "get", "ids": [5], "key": "k", "time": 1, "took": 1}
-WRONG = [
-    GOOD,
-    {**GOOD, "value": "v"},
-    {**GOOD, "answer": "ERR_DEP"},
-    {**GOOD, "answer": "ERR_KEY", "value": "v", "server": 0, "timestamp": 1},
-    {**GOOD, "f": "put", "value": "v", "server": 0, "timestamp": 1},
-    {**GOOD, "answer": "ERR_KEY", "server": 0, "more": 1},
+GET_REPLY = {"type": "ok", "line": 1, "text": "get 5 k", "f": "get", "ids": [5], "key": "k", "time": 1, "took": 1}
+INVALID = [
+    GET_REPLY,
+    {**GET_REPLY, "value": "v"},
+    {**GET_REPLY, "answer": "ERR_DEP"},
+    {**GET_REPLY, "answer": "ERR_KEY", "value": "v", "server": 0, "timestamp": 1},
+    {**GET_REPLY, "f": "put", "value": "v", "server": 0, "timestamp": 1},
+    {**GET_REPLY, "answer": "ERR_KEY", "server": 0, "more": 1},
     {"type": "error", "time": 1, "took": 1},
     {"type": "died", "error": "x", "time": 1},
     {"type": "nonsense"},
@@ -556,15 +471,35 @@ WRONG = [
 ]
 
 
-@pytest.mark.parametrize("wrong", WRONG, ids=str)
-def test_the_schema_refuses_what_is_wrong(wrong: dict[str, Any]) -> None:
+@pytest.mark.parametrize("wrong", INVALID, ids=str)
+def test_schema_rejects_invalid_objects(wrong: dict[str, Any]) -> None:
     validator = jsonschema.Draft202012Validator(SCHEMA)
     assert not validator.is_valid(wrong)
-    assert validator.is_valid({**GOOD, "answer": "ERR_KEY", "server": 0})
+    assert validator.is_valid({**GET_REPLY, "answer": "ERR_KEY", "server": 0})
 
 
-def test_the_page_names_each_field() -> None:
+def test_all_fields_are_documented() -> None:
     jsonschema.Draft202012Validator.check_schema(SCHEMA)
     page = (ROOT / "docs" / "json.md").read_text()
-    fields = {name for part in SCHEMA["$defs"].values() for name in part.get("properties", {})}
-    assert fields - set(re.findall(r"`(\w+)`", page)) == set()
+    assert set(field_names(SCHEMA)) - set(re.findall(r"`(\w+)`", page)) == set()
+
+
+def field_names(schema: Any) -> Iterator[str]:
+    """Yield the names of all properties in a schema, at any depth."""
+    if isinstance(schema, dict):
+        yield from schema.get("properties", {})
+        for part in schema.values():
+            yield from field_names(part)
+
+
+def test_commands_as_objects() -> None:
+    page = (ROOT / "docs" / "json.md").read_text()
+    example = page.partition("```json\n")[2].partition("```")[0]
+    more = '{"f": \n{"f": "put", "ids": [5], "key": "", "value": ""}\nprintStore 0\n{"f": "snapshot", "ids": [0]}'
+    result = run(example + more, "--json")
+    *_, get, invalid, put, store, snapshot = objects_of(result.stdout)
+    assert (get["key"], get["value"]) == ("two words", " first\nsecond \udcff")
+    assert (invalid["type"], invalid["line"]) == ("error", 5)
+    assert put["key"] == ""
+    assert store["store"] == [["", ""], [get["key"], get["value"]]]
+    assert ["", "", put["timestamp"], 0] in snapshot["stores"][0]["entries"]

@@ -1,7 +1,11 @@
-"""Every key with a binding in prompt_toolkit: none of them loses what is typed before or after it."""
+"""The line editor: key bindings, completion, hints, history and pasting."""
 
 from __future__ import annotations
 
+import os
+import re
+import signal
+import stat
 from functools import partial
 from pathlib import Path
 
@@ -9,57 +13,70 @@ import pytest
 from prompt_toolkit.input.ansi_escape_sequences import REVERSE_ANSI_SEQUENCES
 from prompt_toolkit.key_binding.defaults import load_key_bindings
 from prompt_toolkit.keys import Keys
-from support.terminal import Terminal
+from support.terminal import (
+    CTRL_A,
+    CTRL_B,
+    CTRL_C,
+    CTRL_P,
+    CTRL_R,
+    CTRL_Z,
+    PROMPT,
+    Terminal,
+    both_terminals,
+    paste,
+    start_cluster,
+    status_rows,
+)
 
-pytestmark = pytest.mark.long
+from tools.dev.driver import state, wait_until
 
-CONTROL_A, CONTROL_B = "\x01", "\x02"
-AFTER = "z"  # what is typed after a key that waits for another
+AFTER = "z"  # typed after a prefix key
 
-MEANT = {
+EDITING_KEYS = {
     *("c-h", "c-d", "delete"),  # deletes a letter
     *("c-w", "c-u", "c-k", "escape c-h", "escape d", "c-delete"),  # cuts, and Ctrl-Y brings it back
-    *("c-_", "c-x c-u"),  # takes back the last change
-    *("c-t", "escape c", "escape l", "escape u"),  # other letters, or in another order
-    *("c-r", "c-s"),  # what is typed now is searched for, and shown as that
-    *("up", "c-p", "c-up", "s-up", "pageup", "escape <"),  # shows a line of the history; what was typed is below it
+    *("c-_", "c-x c-u"),  # undoes the last change
+    *("c-t", "escape c", "escape l", "escape u"),  # transposes letters or changes their case
+    *("c-r", "c-s"),  # starts a history search
+    *("up", "c-p", "c-up", "s-up", "pageup", "escape <"),  # moves back in the history
     *("c-c", "c-c <", "c-c >"),  # drops the line
     "c-z",  # stops the master
-    "c-x r k",  # is not bound where nothing can be selected
+    "c-x r k",  # is unbound without a selection
 }
-"""The keys whose purpose is to change a line."""
+"""Keys that are meant to change the line."""
 
 
 def sequences() -> list[tuple[str, ...]]:
-    """All bindings, except those that begin with a letter (for another editing mode) or belong to the mouse."""
+    """List prompt_toolkit's bindings, except those for vi mode and the mouse."""
     found = {
         tuple(key.value if isinstance(key, Keys) else key for key in binding.keys)
         for binding in load_key_bindings().bindings
     }
-    of_keyboard = {keys for keys in found if (len(keys[0]) > 1 and not keys[0].startswith("<")) or keys == ("<any>",)}
-    return sorted(keys for keys in of_keyboard if " ".join(keys) not in MEANT)
+    keyboard = {keys for keys in found if (len(keys[0]) > 1 and not keys[0].startswith("<")) or keys == ("<any>",)}
+    return sorted(keys for keys in keyboard if " ".join(keys) not in EDITING_KEYS)
 
 
-def typed(keys: tuple[str, ...]) -> str | None:
-    """What a terminal sends for these keys; None for one that no terminal has."""
-    pieces = []
+def encode_keys(keys: tuple[str, ...]) -> str | None:
+    """Return the bytes that a terminal sends for these keys, or None if it can't send them."""
+    parts = []
     for key in keys:
         if key == "<any>":
-            pieces.append(AFTER)
+            parts.append(AFTER)
         elif len(key) == 1:
-            pieces.append(key)
+            parts.append(key)
         elif Keys(key) in REVERSE_ANSI_SEQUENCES:
-            pieces.append(REVERSE_ANSI_SEQUENCES[Keys(key)])
+            parts.append(REVERSE_ANSI_SEQUENCES[Keys(key)])
         else:
             return None
-    return "".join(pieces)
+    return "".join(parts)
 
 
 @pytest.mark.parametrize("place", ["at the end", "in the middle", "at the beginning"])
-def test_no_key_loses_what_is_typed(tmp_path: Path, place: str) -> None:
-    """Of `hello`, a key, and `WORLD`, all letters are in the lines that are entered, each word in its order."""
-    move = {"at the end": "", "in the middle": CONTROL_B * 3, "at the beginning": CONTROL_A}[place]
-    cases = {keys: text for keys in sequences() if (text := typed(keys)) is not None}
+@pytest.mark.long
+def test_no_key_loses_input(tmp_path: Path, place: str) -> None:
+    """Type `hello`, a key and `WORLD`. The letters of each word must be entered, in order."""
+    move = {"at the end": "", "in the middle": CTRL_B * 3, "at the beginning": CTRL_A}[place]
+    cases = {keys: text for keys in sequences() if (text := encode_keys(keys)) is not None}
     assert len(cases) > 100
     history = tmp_path / ".local/state/daadkvs/history"
     with Terminal(tmp_path) as terminal:
@@ -73,12 +90,13 @@ def test_no_key_loses_what_is_typed(tmp_path: Path, place: str) -> None:
             entered = history.read_text("utf-8", "surrogateescape")
             lines = "".join(entered[before:].splitlines()[:-1])
             before = len(entered)
-            if not (_has("hello", lines) and _has("WORLD", lines)):
+            if not (_is_subsequence("hello", lines) and _is_subsequence("WORLD", lines)):
                 wrong.append((keys, lines))
         assert not wrong, "\n".join(map(repr, wrong))
 
 
-def test_what_was_typed_is_below_the_history(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_history_keeps_current_line(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.do("nonsense")
         terminal.type("hello")
@@ -91,8 +109,9 @@ def test_what_was_typed_is_below_the_history(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
-def test_keys_that_swallow_no_letter(tmp_path: Path) -> None:
-    """In Emacs these keys swallow the next letter, although nothing shows that."""
+@pytest.mark.long
+def test_emacs_prefixes_are_disabled(tmp_path: Path) -> None:
+    """In Emacs mode these keys would silently consume the next letter."""
     with Terminal(tmp_path) as terminal:
         for keys in (
             "\x00",
@@ -123,7 +142,264 @@ def _ends_with(path: Path, text: str) -> bool:
         return False
 
 
-def _has(word: str, text: str) -> bool:
-    """Whether the letters of *word* are in *text*, in this order."""
+def _is_subsequence(word: str, text: str) -> bool:
+    """Check whether *word* is a subsequence of *text*."""
     rest = iter(text)
     return all(letter in rest for letter in word)
+
+
+def test_tab_completion(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        # Each line is typed at once, so a completion must finish before the next key is handled.
+        for count, line in enumerate(("joinS\t12\r", "JOINC\t345 1\t\r", "pu\t3\tlong-key some value\r"), 2):
+            terminal.type(line)
+            terminal.until_prompt(count)
+        assert terminal.do("get 345 long-key") == ["long-key:some value"]
+        terminal.type("ge\t\tlo\t\r")
+        terminal.until_prompt(6)
+        assert terminal.lines[-3:-1] == [PROMPT + "get 345 long-key", "long-key:some value"]
+
+
+def test_completion_menu(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.do("killServer 1")
+        terminal.type("jo\t")
+        terminal.until_shown("start or restart server ID")
+        assert any("joinClient" in line and "start client" in line for line in terminal.lines)
+        terminal.type("S\t")
+        terminal.until(lambda: "start or restart server ID" not in "\n".join(terminal.lines), "the menu to go")
+        terminal.type("\t\r")  # only server 1 can be joined again
+        terminal.until_prompt()
+        assert status_rows(terminal.do("status"))["1"].startswith("up")
+
+
+def test_enter_accepts_completion(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("join\t")
+        terminal.until_shown("start or restart server ID")
+        terminal.type("\t")
+        terminal.until(lambda: terminal.line.startswith(PROMPT + "joinServer"), "the first word of the menu")
+        terminal.type("\r")
+        terminal.until(lambda: "start or restart server ID" not in "\n".join(terminal.lines), "the menu to go")
+        assert terminal.line == PROMPT + "joinServer id", "the line has not been entered"
+        terminal.type("3\r")
+        terminal.until_prompt(2)
+        assert terminal.lines == [*terminal.lines[:1], PROMPT + "joinServer 3", PROMPT.rstrip()]
+        assert status_rows(terminal.do("status"))["3"].startswith("up")
+
+
+def test_hints(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        for typed, line in (
+            ("pu", "pu"),
+            ("t", "put clientId key value"),
+            (" ", "put clientId key value"),
+            ("5", "put 5 key value"),
+            (" k", "put 5 k value"),
+            (" v", "put 5 k v"),
+            (CTRL_A + "#", "#put 5 k v"),
+        ):
+            terminal.type(typed)
+            terminal.until(lambda line=line: terminal.line == PROMPT + line, line)  # type: ignore[misc]
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+        terminal.type("put ")
+        terminal.until(lambda: "value" in terminal.line, "the hint")
+        cells = terminal.screen.buffer[terminal.screen.cursor.y]
+        at = len(PROMPT)
+        assert cells[at].fg == "default"
+        assert {cells[column].fg for column in range(at + 4, at + 20)} == {"brightblack"}
+        assert [cells[column].underscore for column in (at + 4, at + 11, at + 13)] == [True, True, False], (
+            "the next word"
+        )
+        terminal.type(CTRL_C + "stablize ")
+        terminal.until_shown("did you mean stabilize?")
+        terminal.type(CTRL_C + "get 5 a b")
+        terminal.until_shown("usage: get clientId key")
+        terminal.type("\r")
+        terminal.until_prompt()
+        assert terminal.lines[-3] == PROMPT + "get 5 a b", "no hint is left"
+        assert "usage" in terminal.lines[-2]
+
+
+@pytest.mark.long
+@both_terminals
+@pytest.mark.parametrize(
+    "line", [b"put 5 \xff\xfe\xc3 v\xe9", "put 5 ключ 値".encode(), b"put 5 a\xc2\xa0b \xe2\x80\xa8 c"]
+)
+def test_type_any_bytes(tmp_path: Path, line: bytes, term: str) -> None:
+    out = tmp_path / "out"
+    with Terminal(tmp_path, term=term, stdout=out) as terminal:
+        start_cluster(terminal)
+        terminal.type(line + b"\r")
+        terminal.until_prompt(6)
+        assert terminal.do("breakConnection 0 1") == []
+        assert terminal.do("printStore 0") == []
+    _, _, key, value = re.split(rb"[ ]+", line, maxsplit=3)
+    assert key + b":" + value + b"\n" in out.read_bytes()
+    with Terminal(tmp_path, term=term) as terminal:  # the history holds such bytes as well
+        terminal.until_prompt()
+
+
+def test_paste_control_characters(tmp_path: Path) -> None:
+    out = tmp_path / "out"
+    with Terminal(tmp_path, stdout=out) as terminal:
+        start_cluster(terminal)
+        terminal.type(paste("put 5 \x01\x02 \x07bell\x00\x1b[31m\nget 5 \x01\x02\n"))
+        terminal.until_prompt(7)
+    assert out.read_bytes() == b"\x01\x02:\x07bell\x00\x1b[31m\n"
+
+
+@pytest.mark.long
+def test_paste_long_line(tmp_path: Path) -> None:
+    out = tmp_path / "out"
+    value = "v" * 6_000
+    with Terminal(tmp_path, stdout=out) as terminal:
+        start_cluster(terminal)
+        terminal.type("put 5 long ")
+        for start in range(0, len(value), 1000):
+            terminal.type(value[start : start + 1000])
+            terminal.read(0.01)
+        terminal.type("\rget 5 long\r")
+        wait_until(lambda: terminal.read(0.01) or out.stat().st_size > len(value), "the answer")
+    assert out.read_text() == f"long:{value}\n"
+
+
+def test_resize(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.type("get 5")
+        terminal.until(lambda: terminal.line == PROMPT + "get 5 key", "the hint")
+        terminal.resize(200, 60)
+        terminal.send_signal(signal.SIGWINCH)
+        terminal.type(" k")
+        terminal.until(lambda: terminal.line == PROMPT + "get 5 k", "what was typed")
+        terminal.type("\r")
+        terminal.until_shown("k:some value")
+        terminal.until_prompt()
+
+
+def test_suspend_and_resume(tmp_path: Path) -> None:
+    """The test acts as the shell."""
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.type("get 5 " + CTRL_Z)
+        wait_until(lambda: terminal.read(0.01) or state(terminal.process.pid) == "T", "it to stop")
+        terminal.send_signal(signal.SIGCONT)
+        terminal.type("k\r")
+        terminal.until_shown("k:some value")
+        terminal.until_prompt()
+
+
+def test_history_persists(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.do("joinServer 70")
+        terminal.do("nonsense")
+    path = tmp_path / ".local/state/daadkvs/history"
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    assert path.read_text() == "joinServer 70\nnonsense\nexit\n"
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type(CTRL_P * 3)
+        terminal.until(lambda: terminal.line == PROMPT + "joinServer 70", "the line of the earlier run")
+        terminal.type("1\r")
+        terminal.until_prompt(2)
+        terminal.type(CTRL_R + "joinserver 70")
+        terminal.until_shown("joinServer 701")
+        assert not any("no line" in line for line in terminal.lines)
+        terminal.type("x")
+        terminal.until_shown("no match in history")
+        terminal.type("\x7f")
+        terminal.until_shown("joinServer 701")
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+        assert status_rows(terminal.do("status")).keys() == {"701"}
+
+
+def test_history_follows_xdg(tmp_path: Path) -> None:
+    folder = tmp_path / "state"
+    with Terminal(tmp_path, environment={"XDG_STATE_HOME": str(folder)}) as terminal:
+        terminal.do("nonsense")
+    assert (folder / "daadkvs/history").read_text() == "nonsense\nexit\n"
+    assert not (tmp_path / ".local").exists()
+
+
+@pytest.mark.parametrize("obstacle", ["no folder", "a folder", "a pipe"])
+def test_unwritable_history(tmp_path: Path, obstacle: str) -> None:
+    folder = tmp_path / "state"
+    if obstacle == "no folder":
+        folder.write_text("a file")
+    else:
+        (folder / "daadkvs").mkdir(parents=True)
+        path = folder / "daadkvs" / "history"
+        path.mkdir() if obstacle == "a folder" else os.mkfifo(path)
+    with Terminal(tmp_path, environment={"XDG_STATE_HOME": str(folder)}) as terminal:
+        assert terminal.do("joinServer 0") == []
+        assert terminal.do("joinClient 5 0") == []
+        terminal.type(CTRL_P)
+        terminal.until(lambda: terminal.line == PROMPT + "joinClient 5 0", "the history of this run")
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+        assert terminal.end("exit\r") == 0
+
+
+def test_paste_several_lines(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type(
+            paste("joinServer 0\r\njoinServer 1\n# a comment\n\njoinClient 5 0\nput 5 k v\nnonsense\nget 5 k\nget 5 ")
+        )
+        terminal.until(lambda: terminal.line == PROMPT + "get 5 key", "the last line, to be edited")
+        shown = [line for line in terminal.lines if line]
+        at = shown.index(PROMPT + "put 5 k v")
+        assert shown[at + 1 : at + 5] == [
+            PROMPT + "nonsense",
+            "error: unknown command: nonsense",
+            PROMPT + "get 5 k",
+            "k:v",
+        ]
+        terminal.type("l\r")
+        terminal.until_shown("l:ERR_KEY")
+        terminal.until_prompt()
+        terminal.type(CTRL_P * 3)
+        terminal.until(lambda: terminal.line == PROMPT + "nonsense", "a pasted line in the history")
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+
+
+def test_paste_within_line(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.type("get  k" + CTRL_B * 2 + paste("5"))
+        terminal.until(lambda: terminal.line == PROMPT + "get 5 k", "what was pasted")
+        terminal.type("\r")
+        terminal.until_shown("k:some value")
+        terminal.until_prompt()
+
+
+def test_unbracketed_paste(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("joinServer 0\rjoinClient 5 0\rput 5 k v\rget 5 k\r")
+        terminal.until_shown("k:v")
+        terminal.until_prompt()
+
+
+def test_exit_within_paste(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        assert terminal.end(paste("joinServer 0\nexit\nnonsense\n")) == 0
+        assert not any("nonsense" in line for line in terminal.lines)
+
+
+def test_pasted_colours_are_ignored(tmp_path: Path) -> None:
+    """Without bracketed paste, colour codes arrive like typed keys."""
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("\x1b[1mjoin\x1b[0mServer 0\x1b[38;5;12m\r")
+        terminal.until_prompt(2)
+        assert terminal.do("printStore 0") == []

@@ -1,4 +1,4 @@
-"""`--show`: each line of a script as it runs, with its answer under it; and the tour, as `make run` shows it."""
+"""`--show`, and the tour that `make run` shows with it."""
 
 from __future__ import annotations
 
@@ -43,17 +43,18 @@ k:some value
 ERROR = "error: line 7: unknown command: nonsense\n"
 
 
-def test_each_line_is_shown_with_its_answer_under_it() -> None:
+def test_show_echoes_lines() -> None:
     result = run(SCRIPT, "--show")
     assert (result.stdout.decode(), result.stderr, result.status) == (SHOWN, ERROR, 1)
 
 
-def test_without_it_there_are_only_answers() -> None:
+def test_no_echo_by_default() -> None:
     answers = "".join(line for line in SHOWN.splitlines(True) if re.match("[kl]:", line))
     assert run(SCRIPT).stdout.decode() == answers
 
 
-def test_files_and_bytes_of_any_kind(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_show_with_files_and_bytes(tmp_path: Path) -> None:
     first, second = tmp_path / "first", tmp_path / "second"
     first.write_bytes(b"\xef\xbb\xbfjoinServer 0\njoinClient 5 0\n# \xff\n")
     second.write_bytes(b"put 5 \xfe \xc3\nget 5 \xfe\n" + b"x" * (70 << 20) + b"\n# the end\n")
@@ -64,17 +65,17 @@ def test_files_and_bytes_of_any_kind(tmp_path: Path) -> None:
     assert [error.partition(" longer")[0] for error in result.errors] == [f"error: {second}: line 3: the line is"]
 
 
-def test_errors_come_where_they_belong() -> None:
+def test_show_interleaves_errors() -> None:
     """stdout and stderr are one descriptor, as at a terminal."""
-    done = subprocess.run(
+    result = subprocess.run(
         command("--show"), input=SCRIPT.encode(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
     )
-    assert done.stdout.decode() == SHOWN.replace("> nonsense\n", f"> nonsense\n{ERROR}")
+    assert result.stdout.decode() == SHOWN.replace("> nonsense\n", f"> nonsense\n{ERROR}")
 
 
-def test_a_line_is_shown_before_it_runs_and_no_later_one() -> None:
-    with MasterProcess("--show") as conversation:
-        shown = conversation.do("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k").lines
+def test_show_does_not_read_ahead() -> None:
+    with MasterProcess("--show") as master:
+        shown = master.do("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k").lines
         assert shown[:5] == ["> joinServer 0", "> joinClient 5 0", "> put 5 k v", "> get 5 k", "k:v"]
         assert shown[5:] == ["> mark-1"]
 
@@ -83,7 +84,7 @@ def test_a_line_is_shown_before_it_runs_and_no_later_one() -> None:
     ("term", "variables", "coloured"),
     [("xterm", {}, True), ("dumb", {}, False), ("", {}, False), ("xterm", {"NO_COLOR": "1"}, False)],
 )
-def test_colours_are_for_terminals(term: str, variables: dict[str, str], coloured: bool) -> None:
+def test_show_colours(term: str, variables: dict[str, str], coloured: bool) -> None:
     outside, inside = pty.openpty()
     environment = {name: value for name, value in os.environ.items() if name != "NO_COLOR"}
     subprocess.run(
@@ -97,8 +98,8 @@ def test_colours_are_for_terminals(term: str, variables: dict[str, str], coloure
     os.close(inside)
     shown = b""
     try:
-        while piece := os.read(outside, 65536):
-            shown += piece
+        while chunk := os.read(outside, 65536):
+            shown += chunk
     except OSError:
         pass  # all has been read
     os.close(outside)
@@ -108,8 +109,9 @@ def test_colours_are_for_terminals(term: str, variables: dict[str, str], coloure
         assert b"\r\nk:some value\r\n" in shown, "answers are plain"
 
 
-def test_make_run_shows_the_tour_and_of_other_scripts_the_answers(tmp_path: Path) -> None:
-    """The comments of the tour announce the answers, which are below their commands."""
+@pytest.mark.long
+def test_make_run(tmp_path: Path) -> None:
+    """The tour is shown with its comments. Other scripts print only their answers."""
     script = tmp_path / "script"
     script.write_text("joinServer 0\njoinClient 5 0\nget 5 k\n")
     make = ["make", "--no-print-directory", "-C", str(ROOT), "run"]

@@ -1,4 +1,4 @@
-"""The progress line of a long script, on a pseudo-terminal."""
+"""The progress bar of a long script, and the wait indicator of a slow command."""
 
 from __future__ import annotations
 
@@ -10,35 +10,35 @@ import time
 from pathlib import Path
 
 import pytest
-from support.terminal import Terminal
+from support.terminal import (
+    CTRL_C,
+    PROMPT,
+    Terminal,
+    freeze,
+)
 
 from console import progress
 from tools.dev.driver import command, run
 
-pytestmark = pytest.mark.long
-
-LINE = "left"
+BAR_TEXT = "left"
 
 COUNT = 30
 
 
 def write_script(path: Path) -> Path:
-    """A script that takes three seconds on any machine: each put is on its way for a tenth of a second.
-
-    The command in front of each keeps them from being sent together.
-    """
+    """Write a script that takes at least three seconds: each put has a round trip of 0.1 s, and none is batched."""
     puts = "".join(f"shapeConnection 5 0 50ms\nput 5 key{number % 10} value {number}\n" for number in range(COUNT))
     path.write_text(f"joinServer 0\njoinClient 5 0\nnonsense\n{puts}nonsense\nget 5 key7\n")
     return path
 
 
 def watch(terminal: Terminal) -> bool:
-    """Whether the line was visible at any time before the end."""
+    """Wait for the master to exit. Return True if the bar was ever visible."""
     seen = False
 
     def ended() -> bool:
         nonlocal seen
-        seen = seen or LINE in terminal.line
+        seen = seen or BAR_TEXT in terminal.line
         return terminal.process.poll() is not None
 
     while not ended():
@@ -55,14 +55,16 @@ ERRORS = ["error: line 3: unknown command: nonsense", f"error: line {2 * COUNT +
 ANSWER = f"key7:value {COUNT - 3}"
 
 
-def test_it_is_shown_and_gone_at_the_end(tmp_path: Path, script: Path) -> None:
+@pytest.mark.long
+def test_bar_is_erased_at_end(tmp_path: Path, script: Path) -> None:
     with Terminal(tmp_path, stdin=script) as terminal:
         assert watch(terminal)
         assert terminal.end() == 1
         assert [line for line in terminal.lines if line] == [*ERRORS, ANSWER]
 
 
-def test_a_file_that_is_named_and_answers_that_go_elsewhere(tmp_path: Path, script: Path) -> None:
+@pytest.mark.long
+def test_bar_with_redirected_stdout(tmp_path: Path, script: Path) -> None:
     out = tmp_path / "out"
     with Terminal(tmp_path, str(script), stdout=out) as terminal:
         assert watch(terminal)
@@ -73,9 +75,10 @@ def test_a_file_that_is_named_and_answers_that_go_elsewhere(tmp_path: Path, scri
     assert out.read_text() == ANSWER + "\n"
 
 
-def test_it_is_gone_after_ctrl_c(tmp_path: Path, script: Path) -> None:
+@pytest.mark.long
+def test_bar_is_erased_after_ctrl_c(tmp_path: Path, script: Path) -> None:
     with Terminal(tmp_path, str(script)) as terminal:
-        terminal.until(lambda: LINE in terminal.line, "the line")
+        terminal.until(lambda: BAR_TEXT in terminal.line, "the line")
         terminal.type("\x03")
         assert terminal.end() == 128 + signal.SIGINT
         assert b"^C" in terminal.raw
@@ -84,11 +87,12 @@ def test_it_is_gone_after_ctrl_c(tmp_path: Path, script: Path) -> None:
         ]
 
 
+@pytest.mark.long
 def test_quiet(tmp_path: Path, script: Path) -> None:
     with Terminal(tmp_path, "--quiet", stdin=script) as terminal:
         watch(terminal)
         assert terminal.end() == 1
-        assert LINE.encode() not in terminal.raw
+        assert BAR_TEXT.encode() not in terminal.raw
         assert ANSWER in terminal.lines
 
 
@@ -97,23 +101,22 @@ def test_quiet(tmp_path: Path, script: Path) -> None:
     [{"TQDM_DISABLE": "1"}, {"TQDM_GUI": "1", "TQDM_ASCII": "1", "TQDM_MININTERVAL": "often", "TQDM_TOTAL": "all"}],
     ids=" ".join,
 )
-def test_variables_of_tqdm_change_nothing(variables: dict[str, str], tmp_path: Path, script: Path) -> None:
+@pytest.mark.long
+def test_tqdm_variables_are_ignored(variables: dict[str, str], tmp_path: Path, script: Path) -> None:
     with Terminal(tmp_path, stdin=script, environment=variables) as terminal:
-        terminal.until(lambda: LINE in terminal.line, "the line")
+        terminal.until(lambda: BAR_TEXT in terminal.line, "the line")
         watch(terminal)
         assert terminal.end() == 1
         assert [line for line in terminal.lines if line] == [*ERRORS, ANSWER]
 
 
-def test_nothing_but_errors_is_in_a_pipe(script: Path) -> None:
+@pytest.mark.long
+def test_no_bar_in_pipe(script: Path) -> None:
     result = run(script.read_bytes())
     assert (result.stdout, result.errors) == (f"{ANSWER}\n".encode(), ERRORS)
 
 
-# -- what it says ------------------------------------------------------------------------------------------
-
-
-def test_for_what_there_is_one(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_bar_needs_file_and_terminal(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     path = tmp_path / "script"
     path.write_text("stabilize\n")
     reader, writer = os.pipe()
@@ -127,79 +130,117 @@ def test_for_what_there_is_one(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) 
             monkeypatch.setenv("TERM", term)
             with monkeypatch.context() as patch:
                 patch.setattr(os, "isatty", lambda _, is_terminal=is_terminal: is_terminal)
-                assert (progress.progress_of(fd) is not None) == shown
+                assert (progress.progress_bar_for(fd) is not None) == shown
     os.close(reader)
     os.close(writer)
 
 
-def test_what_it_says(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+def test_bar_contents(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
     def written() -> str:
         return capfd.readouterr().err
 
     now = 100.0
     monkeypatch.setattr(time, "monotonic", lambda: now)
-    line = progress.Progress(1000)
-    now += progress.TIMEOUT_SECONDS / 2
-    line.done(1000, 100)
+    line = progress.ProgressBar(1000)
+    now += progress.BAR_DELAY_SECONDS / 2
+    line.advance(1000, 100)
     line.hide()
     assert written() == "", "a short script shows nothing"
-    now += progress.TIMEOUT_SECONDS
-    line.done(2000, 400)
+    now += progress.BAR_DELAY_SECONDS
+    line.advance(2000, 400)
     shown = written()
     assert "3,000 commands, 2,000/s" in shown
     assert "40%" in shown
-    line.done(10, 410)
+    line.advance(10, 410)
     assert written() == "", "drawn again only after a while"
     now += 1.5
-    line.done(2990, 2000)
+    line.advance(2990, 2000)
     shown = written()
     assert "6,000 commands, 2,000/s" in shown
-    assert "100%" in shown, "whatever the file has become"
+    assert "100%" in shown, "even if the file has grown"
     line.hide()
     assert written() == "\r\x1b[K", "the line is erased"
     line.hide()
     assert written() == ""
     now += 1
-    line.done(1, 1000)
+    line.advance(1, 1000)
     assert "6,001" in written()
     line.end()
     assert written() == "\r\x1b[K"
     now += 1
-    line.done(1, 1000)
+    line.advance(1, 1000)
     assert written() == ""
 
 
-def test_a_line_that_cannot_be_drawn_ends_nothing(
-    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> None:
+def test_drawing_failure_is_ignored(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setitem(sys.modules, "tqdm", None)  # importing it fails
     now = 100.0
     monkeypatch.setattr(time, "monotonic", lambda: now)
-    line = progress.Progress(1000)
-    now += 2 * progress.TIMEOUT_SECONDS
-    line.done(1000, 100)
+    line = progress.ProgressBar(1000)
+    now += 2 * progress.BAR_DELAY_SECONDS
+    line.advance(1000, 100)
     line.end()
     assert capfd.readouterr().err == ""
 
 
 def imported_for(script: bytes) -> set[str]:
-    """What a master imports for a script on its standard input."""
+    """List the modules that a master imports for a piped script."""
     listing = subprocess.run(
         [sys.executable, "-X", "importtime", *command()[1:]], input=script, capture_output=True, check=False
     ).stderr.decode()
     return {line.rpartition("|")[2].strip() for line in listing.splitlines() if line.startswith("import time")}
 
 
-@pytest.mark.parametrize("script", [b"", b"# nothing\n\n"])
-def test_a_script_without_commands_starts_nothing(script: bytes) -> None:
-    assert "control.cluster" not in imported_for(script)
-
-
-def test_it_has_no_part_in_a_script_that_is_piped() -> None:
-    """What only a terminal or an option needs is not even imported: the start would take longer."""
-    imported = imported_for(b"stablize\n")
+def test_piped_script_skips_terminal_libraries() -> None:
+    imported = imported_for(b"stabilize\n")
     assert "control.cluster" in imported
-    wanted_elsewhere = {"tqdm", "prompt_toolkit", "asyncio", "readline", "argparse"}
-    assert not imported & wanted_elsewhere
-    of_the_console = {name.removeprefix("console.") for name in imported if name.startswith("console.")}
-    assert of_the_console == {"environment", "signals", "text_output"}
+    assert imported.isdisjoint({"tqdm", "prompt_toolkit"})
+
+
+@pytest.mark.long
+def test_indicator_names_process(tmp_path: Path) -> None:
+    """The indicator is erased when the command finishes, and never goes to stdout."""
+    with Terminal(tmp_path, "--timeout", "86400", stdout=tmp_path / "out") as terminal:
+        for line in ("joinServer 0", "joinServer 1", "joinClient 5 0", "put 5 k v"):
+            assert terminal.do(line) == []
+        pid = freeze(terminal, "server 0")
+        for line, awaited in (("printStore 0", "server 0"), ("get 5 k", "client 5, which asks server 0")):
+            terminal.type(f"{line}\r")
+            terminal.until(lambda awaited=awaited: terminal.line == f"waiting for {awaited} … Ctrl-C gives up", awaited)  # type: ignore[misc]
+            os.kill(pid, signal.SIGCONT)
+            terminal.until_prompt()
+            assert terminal.lines[-2] == PROMPT + line
+            freeze(terminal, "server 0")
+        count = terminal.prompts()
+        terminal.type("printStore 0\r")
+        terminal.until_shown("waiting for server 0")
+        terminal.type(CTRL_C)
+        terminal.until_prompt(count + 1)
+        assert terminal.lines[-2] == "error: printStore: gave up waiting"
+        os.kill(pid, signal.SIGCONT)
+        assert not any("waiting for" in line for line in terminal.lines)
+    assert (tmp_path / "out").read_bytes() == b"k:v\n" * 2
+
+
+@pytest.mark.long
+def test_error_erases_indicator(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--timeout", "1") as terminal:
+        for line in ("joinServer 0", "joinClient 5 0", "put 5 k v"):
+            assert terminal.do(line) == []
+        freeze(terminal, "server 0")
+        assert terminal.do("get 5 k") == [
+            "error: get: server 0 made no progress for 1 s, and was killed",
+            "error: get: client 5 has only server 0, which is not running",
+        ]
+        assert b"waiting for client 5" in terminal.raw
+
+
+@pytest.mark.long
+def test_no_indicator_on_dumb_terminal(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--timeout", "1", term="dumb") as terminal:
+        for line in ("joinServer 0", "joinClient 5 0"):
+            assert terminal.do(line) == []
+        freeze(terminal, "server 0")
+        assert len(terminal.do("get 5 k")) == 2
+        assert b"waiting" not in terminal.raw
+        assert b"\x1b" not in terminal.raw

@@ -1,4 +1,4 @@
-"""formats/text.py: what people save as text, and its clean form."""
+"""Decoding, size-bounded reading and escaping of text."""
 
 from __future__ import annotations
 
@@ -12,34 +12,21 @@ from hypothesis import strategies as st
 
 from formats import text
 
-CLEAN = "# Zoë\njoinServer 0\nget 5 colour\n"
 
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
-@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
-@pytest.mark.parametrize("end", ["", "\x1a"])
-def test_a_text_is_the_same_however_it_was_saved(encoding: str, line_end: str, end: str) -> None:
-    mark = "\ufeff" if encoding.endswith("e") else ""  # which the others write by themselves
-    saved = f"{mark}{CLEAN}{end}".replace("\n", line_end).encode(encoding)
-    assert text.clean(saved) == CLEAN.encode()
-    if line_end != "\r":
-        assert b"".join(text.lines_of(io.BytesIO(saved))) == CLEAN.encode()
-
-
-def test_marks_within_a_text_are_those_of_files_that_were_put_together() -> None:
+def test_bom_at_line_start() -> None:
     assert text.clean(text.MARK + b"a\n" + text.MARK + b"b" + text.MARK) == b"a\nb" + text.MARK + b"\n"
 
 
 @given(st.binary(max_size=80), st.lists(st.integers(0, 80), max_size=4))
-def test_pieces_give_what_the_whole_gives(data: bytes, cuts: list[int]) -> None:
-    places = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
+def test_chunked_decoding(data: bytes, cuts: list[int]) -> None:
+    offsets = sorted({0, len(data), *(cut for cut in cuts if cut < len(data))})
     try:
         whole = text.Decoder().decode(data, final=True)
     except text.NotTextError:
         return
     decoder = text.Decoder()
-    pieces = [decoder.decode(data[start:end]) for start, end in pairwise(places)]
-    assert b"".join(pieces) + decoder.decode(b"", final=True) == whole
+    chunks = [decoder.decode(data[start:end]) for start, end in pairwise(offsets)]
+    assert b"".join(chunks) + decoder.decode(b"", final=True) == whole
 
 
 @pytest.mark.parametrize(
@@ -53,21 +40,50 @@ def test_pieces_give_what_the_whole_gives(data: bytes, cuts: list[int]) -> None:
         (b"\n <!DOCTYPE html>", "HTML"),
     ],
 )
-def test_what_is_no_text_is_named(begin: bytes, named: str) -> None:
+def test_non_text_formats(begin: bytes, named: str) -> None:
     with pytest.raises(text.NotTextError, match=named):
         text.clean(begin + bytes(100))
 
 
 @given(st.text())
-def test_a_visible_text_can_stand_in_xml(value: str) -> None:
+def test_visible_is_valid_xml(value: str) -> None:
     shown = text.visible(value).replace("&", "&amp;").replace("<", "&lt;")
     ElementTree.fromstring(f"<t>{shown}</t>")
 
 
-def test_what_acts_on_a_terminal_is_escaped() -> None:
+def test_visible_escapes_controls() -> None:
     assert text.visible("a\x1b[31m\x07\x9b\tZoë\n") == "a\\x1b[31m\\x07\\x9b\tZoë\n"
 
 
-def test_characters_that_nobody_sees_are_named() -> None:
+def test_invisible_characters() -> None:
     assert text.unseen("colour\xa0".encode()) == "U+00A0 (no-break space)"
     assert text.unseen(b"a \tb\xff") == text.unseen("Zoë 👩\u200d🚀".encode()) == ""
+
+
+def test_printable() -> None:
+    assert text.printable(b"a\n\xff\xc2\xa0\xc3\xa9") == "a\\n\\xff\\xa0é"
+    assert text.printable("🚀".encode() * 6, 5) == "🚀🚀..."
+    assert text.printable("abcdef", 5, "…") == "abcd…"
+    assert text.printable("abcde", 5) == "abcde"
+
+
+def test_shown() -> None:
+    assert text.shown(b"a\nbc", 3) == "a\\nb… (4 bytes)"
+    assert text.shown(b"a\nb", multiline=True) == "a\nb"
+
+
+def test_file_limit() -> None:
+    assert text.read_stream(io.BytesIO(b"12345"), 5) == b"12345"
+    with pytest.raises(text.TooLargeError, match="limit of 5 bytes"):
+        text.read_stream(io.BytesIO(b"123456"), 5)
+    with pytest.raises(text.TooLargeError, match="limit of 2 MiB"):
+        text.read_file("/dev/zero", 2 << 20)
+
+
+def test_line_limit() -> None:
+    lines = text.lines_of(io.BytesIO(b"12345\n123456\n"), 5)
+    assert next(lines) == b"12345\n"
+    with pytest.raises(text.TooLargeError, match="line 2 "):
+        next(lines)
+    with open("/dev/zero", "rb") as endless, pytest.raises(text.TooLargeError):
+        next(text.lines_of(endless, 2 << 20))

@@ -1,4 +1,4 @@
-"""A master at a pseudo-terminal, and what a user would see there. The terminal is emulated by pyte."""
+"""Run a master on a pseudo-terminal, and emulate its screen with pyte."""
 
 from __future__ import annotations
 
@@ -18,21 +18,28 @@ from pathlib import Path
 from types import TracebackType
 
 import pyte
+import pytest
 
-from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, wait_until
+from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, send_signal, wait_until
 
 PROMPT = "daadkvs> "
-OF_THE_USER = ("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
+USER_VARIABLES = ("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
 STEADY_SECONDS = 0.2
-"""How long a master must have slept without a break to count as one that waits."""
+"""How long the master must sleep without waking up to count as blocked."""
 
-ROWS, COLUMNS = 300, 110  # so high that nothing scrolls away
+ROWS, COLUMNS = 300, 110  # tall enough that nothing scrolls
+
+
+CTRL_A, CTRL_B, CTRL_C, CTRL_D, CTRL_P, CTRL_R, CTRL_Z = (chr(ord(letter) - 64) for letter in "ABCDPRZ")
+XTERM, DUMB = "xterm-256color", "dumb"
+
+both_terminals = pytest.mark.parametrize("term", [XTERM, DUMB])
 
 
 class Terminal:
-    """A terminal on which a program runs. Nothing of the run is left after the `with` block.
+    """A program on a pseudo-terminal. Leaving the `with` block stops it and checks that it cleaned up.
 
-    Its standard streams may lead to files instead. *home* takes the history; nothing else of the user's is used.
+    Its standard streams can be redirected to files. *home* replaces the user's home directory.
     """
 
     def __init__(
@@ -46,29 +53,29 @@ class Terminal:
         stderr: Path | None = None,
         program: list[str] | None = None,
     ) -> None:
-        """*program*: what to run instead of `command()`."""
-        self.fd, inside = pty.openpty()
+        """Start the master, or *program* if one is given."""
+        self.fd, child_fd = pty.openpty()
         self.resize(ROWS, COLUMNS)
         self.screen = pyte.Screen(COLUMNS, ROWS)
         self._stream = pyte.ByteStream(self.screen)
         self.raw = b""
-        variables = {name: value for name, value in os.environ.items() if name not in OF_THE_USER}
+        variables = {name: value for name, value in os.environ.items() if name not in USER_VARIABLES}
         variables |= {"HOME": str(home), "TERM": term, **(environment or {})}
         with ExitStack() as files:
-            ends = [
-                files.enter_context(open(path, mode)) if path else inside
+            streams = [
+                files.enter_context(open(path, mode)) if path else child_fd
                 for path, mode in ((stdin, "rb"), (stdout, "wb"), (stderr, "wb"))
             ]
             self.process = subprocess.Popen(
                 [*program, *options] if program else command(*options),
-                stdin=ends[0],
-                stdout=ends[1],
-                stderr=ends[2],
+                stdin=streams[0],
+                stdout=streams[1],
+                stderr=streams[2],
                 env=variables,
-                preexec_fn=lambda: _take_terminal(inside),
-                pass_fds=(inside,),
+                preexec_fn=lambda: _take_terminal(child_fd),
+                pass_fds=(child_fd,),
             )
-        os.close(inside)
+        os.close(child_fd)
         self.directory: Path | None = None
 
     def __enter__(self) -> Terminal:
@@ -93,27 +100,27 @@ class Terminal:
     def resize(self, rows: int, columns: int) -> None:
         fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
 
-    # -- what is shown -------------------------------------------------------------------------------------
+    # -- output ------ -------------------------------------------------------------------------------------
 
     @property
     def lines(self) -> list[str]:
-        """The lines on the screen, up to that of the cursor or the last one that is not empty."""
-        shown = [self._shown(row) for row in range(max(self.screen.buffer, default=-1) + 1)]
+        """The lines on the screen, up to the cursor or the last non-empty line."""
+        shown = [self._row_text(row) for row in range(max(self.screen.buffer, default=-1) + 1)]
         while shown and not shown[-1] and len(shown) > self.screen.cursor.y + 1:
             shown.pop()
         return shown
 
     @property
     def line(self) -> str:
-        """The line in which the cursor is."""
-        return self._shown(self.screen.cursor.y)
+        """The line with the cursor."""
+        return self._row_text(self.screen.cursor.y)
 
-    def _shown(self, row: int) -> str:
+    def _row_text(self, row: int) -> str:
         cells = self.screen.buffer[row]
         return "".join(cells[column].data for column in range(max(cells, default=-1) + 1)).rstrip()
 
     def read(self, seconds: float) -> bool:
-        """Read what arrives; returns whether anything has arrived, or the end."""
+        """Wait up to *seconds* for output. Return False if there was none."""
         if not select.select([self.fd], [], [], max(0.0, seconds))[0]:
             return False
         try:
@@ -128,14 +135,14 @@ class Terminal:
         """Wait until the condition holds for the screen."""
         deadline = time.monotonic() + LIMIT_SECONDS
         while not condition():
-            came = self.read(deadline - time.monotonic())
-            assert came or condition(), f"still waiting for {what}; the screen:\n" + "\n".join(self.lines)
+            received = self.read(deadline - time.monotonic())
+            assert received or condition(), f"still waiting for {what}; the screen:\n" + "\n".join(self.lines)
 
     def until_shown(self, text: str) -> None:
         self.until(lambda: any(text in line for line in self.lines), text)
 
     def prompts(self) -> int:
-        """How many prompts there are on the screen."""
+        """Count the prompts on the screen."""
         return sum(line.startswith(PROMPT.rstrip()) for line in self.lines)
 
     def until_prompt(self, count: int | None = None) -> None:
@@ -145,13 +152,13 @@ class Terminal:
             f"prompt {count or ''}",
         )
 
-    # -- what is typed -------------------------------------------------------------------------------------
+    # -- input ------- -------------------------------------------------------------------------------------
 
     def type(self, text: str | bytes) -> None:
         os.write(self.fd, text.encode() if isinstance(text, str) else text)
 
     def do(self, line: str) -> list[str]:
-        """Type a line at an empty prompt, and return what is shown below it, up to the next one."""
+        """Type a line at an empty prompt, and return output ------ below it, up to the next one."""
         self.until_prompt()
         count, row = self.prompts(), self.screen.cursor.y
         self.type(line + "\r")
@@ -161,37 +168,34 @@ class Terminal:
         return below[1:]
 
     def until_it_waits(self) -> None:
-        """Wait until the master, which has taken a line, has been waiting for a while for one answer.
-
-        Ctrl-C is a signal again a moment before the line is taken, and would only drop that.
-        """
+        """Wait until the master is blocked in a command. An earlier Ctrl-C might only discard the line."""
         deadline = time.monotonic() + LIMIT_SECONDS
         since, before = time.monotonic(), [""]
         while time.monotonic() - since < STEADY_SECONDS:
-            assert time.monotonic() < deadline, "it doesn't wait; the screen:\n" + "\n".join(self.lines)
-            now = self._rest()
+            assert time.monotonic() < deadline, "the master is not blocked; the screen:\n" + "\n".join(self.lines)
+            now = self._scheduler_state()
             if now != before or "sleeping" not in now[0]:
                 since, before = time.monotonic(), now
             self.read(0.005)
 
-    def _rest(self) -> list[str]:
-        """Whether the master's first thread sleeps, and how often it has begun to: lines of the system's."""
-        told = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
-        return [line for line in told if line.startswith(("State", "voluntary", "nonvoluntary"))]
+    def _scheduler_state(self) -> list[str]:
+        """Read the state and the context-switch counters of the master's main thread."""
+        status = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
+        return [line for line in status if line.startswith(("State", "voluntary", "nonvoluntary"))]
 
     def find_run(self) -> Path:
-        """The directory of the run; its processes are awaited at the end."""
+        """Return the run directory, and remember to wait for its processes at the end."""
         self.directory = run_directory(self.process.pid)
         assert self.directory is not None
         return self.directory
 
     def end(self, text: str | bytes = b"") -> int:
-        """Type what ends the run; returns the exit status."""
+        """Type the text, wait for the program to exit, and return its status."""
         if text:
             self.type(text)
         deadline = time.monotonic() + LIMIT_SECONDS
         while self.process.poll() is None:
-            assert time.monotonic() < deadline, "it doesn't end; the screen:\n" + "\n".join(self.lines)
+            assert time.monotonic() < deadline, "the master did not exit; the screen:\n" + "\n".join(self.lines)
             if not self.read(0.05) and self.process.poll() is None:
                 time.sleep(0.005)
         while self.read(0):
@@ -202,7 +206,31 @@ class Terminal:
         self.process.send_signal(signum)
 
 
-def _take_terminal(inside: int) -> None:
+def _take_terminal(child_fd: int) -> None:
     """In the child process: become the leader of a session with this terminal."""
     os.setsid()
-    fcntl.ioctl(inside, termios.TIOCSCTTY, 0)
+    fcntl.ioctl(child_fd, termios.TIOCSCTTY, 0)
+
+
+def paste(text: str) -> str:
+    """Wrap text in the escape sequences of a bracketed paste."""
+    return f"\x1b[200~{text}\x1b[201~"
+
+
+def start_cluster(terminal: Terminal) -> Path:
+    for line in ("joinServer 0", "joinServer 1", "joinClient 5 0", "put 5 k some value"):
+        assert terminal.do(line) == []
+    return terminal.find_run()
+
+
+def freeze(terminal: Terminal, name: str) -> int:
+    """Stop a process with SIGSTOP and return its pid."""
+    pid = processes(terminal.find_run())[name]
+    send_signal(pid, signal.SIGSTOP, name)
+    return pid
+
+
+def status_rows(shown: list[str]) -> dict[str, str]:
+    """Map ids to their rows in the output of `status`, without the change marks."""
+    split = [line.strip().removeprefix("*").split() for line in shown]
+    return {words[0]: " ".join(words[1:]) for words in split if words and words[0].isdigit()}

@@ -1,0 +1,172 @@
+"""Ctrl-C, other signals and a closed terminal at the prompt."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+from support.terminal import (
+    CTRL_C,
+    PROMPT,
+    Terminal,
+    both_terminals,
+    freeze,
+    paste,
+    start_cluster,
+)
+
+from tools.dev.driver import LIMIT_SECONDS, processes, state, wait_until
+
+
+@both_terminals
+def test_ctrl_c_discards_line(tmp_path: Path, term: str) -> None:
+    with Terminal(tmp_path, term=term) as terminal:
+        start_cluster(terminal)
+        terminal.type("put 5 k something el")
+        terminal.until_shown("something el")
+        terminal.type(CTRL_C)
+        terminal.until_prompt()
+        assert terminal.do("get 5 k") == ["k:some value"]
+        for _ in range(5):
+            count = terminal.prompts()
+            terminal.type(CTRL_C)
+            terminal.until_prompt(count + 1)
+        assert terminal.do("get 5 k") == ["k:some value"]
+
+
+@pytest.mark.long
+@both_terminals
+@pytest.mark.parametrize("line", ["get 5 k", "put 5 k w", "printStore 0", "stabilize", "breakConnection 0 1"])
+def test_ctrl_c_stops_waiting(tmp_path: Path, line: str, term: str) -> None:
+    """The timeout is a day, except in stabilize. The cluster stays usable, and the frozen server can be killed."""
+    with Terminal(tmp_path, "--timeout", "86400", term=term) as terminal:
+        start_cluster(terminal)
+        assert terminal.do("joinClient 6 1") == []
+        freeze(terminal, "server 0")
+        count = terminal.prompts()
+        terminal.type(f"{line}\r")
+        terminal.until(lambda: terminal.screen.cursor.x == 0, "the line to be entered")
+        terminal.until_it_waits()
+        if line != "stabilize":  # it may time out on its own
+            assert terminal.prompts() == count
+        terminal.type(CTRL_C)
+        terminal.until_prompt(count + 1)
+        messages = [shown for shown in terminal.lines if shown.startswith("error")]
+        assert len(messages) == 1 or line == "stabilize", messages
+        assert not any("^Cerror" in shown or "Ctrl-C gives up" in shown for shown in terminal.lines)
+        changes = line.split()[0] in ("put", "breakConnection", "stabilize")
+        assert all(error.endswith("carried out") == changes for error in messages if "gave up" in error)
+        assert terminal.do("put 6 l x") == []
+        assert terminal.do("get 6 l") == ["l:x"]
+        assert len(terminal.do("killServer 0")) <= (line == "stabilize")
+        assert terminal.do("joinServer 0") == []
+        assert terminal.do("createConnection 0 1") == []
+        assert terminal.do("get 5 k") in (["k:some value"], ["k:w"])
+        assert terminal.do("stabilize") == []
+        assert "l:x" in terminal.do("printStore 0")
+
+
+@pytest.mark.long
+def test_timeout_is_reported_after_ctrl_c(tmp_path: Path) -> None:
+    """The client times out on the server after the master has stopped waiting for the client."""
+    with Terminal(tmp_path, "--timeout", "2") as terminal:
+        start_cluster(terminal)
+        freeze(terminal, "server 0")
+        count = terminal.prompts()
+        terminal.type("get 5 k\r")
+        terminal.until(lambda: terminal.screen.cursor.x == 0, "the line to be entered")
+        terminal.until_it_waits()
+        terminal.type(CTRL_C)
+        terminal.until_prompt(count + 1)
+        assert terminal.do("get 5 k") == [
+            "error: get: server 0 made no progress for 2 s, and was killed",
+            "error: get: client 5 has only server 0, which is not running",
+        ]
+        assert terminal.do("joinServer 0") == []
+        assert terminal.do("get 5 k") == ["k:some value"]
+
+
+def test_ctrl_c_discards_paste(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--timeout", "86400") as terminal:
+        start_cluster(terminal)
+        freeze(terminal, "server 0")
+        terminal.type(paste("get 5 k\nnonsense\nmore nonsense\nput 5 "))
+        terminal.until(lambda: PROMPT + "get 5 k" in terminal.lines and terminal.screen.cursor.x == 0, "it to run")
+        terminal.until_it_waits()
+        terminal.type(CTRL_C)
+        terminal.until_prompt(6)
+        assert "error: get: gave up waiting" in terminal.lines
+        assert not any(line.startswith("error: unknown") for line in terminal.lines)
+        assert terminal.do("killServer 0") == []
+
+
+@both_terminals
+@pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
+def test_signal_while_editing(tmp_path: Path, signum: signal.Signals, term: str) -> None:
+    with Terminal(tmp_path, term=term) as terminal:
+        start_cluster(terminal)
+        terminal.until_prompt()
+        terminal.type("get 5")
+        terminal.until_shown("get 5")
+        terminal.send_signal(signum)
+        assert terminal.end() == 128 + signum
+
+
+@both_terminals
+def test_signal_while_running(tmp_path: Path, term: str) -> None:
+    """The signal may arrive just after a line was read, or while its answer is printed."""
+    with Terminal(tmp_path, term=term) as terminal:
+        start_cluster(terminal)
+        terminal.type("get 5 k\r" * 3)
+        terminal.send_signal(signal.SIGTERM)
+        assert terminal.end() == 128 + signal.SIGTERM
+
+
+@both_terminals
+def test_closed_terminal(tmp_path: Path, term: str) -> None:
+    with Terminal(tmp_path, term=term) as terminal:
+        pids = processes(start_cluster(terminal))
+        terminal.type("get 5")
+        terminal.until_shown("get 5")
+        other = os.open(os.devnull, os.O_RDONLY)
+        os.dup2(other, terminal.fd)  # closes the terminal
+        os.close(other)
+        assert terminal.process.wait(LIMIT_SECONDS) in (0, 128 + signal.SIGHUP)
+        wait_until(lambda: all(state(pid) in "Zx" for pid in pids.values()), "the end", 0.0)
+
+
+@pytest.mark.long
+def test_ctrl_c_at_any_moment(tmp_path: Path) -> None:
+    """There is no traceback, even just after Enter or while the next prompt is drawn."""
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        for number in range(60):
+            terminal.type(("get 5 k\r", "stabilize\r", "status\r", "put 5 l")[number % 4])
+            for _ in range(number % 7):
+                terminal.read(0.001)
+            terminal.send_signal(signal.SIGINT)
+        for _ in range(100):  # a late signal may still discard the probe
+            terminal.type("\rprobe\r")
+            terminal.read(0.2)
+            if "error: unknown command: probe" in terminal.lines:
+                break
+        terminal.until_shown("error: unknown command: probe")
+
+
+@both_terminals
+@pytest.mark.long
+def test_ctrl_c_echo_is_separate(tmp_path: Path, term: str) -> None:
+    """The error does not share a line with ^C, even before the wait indicator appears."""
+    with Terminal(tmp_path, "--timeout", "86400", term=term) as terminal:
+        for line in ("joinServer 0", "joinClient 5 0"):
+            assert terminal.do(line) == []
+        pid = freeze(terminal, "server 0")
+        terminal.type("get 5 k\r")
+        terminal.until(lambda: terminal.screen.cursor.x == 0, "the line to be entered")
+        terminal.until_it_waits()
+        terminal.type(CTRL_C)
+        terminal.until_prompt(4)
+        assert "error: get: gave up waiting" in terminal.lines
+        os.kill(pid, signal.SIGCONT)

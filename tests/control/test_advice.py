@@ -1,0 +1,50 @@
+"""Hints about common mistakes in scripts."""
+
+from __future__ import annotations
+
+import pytest
+
+from tools.dev.driver import run
+
+CLEAN = """\
+# One server, one client
+joinServer 0
+joinClient 5 0
+put 5 colour red
+put 5 name Zoë
+get 5 colour
+get 5 name
+printStore 0
+"""
+
+
+@pytest.mark.parametrize(
+    ("changed", "advice"),
+    [
+        (CLEAN.replace("\n", "\n> "), "leave out the signs in front of the lines"),
+        (f"```\n{CLEAN}```\n", "leave out the marks around code"),
+        (CLEAN.replace("joinS", "1. joinS").replace("joinC", "2. joinC"), "leave out the line numbers"),
+        (CLEAN.replace("joinServer 0", "joinServer(0)"), "put blanks between the words"),
+        (CLEAN.replace("put 5 colour red", "put 5, colour, red"), "put blanks between the words"),
+        (CLEAN.replace("Store 0", "Store 0 # all"), "a comment needs a line of its own"),
+        (CLEAN.replace("joinServer 0", "joinServer ０"), "write ids in the digits 0 to 9"),
+        (CLEAN.replace("joinClient", "join\u200bClient"), "U+200B (zero width space)"),
+        (CLEAN.replace("joinServer", "daadkvs> joinServer"), "leave out the prompt"),
+        (CLEAN.replace("joinServer 0\n", "joinServer 0; "), "each command needs a line of its own"),
+        (CLEAN + "status\nexit\n", "it is a word of the prompt, not of scripts"),
+    ],
+)
+def test_hint_is_given_once(changed: str, advice: str) -> None:
+    result = run(changed)
+    assert result.status == 1
+    assert len([error for error in result.errors if advice in error]) == 1
+    assert all(error.startswith("error: line ") for error in result.errors)
+
+
+def test_invisible_character_warns_once() -> None:
+    result = run(CLEAN.replace("get 5 colour", "get 5 colour\xa0\nget 5 colour\xa0"))
+    assert result.stdout.decode().startswith("colour\xa0:ERR_KEY\ncolour\xa0:ERR_KEY\nname:Zoë\n")
+    assert result.status == 0
+    assert result.errors == [
+        "warning: line 6: get: the key contains U+00A0 (no-break space), which nobody sees; it belongs to the key"
+    ]

@@ -1,0 +1,40 @@
+"""Starting the master with an interpreter that lacks its packages."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tools.dev.driver import ROOT
+
+
+def bare_python(*options: str) -> subprocess.CompletedProcess[bytes]:
+    """Run master.py with the base interpreter of the tests' virtual environment."""
+    python = Path(sys.base_prefix) / "bin" / f"python{sys.version_info[0]}.{sys.version_info[1]}"
+    script = b"joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n"
+    return subprocess.run(
+        [str(python), *options, str(ROOT / "master.py")], input=script, capture_output=True, check=False
+    )
+
+
+@pytest.mark.skipif(not (ROOT / ".venv" / "ready").exists(), reason="needs .venv: make")
+def test_system_python_finds_venv() -> None:
+    done = bare_python()
+    assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
+
+
+def test_missing_packages() -> None:
+    done = bare_python("-S")  # no packages at all, there or in .venv
+    assert (done.stdout, done.returncode) == (b"", 2)
+    assert re.fullmatch(rb"error: required packages are missing; .*\n", done.stderr)
+
+
+def test_missing_development_package() -> None:
+    program = "from console import environment; environment.enter('__main__', ('msgpack', 'no_such_package'))"
+    done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
+    message = "required packages are missing; run `make check` to add no_such_package to .venv"
+    assert (done.stdout, done.stderr, done.returncode) == ("", f"error: {message}\n", 2)
