@@ -1,11 +1,10 @@
-"""The client process: the session of one user.
+"""The client process: one user's session.
 
-May live here: calls to the servers of a session. May not: what the session remembers, and which server it asks next
-(protocol/session.py).
+The master sends a single put or get, or this client's share of a batch (protocol/batch.py). For a single command, the
+client asks its first server, and fails over to the next if that server is dead, unresponsive or out of date. It replies
+with the outcome and with any servers that it found to have failed.
 
-The master sends one put or get, or this client's part of a group (protocol/batch.py). For one, the client asks its
-first server, and goes on to the next one if that server is dead or silent, or can't satisfy the session. It answers
-with the outcomes, and with the servers that it has lost meanwhile.
+This module makes the remote calls. The session logic is in protocol/session.py.
 """
 
 from __future__ import annotations
@@ -17,40 +16,40 @@ from typing import Any
 
 import msgpack
 
-from formats.messages import Operation, Stored, outcome_of, outcome_to_wire, pack_columns
-from protocol.batch import SubBatch, answer_to_one
-from protocol.session import RefusedError, ServerLostError, Session
+from formats.limits import grace_period
+from formats.messages import Operation, Stored, outcome_of, outcome_to_wire, pack_operation
+from protocol.batch import SubBatch
+from protocol.session import RefusedError, ServerLostError, Session, Token
 from protocol.shaping import Delivery, LinkChannel, LinkChannels, Shape
 from rpc import delayed_calls, tracing, transport
-from vector_clock import Version
+from rpc.probe import ProbingRemote
 
 EMPTY_COLUMN = msgpack.packb([])
 
 Losses = tuple[tuple[int, str], ...]
-"""The servers that a client has lost, each with how: "died", "silent", or a description of its failure in a call."""
+"""The servers that a client found to have failed, each with the cause: "died", "silent" or an error message."""
 
 
 class _Client(transport.Service):
-    """The calls that the master makes to a client. There is one thread; a call blocks until servers have answered."""
+    """The client's RPC interface for the master. It is single-threaded, and calls block until servers answer."""
 
-    def __init__(self, ident: int, master: int) -> None:
-        """*master*: the descriptor of the connection over which the master calls."""
-        self._ident = ident
+    def __init__(self, client_id: int, master: int) -> None:
+        """Create a client without connections. *master* is the file descriptor of the master's connection."""
+        self._id = client_id
         self._master = master
         self._session = Session()
-        self._part = SubBatch(self._session, EMPTY_COLUMN, EMPTY_COLUMN)
+        self._sub_batch = SubBatch(self._session, EMPTY_COLUMN, EMPTY_COLUMN)
         self._addresses: dict[int, str] = {}
-        self._remotes: dict[int, transport.Remote] = {}
-        self._lanes: dict[int, LinkChannels] = {}
+        self._remotes: dict[int, ProbingRemote] = {}
+        self._channels: dict[int, LinkChannels] = {}
         self._lost: dict[int, str] = {}
-        """Servers that this client has lost, and how. Each answer repeats them until the master calls this client about
-        the server, since the master may have missed an earlier answer."""
+        """Failed servers, with the cause. They are reported until the master confirms, in case it missed a reply."""
         self._timeout = 10.0
 
     # -- connections ---------------------------------------------------------------------------------------
 
     def exposed_connect(self, server: int, address: str, timeout: float) -> None:
-        """Make a connection to a running server. Calls over it may take *timeout* seconds."""
+        """Connect to a running server, which has *timeout* seconds to answer each call."""
         self._session.connect(server)
         self._timeout = timeout
         self.exposed_server_up(server, address)
@@ -59,32 +58,32 @@ class _Client(transport.Service):
         """Break the connection to a server. When this returns, nothing more is sent or received over it."""
         self._session.disconnect(server)
         self._lost.pop(server, None)
-        self._hang_up(server)
+        self._close(server)
 
     def exposed_server_up(self, server: int, address: str) -> None:
-        """Note that a server to which there is a connection is running at this address, perhaps again."""
+        """Record that a connected server has started or restarted at this address."""
         self._lost.pop(server, None)
-        self._hang_up(server)
+        self._close(server)
         self._addresses[server] = address
         self._session.mark(server, True)
 
     def exposed_server_down(self, server: int) -> None:
-        """Note that a server to which there is a connection has been killed."""
+        """Record that a connected server has been killed."""
         self._lost.pop(server, None)
-        self._take_down(server)
+        self._mark_down(server)
 
     def exposed_shape(self, server: int, delay: float, jitter: float, loss: float, seed: int) -> None:
-        """Give the link to a server a shape, whether it is connected or not. *seed*: that of the run."""
+        """Set the shape of the link to a server, whether or not it is connected. *seed* is the run's seed."""
         shape = Shape(delay, jitter, loss)
-        lanes = LinkChannels.changed(self._lanes.pop(server, None), shape, seed, self._ident, server)
-        if lanes is not None:
-            self._lanes[server] = lanes
+        channels = LinkChannels.for_shape(self._channels.pop(server, None), shape, seed, self._id, server)
+        if channels is not None:
+            self._channels[server] = channels
 
-    def _take_down(self, server: int) -> None:
+    def _mark_down(self, server: int) -> None:
         self._session.mark(server, False)
-        self._hang_up(server)
+        self._close(server)
 
-    def _hang_up(self, server: int) -> None:
+    def _close(self, server: int) -> None:
         self._addresses.pop(server, None)
         if server in self._remotes:
             self._remotes.pop(server).close()
@@ -92,46 +91,49 @@ class _Client(transport.Service):
     # -- puts and gets -------------------------------------------------------------------------------------
 
     def exposed_execute(self, key: bytes, value: bytes | None, timestamp: int) -> tuple[tuple[Any, ...], Losses]:
-        """Carry out a put, or a get where there is no value; returns the outcome (`messages.outcome_to_wire`)."""
+        """Execute a put, or a get if *value* is None. Return the outcome in wire form, and the failed servers."""
         outcome = outcome_to_wire(self._session.execute(key, value, timestamp, self._ask))
         if tracing.on:
             self._trace([key], [value], [timestamp], [outcome])
         return outcome, tuple(self._lost.items())
 
-    def exposed_execute_batch(self, group: int, members: int, keys: bytes, rest: bytes) -> tuple[bytes | None, Losses]:
-        """Carry out this client's part of a group of commands, all at its only server.
+    def exposed_execute_batch(
+        self, batch_id: int, members: int, keys: bytes, payload: bytes
+    ) -> tuple[bytes | None, Losses]:
+        """Execute this client's sub-batch on its first running server. The arguments are those of `batch.Calls.send`.
 
-        *members*: how many clients have a part there. *keys* and *rest*: see `messages.Columns`. Returns the answers to
-        the gets as they come from the server, or None if nothing was carried out or the server was lost.
+        Return the packed answers to the gets (None if the server aborted or failed), and that server if it failed.
         """
         # The master still counts a lost server as running, and this client must choose the same server as the master.
         server = next(one for one in self._session.connections if one in self._addresses or one in self._lost)
-        self._part = SubBatch(self._session, keys, rest)
+        self._sub_batch = SubBatch(self._session, keys, payload)
         gets = None
         try:
-            answers = self._remote(server).call("execute_batch", group, self._ident, members, tuple(self._part.columns))
+            answers = self._remote(server).call(
+                "execute_batch", batch_id, self._id, members, tuple(self._sub_batch.columns)
+            )
             if answers is not None:
                 gets, seen = answers
-                self._part.conclude(seen)
+                self._sub_batch.commit(seen)
                 if tracing.on:
                     self._trace_batch(server, gets)
         except transport.ResourceLimitError:
-            pass  # the group is given up; when each command is carried out alone, its error gives the reason
+            pass  # the batch is aborted, and the retried commands will report the reason
         except transport.CallError as failure:
-            self._lose(server, _how(failure))
+            self._record_loss(server, _cause_of(failure))
         return gets, ((server, self._lost[server]),) if server in self._lost else ()
 
     def _trace_batch(self, server: int, gets: bytes) -> None:
-        values, timestamps = msgpack.unpackb(self._part.columns.rest)
+        values, timestamps = msgpack.unpackb(self._sub_batch.columns.payload)
         answers = iter(msgpack.unpackb(gets))
         outcomes = [
             outcome_to_wire(Stored(server, timestamp) if value is not None else outcome_of(next(answers), server))
             for value, timestamp in zip(values, timestamps, strict=True)
         ]
-        self._trace(msgpack.unpackb(self._part.columns.keys), values, timestamps, outcomes)
+        self._trace(msgpack.unpackb(self._sub_batch.columns.keys), values, timestamps, outcomes)
 
     def _trace(self, *columns: Sequence[Any]) -> None:
-        """Note what has come of operations: their keys, values, timestamps and outcomes."""
+        """Add operations to the trace, given as columns of keys, values, timestamps and outcomes."""
         *operations, outcomes = columns
         packed = msgpack.packb(list(zip(*operations, strict=True)))
         tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes))
@@ -142,68 +144,70 @@ class _Client(transport.Service):
         return packed
 
     def exposed_undo_batch(self) -> None:
-        """Forget what the last group has brought, since its server was lost before all clients had an answer."""
-        self._part.undo()
+        """Forget the last sub-batch, because its server failed and it has been rolled back."""
+        self._sub_batch.undo()
         if tracing.on:
             tracing.event("undone")
 
-    def _ask(self, server: int, operation: Operation) -> tuple[Any, Version | None]:
-        """Have a server carry out an operation (`client_connections.Ask`)."""
+    def _ask(self, server: int, operation: Operation) -> tuple[Any, Token]:
+        """Execute an operation on one server (implements `session.Ask`)."""
         try:
-            answered = self._call(server, "execute", tuple(pack_columns([operation])))
-        except transport.ResourceLimitError as no_room:
-            raise RefusedError(str(no_room)) from no_room
-        except delayed_calls.DisplacedError as displaced:  # nobody waits for the outcome any more
+            answered = self._call(server, "execute", pack_operation(operation))
+        except transport.ResourceLimitError as error:
+            raise RefusedError(str(error)) from error
+        except delayed_calls.DisplacedError as displaced:  # the master has stopped waiting for the outcome
             raise RefusedError("gave up waiting") from displaced
         except transport.CallError as failure:
-            self._lose(server, _how(failure))
+            self._record_loss(server, _cause_of(failure))
             raise ServerLostError(cut_short=not isinstance(failure, transport.UnreachableError)) from failure
         if isinstance(answered, str):
             raise RefusedError(answered)
-        return answer_to_one(answered)
+        answer, token = msgpack.unpackb(answered, use_list=False)
+        return answer, token
 
     def _call(self, server: int, name: str, *args: Any) -> Any:
-        """The server's answer to the call *name*. Raises Failure, and Displaced if the master calls meanwhile."""
+        """Call a server's method. Raises CallError, or DisplacedError if the master sends another call first."""
         remote = self._remote(server)
-        lanes = self._lanes.get(server)
-        if lanes is None:
+        channels = self._channels.get(server)
+        if channels is None:
             return remote.call(name, *args)
-        under_way = delayed_calls.call(lambda: remote, lanes, _send, True, f"server {server}", name, *args)
-        return delayed_calls.wait_out(under_way, remote.descriptor, self._master)
+        call = delayed_calls.call(lambda: remote, channels, _send, True, f"server {server}", name, *args)
+        return delayed_calls.wait_out(call, remote.descriptor, self._master)
 
     def _remote(self, server: int) -> transport.Remote:
         if server not in self._addresses:
             raise transport.UnreachableError("the server is down")
         remote = self._remotes.get(server)
         if remote is None or not remote.alive:
-            remote = self._remotes[server] = transport.Remote(self._addresses[server], self._timeout)
+            remote = self._remotes[server] = ProbingRemote(self._addresses[server], self._timeout)
+        remote.grace_period = grace_period(self._timeout, len(self._session.connections))
         return remote
 
-    def _lose(self, server: int, how: str) -> None:
-        """Note that a server was lost. *how*: "died", "silent", or a description of its failure in a call."""
-        self._lost.setdefault(server, how)
-        self._take_down(server)
+    def _record_loss(self, server: int, cause: str) -> None:
+        """Mark a failed server as down, and remember to report it."""
+        self._lost.setdefault(server, cause)
+        self._mark_down(server)
 
 
-def _send(lane: LinkChannel, losses: int) -> Delivery:
-    """Send a message over a link with a shape (`delayed_calls.Send`)."""
-    return lane.send(time.monotonic(), losses)
+def _send(channel: LinkChannel, losses: int) -> Delivery:
+    """Decide the delivery of a message on a shaped link (implements `delayed_calls.Send`)."""
+    return channel.send(time.monotonic(), losses)
 
 
-def _how(failure: transport.CallError) -> str:
-    """How a server was lost, as `_lose` takes it."""
+def _cause_of(failure: transport.CallError) -> str:
+    """Describe a failed call for `Losses`."""
     if isinstance(failure, transport.RemoteError):
         return str(failure)
     return "silent" if isinstance(failure, transport.UnresponsiveError) else "died"
 
 
-def main(listener: transport.Listener, ident: int, run_directory: str) -> None:
-    """Serve the first connection, which is the master's, until it ends. Then end the process."""
+def main(listener: transport.Listener, client_id: int, run_directory: str) -> None:
+    """Serve the first connection, which is the master's, until it closes. Then exit the process."""
     master = transport.accept_only(listener)
     try:
-        tracing.begin(f"client {ident}")
-    except (OSError, TypeError, ValueError) as error:  # it can't be written, or there is a damaged one
+        tracing.begin(f"client {client_id}")
+    except (OSError, TypeError, ValueError) as error:  # the trace file is unwritable or corrupt
         transport.farewell(master, error)
     else:
-        transport.serve(master, _Client(ident, master.fileno()))
+        transport.serve(master, _Client(client_id, master.fileno()))
     os._exit(0)

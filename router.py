@@ -1,61 +1,57 @@
-"""The router: which servers can reach each other, over which links, and to whom a server passes on its news.
+"""The network topology: which servers are linked, and which neighbours each one gossips with.
 
-May live here: links, what servers know of each other's links, and what follows from that (components, reachable
-servers, spanning trees). May not: when it is time to gossip (protocol/gossip_timer.py); sockets, threads or files.
+This module does no I/O. protocol/gossip_timer.py decides when to gossip.
 
-Links
------
-The links between servers form an undirected graph, which only the master changes. Two servers are linked unless they
-were cut from each other since the later of them was started. So the master keeps a *book* (`Links`) with an entry for
-each server: when it was started, where it answers, and from which earlier servers it was cut. Changes are numbered, and
-an entry has the number of its latest change:
+The membership table
+--------------------
+The links between servers form an undirected graph, which only the master changes. Servers that can reach each other
+over any number of links form a *partition*.
 
-    joinServer 0            1   server 0: started at 1
-    joinServer 1            2   server 1: started at 2
-    joinServer 2            3   server 2: started at 3
-    breakConnection 0 2     4   server 2: started at 3, cut from 0     (2 is the later one, so its entry says it)
+Two servers are linked unless their link has been cut since the later one joined. So the master's *membership table*
+needs just one entry per server: when it joined, its address, and the earlier servers that it is cut from. Every change
+increments the table's *epoch*, and each entry records the epoch of its last change:
 
-Each server has a copy of the book. A copy that has number n is exactly what the book was after change n. To bring it
-up to date, it takes the entries with larger numbers, from the master or from any other copy.
+    command               epoch   changed entry
+    joinServer 0            1     server 0: joined at 1
+    joinServer 1            2     server 1: joined at 2
+    joinServer 2            3     server 2: joined at 3
+    breakConnection 0 2     4     server 2: joined at 3, cut from 0   (recorded for the later server)
 
-The master tells a server of a change only if it must know of it at once:
+Every server has a copy of the table. A copy at epoch n is exactly the master's table after change n. It catches up by
+fetching the entries with later epochs, from the master or from any other copy.
 
-- a server that is started gets the whole book;
-- both ends learn when their link is cut, or made again;
-- its neighbours learn when a server is killed.
+The master sends a change only to the servers that need it immediately:
 
-Nobody else is told that a server was started. It knows all earlier ones, and when it first exchanges updates with one
-of them, it brings the entries that the other one lacks, its own among them. So starting a server takes the same few
-calls in a cluster of any size. Other changes spread in the same way, with every exchange.
+- a joining server gets the whole table;
+- both ends of a link are notified when it is cut or restored;
+- the neighbours of a killed server are notified.
 
-These rules make two things certain. First, both ends of a link that is cut know it before breakConnection returns, and
-no older copy can make them forget it. Second, take all servers that can reach each other: whichever of them has the
-largest number sees their links exactly as they are, since each change of these links was told to one of them.
+So both ends know about a cut before breakConnection returns, and no older copy can undo it. Everything else spreads
+with gossip. In particular, a new server introduces itself, so a join takes the master the same few calls in a cluster
+of any size.
 
-Gossip: with whom
------------------
-From its copy each server derives a spanning tree, along which it passes on its news. The idea is that of epidemic
-broadcast trees (Leitão et al., 2007), which find their tree by trying. Equal copies give equal trees, so in a full mesh
-of n servers news takes n - 1 exchanges each way, and not one for every link. A tree that is out of date does no harm.
-Let a server have the largest number, and let its neighbours in its tree know as much as it does. Then they have the
-same copy, so they have the same tree, and so on, to the end of that tree, which spans the component. So as long as
-somebody lacks something, somebody has a neighbour in its tree to tell. It does tell it, since every change of a copy is
-news to a server that holds writes: they may have to go another way now.
+The gossip tree
+---------------
+Each server derives a spanning tree of its partition from its copy, and forwards updates to its neighbours in that tree.
+Equal copies give equal trees, so in a full mesh of n servers an update crosses n - 1 links instead of all of them.
 
-To a server without any writes, only its own start is news. It makes itself known to its neighbours in the tree, and
-these tell nobody before there is a write to pass on. So starting a server costs the others no more in a large cluster
-than in a small one.
+Copies may be stale, and their trees may disagree. Two rules in protocol/peer.py make gossip converge anyway:
+
+1. A server that holds any write forwards every membership change, because its writes may now need another route.
+2. A new server contacts the tree neighbours that it had *when it joined*, even if the tree has changed since. It is the
+   only bridge between the partitions that existed before, so this reaches a member of each.
+
+Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/protocol.md has the proof.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Set
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-MOST_CHILDREN = 64
-"""How many children a server has in a spanning tree, at most, as long as others can be their parents. There is a
-connection to each, with a thread of its own."""
+MAX_CHILDREN = 64
+"""The fan-out limit of a spanning tree, while other parents are available. Each child costs a socket and a thread."""
 
 
 # -- graphs ------------------------------------------------------------------------------------------------
@@ -65,7 +61,7 @@ Graph = Mapping[int, Set[int]]
 
 
 class SpanningTree(NamedTuple):
-    """A spanning tree of one component."""
+    """A spanning tree of one partition."""
 
     root: int
     parents: dict[int, int]
@@ -74,11 +70,11 @@ class SpanningTree(NamedTuple):
     """The servers by depth, each level sorted by id; the first level contains only the root."""
 
     def level(self, depth: int) -> list[int]:
-        """The servers that are *depth* hops from the root; none if the tree is not that deep."""
+        """Return the servers that are *depth* hops from the root, or none if the tree is not that deep."""
         return self.levels[depth] if depth < len(self.levels) else []
 
     def children(self) -> dict[int, list[int]]:
-        """Server -> its children, sorted by id; servers without children are left out."""
+        """Return the sorted children of each server that has any."""
         children: dict[int, list[int]] = {}
         for child, parent in sorted(self.parents.items()):
             children.setdefault(parent, []).append(child)
@@ -86,28 +82,28 @@ class SpanningTree(NamedTuple):
 
 
 def spanning_tree(graph: Graph, root: int) -> SpanningTree:
-    """The breadth-first tree from *root*, in which every server is as near to the root as the links allow.
+    """Build the breadth-first spanning tree from *root*.
 
-    But a server with more than `MOST_CHILDREN` neighbours takes only so many at first. Once these have taken what they
-    can of the others, it takes the rest. So a server is at most twice as far from the root as it has to be.
+    A server adopts at most `MAX_CHILDREN` children at first, and its remaining neighbours only if the next level has
+    not adopted them. This at most doubles a server's distance from the root.
 
-    Of several possible parents the one with the lowest id is chosen, so equal graphs give equal trees.
+    Ties go to the parent with the lowest id, so equal graphs give equal trees.
     """
     parents: dict[int, int] = {}
     depths = {root: 0}
-    rest = {*graph} - {root}
+    unvisited = {*graph} - {root}
     level, full = [root], list[int]()
-    while rest and (level or full):
+    while unvisited and (level or full):
         children: list[int] = []
         left: list[int] = []
         for parent in (*level, *full):
-            free = sorted(graph[parent] & rest) if rest else []
-            if len(free) > MOST_CHILDREN and parent not in full:
+            free = sorted(graph[parent] & unvisited) if unvisited else []
+            if len(free) > MAX_CHILDREN and parent not in full:
                 left.append(parent)
-                del free[MOST_CHILDREN:]
+                del free[MAX_CHILDREN:]
             for child in free:
                 parents[child], depths[child] = parent, depths[parent] + 1
-            rest.difference_update(free)
+            unvisited.difference_update(free)
             children += free
         level, full = sorted(children), left
     levels: list[list[int]] = [[] for _ in range(max(depths.values()) + 1)]
@@ -117,31 +113,31 @@ def spanning_tree(graph: Graph, root: int) -> SpanningTree:
 
 
 def reachable(graph: Graph, start: int) -> set[int]:
-    """All servers that *start* can reach over any number of hops, including itself."""
-    rest, frontier = {*graph} - {start}, [start]
-    while rest and frontier:
-        found = graph[frontier.pop()] & rest
-        rest -= found
+    """Return all servers that *start* can reach over any number of hops, including itself."""
+    unvisited, frontier = {*graph} - {start}, [start]
+    while unvisited and frontier:
+        found = graph[frontier.pop()] & unvisited
+        unvisited -= found
         frontier += found
-    return {*graph} - rest
+    return {*graph} - unvisited
 
 
-def components(graph: Graph) -> list[set[int]]:
-    """The sets of servers that can reach each other, sorted by the lowest id in each."""
+def find_partitions(graph: Graph) -> list[set[int]]:
+    """Return the connected components of the graph, ordered by their lowest server id."""
     found: list[set[int]] = []
-    rest = set(graph)
-    while rest:
-        component = reachable(graph, min(rest))
-        found.append(component)
-        rest -= component
+    unvisited = set(graph)
+    while unvisited:
+        partition = reachable(graph, min(unvisited))
+        found.append(partition)
+        unvisited -= partition
     return found
 
 
 def centre(graph: Graph, start: int) -> int:
-    """A server in the middle of *start*'s component, so that a breadth-first tree from there is shallow.
+    """Find a server near the centre of *start*'s partition, to be the root of a shallow tree.
 
-    It is the middle of a long path, found by two breadth-first searches. In a tree this is a longest path and the
-    result is exact; in other graphs it is an approximation. Where *start* is linked to all others, it is *start*.
+    This is the midpoint of a long path found by two breadth-first searches: exact for trees, and approximate for other
+    graphs. If *start* is linked to all other servers, it is the result.
     """
     if len(graph[start]) == len(graph) - 1:
         return start
@@ -153,106 +149,100 @@ def centre(graph: Graph, start: int) -> int:
     return middle
 
 
-# -- the book of links, and its copies ---------------------------------------------------------------------
+# -- the membership table ----------------------------------------------------------------------------------
 
 
-class Entry(NamedTuple):
-    """What the book says of one server."""
+class TableEntry(NamedTuple):
+    """One server's row in the membership table."""
 
     server: int
-    number: int
-    """That of the latest change of this entry."""
-    started: int
-    """The number of the change by which the server was started; 0 if it has been killed since."""
+    epoch: int
+    """The epoch at which this entry last changed."""
+    joined_at: int
+    """The epoch at which the server joined, or 0 if it has since been killed."""
     address: str
-    """Where it answers."""
     cuts: tuple[int, ...]
-    """The servers that it was cut from, and that were started before it. (Those that have been started again since are
-    later ones now, so they do not count.)"""
+    """The earlier servers that it is cut from. One that has rejoined since is no longer earlier, and is ignored."""
 
 
-ENTRIES = list[tuple[int, int, int, str, list[int]]]
-"""The hint for `validation.checker` by which entries are checked that another process has sent."""
-
-
-class Links(Mapping[int, Set[int]]):
-    """The book of links, or a copy of it. It is also a `Graph`: running server -> its neighbours."""
+class MembershipTable(Mapping[int, Set[int]]):
+    """The master's membership table, or a server's copy of it. Also a `Graph` of the running servers."""
 
     def __init__(self) -> None:
-        self.number = 0
-        """That of the latest change."""
-        self._entries: dict[int, Entry] = {}  # by server; the latest change comes last
+        self.epoch = 0
+        """The number of changes so far."""
+        self._entries: dict[int, TableEntry] = {}  # by server; the latest change comes last
         self._running: set[int] = set()
-        self._cut: dict[int, set[int]] | None = None  # running server -> all that it is cut from; None if not known yet
-        self._trees: dict[int, SpanningTree] = {}  # running server -> what `tree` has returned since the last change
+        self._cut: dict[int, set[int]] | None = None  # cache: server -> the servers that it is cut from
+        self._trees: dict[int, SpanningTree] = {}  # cache: server -> the tree of its partition
 
-    def _write(self, entry: Entry) -> None:
+    def _write(self, entry: TableEntry) -> None:
         self._entries.pop(entry.server, None)
         self._entries[entry.server] = entry
-        self.number = entry.number
-        (self._running.add if entry.started else self._running.discard)(entry.server)
+        self.epoch = entry.epoch
+        (self._running.add if entry.joined_at else self._running.discard)(entry.server)
         self._cut = None
         self._trees.clear()
 
     # -- changes, which only the master makes --------------------------------------------------------------
 
     def start(self, server: int, address: str, cuts: Iterable[int] = ()) -> None:
-        """Add a server, which is linked to all that run, but for those in *cuts*."""
-        self._write(Entry(server, self.number + 1, self.number + 1, address, tuple(cuts)))
+        """Add a server and link it to all running servers except those in *cuts*."""
+        self._write(TableEntry(server, self.epoch + 1, self.epoch + 1, address, tuple(cuts)))
 
     def kill(self, server: int) -> None:
         """Remove a running server and its links."""
-        self._write(Entry(server, self.number + 1, 0, "", ()))
+        self._write(TableEntry(server, self.epoch + 1, 0, "", ()))
 
     def cut(self, one: int, other: int) -> None:
         """Remove the link between two servers."""
         earlier, later = self._in_order(one, other)
-        self._write(later._replace(number=self.number + 1, cuts=(*later.cuts, earlier.server)))
+        self._write(later._replace(epoch=self.epoch + 1, cuts=(*later.cuts, earlier.server)))
 
     def restore(self, one: int, other: int) -> None:
-        """Make the link between two running servers that were cut from each other."""
+        """Restore the link between two running servers."""
         earlier, later = self._in_order(one, other)
         cuts = tuple(server for server in later.cuts if server != earlier.server)
-        self._write(later._replace(number=self.number + 1, cuts=cuts))
+        self._write(later._replace(epoch=self.epoch + 1, cuts=cuts))
 
     # -- copies --------------------------------------------------------------------------------------------
 
-    def since(self, number: int) -> list[Entry]:
-        """The entries that a copy with this number lacks, in the order of their changes."""
-        return [*takewhile(lambda entry: entry.number > number, reversed(self._entries.values()))][::-1]
+    def since(self, epoch: int) -> list[TableEntry]:
+        """Return the entries that changed after *epoch*, oldest change first."""
+        return [*takewhile(lambda entry: entry.epoch > epoch, reversed(self._entries.values()))][::-1]
 
-    def learn(self, entries: Iterable[Any]) -> bool:
-        """Bring this copy up to date by what `since` has returned elsewhere; returns whether it lacked any of it."""
-        before = self.number
-        for server, number, started, address, cuts in entries:
-            if number > self.number:
-                self._write(Entry(server, number, started, address, tuple(cuts)))
-        return self.number > before
+    def update(self, entries: Iterable[TableEntry]) -> bool:
+        """Apply the result of another copy's `since`. Return whether anything was new."""
+        before = self.epoch
+        for entry in entries:
+            if entry.epoch > self.epoch:
+                self._write(entry)
+        return self.epoch > before
 
-    # -- questions -----------------------------------------------------------------------------------------
+    # -- queries -------------------------------------------------------------------------------------------
 
-    def started(self, server: int) -> int:
-        """The number of the change by which a server was started; 0 if it does not run."""
-        return self._entries[server].started if server in self._running else 0
+    def joined_at(self, server: int) -> int:
+        """Return the epoch at which a server joined, or 0 if it is not running."""
+        return self._entries[server].joined_at if server in self._running else 0
 
     def address(self, server: int) -> str:
-        """Where a running server answers."""
+        """Return the address of a running server."""
         return self._entries[server].address
 
     def are_linked(self, one: int, other: int) -> bool:
-        """Whether there is a link between these two."""
+        """Return whether two servers have a direct link."""
         if one == other or one not in self._running or other not in self._running:
             return False
         earlier, later = self._in_order(one, other)
         return earlier.server not in later.cuts
 
-    def _in_order(self, one: int, other: int) -> tuple[Entry, Entry]:
-        """The entries of two servers, that of the later one last."""
+    def _in_order(self, one: int, other: int) -> tuple[TableEntry, TableEntry]:
+        """Return the entries of two servers in the order in which they joined."""
         first, second = self._entries[one], self._entries[other]
-        return (first, second) if first.started < second.started else (second, first)
+        return (first, second) if first.joined_at < second.joined_at else (second, first)
 
     def __getitem__(self, server: int) -> Set[int]:
-        """The neighbours of a running server."""
+        """Return the neighbours of a running server."""
         if server not in self._running:
             raise KeyError(server)
         if self._cut is None:
@@ -263,7 +253,7 @@ class Links(Mapping[int, Set[int]]):
         found: dict[int, set[int]] = {}
         for later in self._entries.values():
             for server in later.cuts:
-                if 0 < self.started(server) < later.started:
+                if 0 < self.joined_at(server) < later.joined_at:
                     found.setdefault(later.server, set()).add(server)
                     found.setdefault(server, set()).add(later.server)
         return found
@@ -278,34 +268,38 @@ class Links(Mapping[int, Set[int]]):
         return server in self._running
 
     def tree(self, server: int) -> SpanningTree:
-        """The spanning tree of a running server's component, from a server in its middle."""
+        """Return the spanning tree of a running server's partition, rooted near its centre."""
         if server not in self._trees:
             tree = spanning_tree(self, centre(self, min(reachable(self, server))))
             self._trees.update(dict.fromkeys((tree.root, *tree.parents), tree))
         return self._trees[server]
 
 
+Links = MembershipTable  # ALIAS
+components = find_partitions  # ALIAS
+
+
 class Router:
-    """What one server knows of the links, and what follows from that."""
+    """One server's view of the topology."""
 
     def __init__(self, server: int) -> None:
         self.server = server
-        self.links = Links()
-        """Its copy of the book."""
+        self.table = MembershipTable()
+        """This server's copy of the membership table, which may be stale."""
 
     @property
     def neighbours(self) -> Set[int]:
-        """The servers that this one has a link to, but for those that were started later and have not told it yet."""
-        return self.links.get(self.server, frozenset())
+        """The servers linked to this one, except newer ones that it has not heard of yet."""
+        return self.table.get(self.server, frozenset())
 
     def reachable(self) -> set[int]:
-        """The servers that this one can reach, as far as it knows, including itself."""
-        return reachable(self.links, self.server) if self.server in self.links else {self.server}
+        """Return the servers that this one believes it can reach, including itself."""
+        return reachable(self.table, self.server) if self.server in self.table else {self.server}
 
     def tree_neighbours(self) -> set[int]:
-        """The neighbours to which news has to be passed on, so that it reaches everybody."""
-        if self.server not in self.links:
+        """Return this server's parent and children in the spanning tree, to which it forwards updates."""
+        if self.server not in self.table:
             return set()
-        parents = self.links.tree(self.server).parents
+        parents = self.table.tree(self.server).parents
         children = {child for child, parent in parents.items() if parent == self.server}
         return children | {parents[self.server]} if self.server in parents else children

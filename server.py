@@ -1,21 +1,22 @@
-"""The server process: an RPyC service and a gossip loop around one replica.
+"""The server process: an RPyC service and a gossip thread around one replica.
 
-May live here: threads, locks and calls. May not: what a put, an exchange or a link does to the replica (protocol/peer.py
-and the pure rooms below it), and what is on disk (storage.py). This file brings them together.
+This module adds threads, locking and remote calls to the protocol logic (protocol/peer.py) and the files on disk
+(storage.py).
 
 Threads
 -------
-One thread for each connection (of the master, a client or a neighbour) carries out the calls that come over it. One
-thread gossips; it alone starts exchanges of the server's own accord. With --fsync interval, one thread syncs the log
-once a second; if a sync fails, the log is replaced by a new one, and the next put is refused with the reason. One
-thread does the work of storage.py that no append should wait for: it writes snapshots and removes files. The main
-thread waits until the watchdog ends, and then ends the process.
+- Each connection, from the master, a client or a neighbour, has a thread that executes its calls.
+- The gossip thread starts all exchanges that stabilize has not requested.
+- With `--fsync interval`, one thread syncs the write-ahead log every second. If that fails, the log is replaced and the
+  next put is refused with the reason.
+- A background thread writes snapshots and removes old files, so that appends need not wait.
+- The main thread waits for the watchdog to exit, and then terminates the process.
 
-The threads of clients that have a part in the same *group* (protocol/batch.py) wait for each other, and the last one
-carries out all parts. A thread that starts, answers or applies an exchange waits until no group holds exchanges.
+In a batch (protocol/batch.py), the clients' threads wait for each other, and the last to arrive executes all
+sub-batches. A thread that wants to start, answer or apply an exchange waits until the batch is released.
 
-One lock guards the peer and the storage. It is never held during a call to another process. What is sent to a client or
-a neighbour has been logged before, and what has been logged is applied before the lock is released.
+One lock guards the peer and the storage. It is never held during a call to another process. A write is logged before
+any client or neighbour sees it, and applied before the lock is released.
 """
 
 from __future__ import annotations
@@ -36,10 +37,11 @@ from formats import messages, output
 from formats.messages import Columns, Operation, Write
 from formats.wal import Progress, StorageError
 from model import Decision, Model, pack_delta
-from protocol.batch import Answers, ServerBatch, pack_answers
-from protocol.peer import Peer, unpack_entries, unpack_request
+from protocol.batch import Answers, ServerBatch
+from protocol.peer import GossipRequest, Peer, unpack_entries
 from protocol.shaping import Shape
 from rpc import tracing, transport
+from rpc.deadline import Deadline
 from rpc.exchanges import Exchanges
 from rpc.spawner import Options
 from storage import SYNC_SECONDS, Storage
@@ -47,14 +49,14 @@ from vector_clock import Context, Replica
 
 
 class _TimedLog:
-    """The log of a storage (`gossip.Log`), with the time at which the present write began."""
+    """A `protocol.peer.Log` that records when the current write started, so that a hung disk can be detected."""
 
     def __init__(self) -> None:
         self.storage: Storage
-        self.writing_since: float | None = None  # as `time.monotonic` has it; None if nothing is being written
+        self.writing_since: float | None = None  # monotonic time, or None while idle
 
-    def append(self, delta: bytes, source: Model, group: int | None = None) -> None:
-        self._write(self.storage.append, delta, source, group)
+    def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
+        self._write(self.storage.append, delta, source, batch)
 
     def renew(self, source: Model) -> None:
         self._write(self.storage.renew, source)
@@ -67,10 +69,10 @@ class _TimedLog:
             self.writing_since = None
 
 
-State = (
+StartupState = (
     tuple[Literal["recovering"], int] | tuple[Literal["failed"], str] | tuple[Literal["ready"], int, tuple[str, ...]]
 )
-"""The state of a server's start: ("recovering", progress), ("failed", why) or ("ready", largest timestamp, damages)."""
+"""("recovering", progress), ("failed", reason) or ("ready", largest timestamp, corruption reports)."""
 
 
 class Server:
@@ -90,21 +92,21 @@ class Server:
         self._progress = Progress()
         self._ready = threading.Event()
         self._failure: str | None = None
-        self.broken: str | None = None
-        """Why this server can't go on; None as long as it can."""
-        self._damages: list[str] = []
+        self.fatal_error: str | None = None
+        """The reason why this server cannot continue, if any."""
+        self._corruptions: list[str] = []
         self._exchanges = Exchanges(
             self._peer, self._lock, options.timeout, StorageError, self._wait_for_release, self._after_append
         )
         self._to_sync = threading.Event()
-        self._sync_failure: str | None = None  # why the last sync failed, until a put has been refused with it
+        self._sync_failure: str | None = None  # kept until a put has been refused with it
         self._batch_closed = threading.Condition(self._lock)
         self._released = threading.Condition(self._lock)
 
     # -- start ---------------------------------------------------------------------------------------------
 
     def recover(self) -> None:
-        """Restore the replica from its disk, and start the server's own threads. `state` tells how that went."""
+        """Load the replica from disk and start the background threads. `state` reports the result."""
         try:
             options = self._options
             storage = Storage(
@@ -116,11 +118,11 @@ class Server:
                 start_executor=_start_worker,
                 progress=self._progress,
             )
-            gc.disable()  # a collection would traverse everything that has been read, again and again
+            gc.disable()  # each collection would traverse everything loaded so far
             recovery = storage.recover()
-            self._damages = recovery.damages
+            self._corruptions = recovery.damages
             self._peer.recover(recovery.deltas, bool(recovery.damages))
-            gc.freeze()  # nothing that was read is garbage, so no collection needs to traverse it
+            gc.freeze()  # the loaded store contains no garbage, so later collections can skip it
             gc.enable()
             storage.start(self._peer.model)
             self._log.storage = storage
@@ -134,40 +136,37 @@ class Server:
                 tracing.event("started", incarnation=self._options.incarnation, delta=writes, damages=recovery.damages)
         except (StorageError, transport.ResourceLimitError, MemoryError) as error:
             self.fail(transport.why(error))
-        except Exception as error:  # a record is complete and its checksum is right, but its content is not valid
+        except Exception as error:  # a record with a valid checksum but invalid contents
             self.fail(f"its store can't be read: {type(error).__name__}: {error}")
         self._ready.set()
 
     def begin_trace(self) -> None:
-        """Begin the trace of this server, if the run is traced."""
+        """Open this server's trace file, if tracing is on."""
         try:
             tracing.begin(f"server {self._options.server}")
         except OSError as error:
             self.fail(f"{error.filename}: {error.strerror}")
-        except (TypeError, ValueError) as error:  # there is one already, which is damaged
+        except (TypeError, ValueError) as error:  # the existing trace file is corrupt
             self.fail(f"its trace can't be continued: {type(error).__name__}: {error}")
 
-    def fail(self, why: str) -> None:
-        """Note that this server could not start, and why."""
-        self._failure = why
+    def fail(self, reason: str) -> None:
+        """Record that the server could not start."""
+        self._failure = reason
         self._ready.set()
 
-    def state(self, wait: float) -> State:
-        """The state of the start. Blocks for at most *wait* seconds, until the server has recovered."""
+    def state(self, wait: float) -> StartupState:
+        """Wait up to *wait* seconds for recovery to finish, and return its state."""
         if not self._ready.wait(wait):
             return "recovering", self._progress.done
         if self._failure is not None:
             return "failed", self._failure
-        return "ready", self._peer.model.largest_timestamp, tuple(self._damages)
+        return "ready", self._peer.model.largest_timestamp, tuple(self._corruptions)
 
     # -- puts, gets and printStore -------------------------------------------------------------------------
 
-    def execute(self, columns: Columns) -> Answers | str:
-        """Carry out a session's operations, with one append to the log.
-
-        Returns the reason if the disk refused the writes; then nothing has been done.
-        """
-        operations = columns.operations()
+    def execute(self, operation: Operation) -> bytes | str:
+        """Execute one operation and return the packed reply. If logging fails, change nothing and return the reason."""
+        operations = [operation]
         with self._lock:
             try:
                 decision = self._execute(operations)
@@ -175,135 +174,138 @@ class Server:
                 return str(error)
             if tracing.on:
                 tracing.event("executed", parts=[tracing.operations(operations, decision.answers)])
-        return pack_answers(operations, decision)[0]
+        return _pack(decision.single_reply())
 
-    def execute_batch(self, number: int, session: int, members: int, part: Columns) -> Answers | None:
-        """Carry out a session's part of a group, together with the parts of the other members.
+    def execute_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> Answers | None:
+        """Execute a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
 
-        *members*: how many sessions have a part at this server. Blocks until all parts have arrived, but for at most
-        half of the time-out. Returns None if the group was given up.
+        Blocks until all *members* have sent their sub-batches, for at most half the timeout.
         """
-        operations = part.operations(session)
+        operations = sub_batch.operations(session)
         with self._lock:
-            group = self._peer.groups.of(number, members)
-            if group is None:
+            batch = self._peer.batches.open(batch_id, members)
+            if batch is None:
                 return None
-            if group.add(session, operations):
-                self._carry_out(group)
+            if batch.add(session, operations):
+                self._execute_batch(batch)
                 self._batch_closed.notify_all()
-            elif not self._batch_closed.wait_for(lambda: group.closed, self._options.timeout / 2):
-                group.give_up()
+            elif not self._wait_until_closed(batch):
+                batch.abort()
                 self._batch_closed.notify_all()
-            return group.answers(session)
+            return batch.answers(session)
 
-    def _carry_out(self, group: ServerBatch) -> None:
-        """Carry out a group of which all parts have arrived. The caller holds the lock."""
+    def _wait_until_closed(self, batch: ServerBatch) -> bool:
+        """Wait for the other members of a batch. Return False after half the timeout. The caller holds the lock."""
+        deadline = Deadline(self._options.timeout / 2)
+        return deadline.wait(lambda seconds: self._batch_closed.wait_for(lambda: batch.closed, seconds))
 
-        def execute(operations: list[Operation], number: int) -> Decision | None:
+    def _execute_batch(self, batch: ServerBatch) -> None:
+        """Execute a complete batch. The caller holds the lock."""
+
+        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
             try:
-                decision = self._execute(operations, number)
+                decision = self._execute(operations, batch_id)
             except StorageError:
                 return None
             if tracing.on:
-                parts = [tracing.operations(operations, decision.answers, session) for session in group.parts]
+                parts = [tracing.operations(operations, decision.answers, session) for session in batch.sub_batches]
                 tracing.event("executed", parts=parts)
             return decision
 
-        group.carry_out(self._peer.model, execute)
+        batch.execute(self._peer.model, execute)
 
-    def _execute(self, operations: list[Operation], group: int | None = None) -> Decision:
-        """Carry out operations. The caller holds the lock. Raises StorageError; then nothing has been done."""
-        why = self._sync_failure
-        if why is not None and any(operation.value is not None for operation in operations):
-            if group is None:  # the error of a put that runs alone reaches the user
+    def _execute(self, operations: list[Operation], batch: int | None = None) -> Decision:
+        """Execute operations, or raise StorageError and change nothing. The caller holds the lock."""
+        reason = self._sync_failure
+        if reason is not None and any(operation.value is not None for operation in operations):
+            if batch is None:  # outside a batch, this error reaches the user
                 self._sync_failure = None
-            raise StorageError(why)
-        decision = self._peer.execute(operations, time.monotonic(), group)
+            raise StorageError(reason)
+        decision = self._peer.execute(operations, time.monotonic(), batch)
         self._after_append()
         return decision
 
-    def batch_answers(self, number: int, session: int) -> Answers | None:
-        """What `execute_batch` has returned to a session, or will return. An incomplete group is given up."""
+    def batch_answers(self, batch_id: int, session: int) -> Answers | None:
+        """Return the result of `execute_batch` for a failed client. Abort the batch if it is still incomplete."""
         with self._lock:
-            answers = self._peer.groups.answers(number, session)
+            answers = self._peer.batches.answers(batch_id, session)
             self._batch_closed.notify_all()
             return answers
 
     def release_batch(self) -> None:
-        """Let exchanges go on, since the group is complete at all servers."""
+        """Resume exchanges, because the batch has completed on all servers."""
         with self._lock:
             self._peer.release_batch()
             self._released.notify_all()
 
     def _wait_for_release(self) -> None:
-        """Wait until no group holds exchanges. The caller holds the lock, which is released while waiting."""
-        self._released.wait_for(lambda: not self._peer.groups.held)
+        """Wait while a batch has exchanges paused. The caller holds the lock, which is released during the wait."""
+        self._released.wait_for(lambda: not self._peer.batches.exchanges_paused)
 
     def writes(self, key: bytes | None = None) -> Iterable[Write]:
-        """The writes that are standing at this instant, sorted by key; those of one *key*, if it is given."""
+        """Return the current writes sorted by key, or only the write of *key*."""
         with self._lock:
             return self._peer.model.writes(key)
 
-    def news(self, context: bytes) -> tuple[bytes, list[Write]]:
-        """The replica's context, packed, and its standing writes that another packed context doesn't cover."""
+    def changes_since(self, context: bytes) -> tuple[bytes, list[Write]]:
+        """Return the replica's packed context, and its current writes that the packed *context* does not cover."""
         with self._lock:
             model = self._peer.model
             return _pack(model.context.to_wire()), list(model.missing_in(Context.from_wire(msgpack.unpackb(context))))
 
     # -- links ---------------------------------------------------------------------------------------------
 
-    def learn_links(self, entries: bytes) -> None:
-        """Bring this server's copy of the book of links up to date (router.py). The caller holds the lock."""
+    def update_membership(self, entries: bytes) -> None:
+        """Apply packed changes to the membership table (see router.py). The caller holds the lock."""
         if entries:
-            self._peer.learn_links(unpack_entries(entries), time.monotonic())
+            self._peer.update_membership(unpack_entries(entries), time.monotonic())
             self._exchanges.wake_up()
 
     def join(self, entries: bytes) -> None:
-        """Learn of all running servers; this one is linked to them from now on."""
+        """Load the initial membership table, which links this server to all running servers."""
         with self._lock:
-            self.learn_links(entries)
+            self.update_membership(entries)
             neighbours = sorted(self._peer.router.neighbours) if tracing.on else []
             if neighbours:
                 tracing.event("linked", neighbours=neighbours)
 
     def link(self, neighbours: Iterable[int], entries: bytes) -> None:
-        """Learn that there are links to these neighbours again."""
+        """Apply the membership changes that restore the links to these neighbours."""
         with self._lock:
-            self.learn_links(entries)
+            self.update_membership(entries)
             if tracing.on:
                 for neighbour in neighbours:
                     tracing.event("linked", neighbour=neighbour)
 
     def unlink(self, neighbours: Iterable[int], entries: bytes) -> None:
-        """Learn that there are no links to these neighbours any more.
-
-        When this returns, nothing more from there is applied or answered.
-        """
+        """Apply the membership changes that remove the links to these neighbours. Nothing crosses them afterwards."""
         with self._lock:
-            self.learn_links(entries)
+            self.update_membership(entries)
             for neighbour in neighbours:
                 if tracing.on:
                     tracing.event("unlinked", neighbour=neighbour)
                 self._exchanges.abort(neighbour)
 
     def shape(self, neighbours: Iterable[tuple[int, float, float, float]]) -> None:
-        """Give the links to these neighbours a shape: (server id, delay, jitter, loss) of each."""
+        """Set the shapes of links, each given as (neighbour, delay, jitter, loss)."""
         with self._lock:
             for neighbour, *shape in neighbours:
                 self._peer.shape(neighbour, Shape(*shape))
             self._exchanges.end_waits()
 
     def reachable(self) -> tuple[int, ...]:
-        """The servers that this one can reach, as far as it knows."""
+        """Return the servers that this one believes it can reach."""
         with self._lock:
             return tuple(sorted(self._peer.router.reachable()))
 
     def is_hung(self, limit: float) -> bool:
-        """Whether one write to the log has taken *limit* seconds so far. Blocks until this is certain."""
+        """Return whether a write to the log is stuck. Blocks until the write ends or has taken *limit* seconds."""
         since = self._log.writing_since
         if since is None:
             return False
-        if self._lock.acquire(timeout=max(0.0, since + limit - time.monotonic())):
+        # The write may only look old because the whole run was paused, so it always gets a little more time.
+        deadline = Deadline(max(limit / 8, since + limit - time.monotonic()))
+        if deadline.wait(lambda seconds: self._lock.acquire(timeout=seconds)):
             self._lock.release()
             return False
         return self._log.writing_since == since
@@ -311,36 +313,28 @@ class Server:
     # -- anti-entropy --------------------------------------------------------------------------------------
 
     def context(self, entries: bytes = b"") -> bytes:
-        """The replica's context, packed. Equal contexts give equal bytes. *entries*: as for `learn_links`."""
+        """Apply any membership changes, and return the packed context. Equal contexts give equal bytes."""
         with self._lock:
-            self.learn_links(entries)
+            self.update_membership(entries)
             return _pack(self._peer.model.context.to_wire())
 
     def answer_pull(self, request: bytes) -> bytes | None:
-        """The answer to a packed `gossip.Exchange.request`; None if the server that asks is not a neighbour."""
-        unpacked = unpack_request(request)
+        """Answer a packed `GossipRequest`, or return None if its sender is not a neighbour."""
+        unpacked = GossipRequest.from_bytes(request)
         with self._lock:
             self._wait_for_release()
             answer = self._peer.answer_pull(unpacked, time.monotonic())
             self._exchanges.wake_up()
         return None if answer is None else _pack(answer)
 
-    def pull_from(
-        self, neighbours: Iterable[int], patience: float
-    ) -> tuple[tuple[int, ...], tuple[int, ...], str | None, bytes, tuple[tuple[int, str], ...]]:
-        """Fetch what these neighbours hold, within stabilize. Blocks as `Exchanges.pull_from` does.
-
-        *patience*: how long each neighbour may be silent, in seconds. Returns (the neighbours from which there is more
-        to fetch, those that were silent or could not be reached, the reason why the disk refused or something was
-        exhausted (or None), the context, the neighbours that failed, each with a description).
-        """
-        left, lost, refusal, faulty = self._exchanges.pull_from(neighbours, patience)
-        return left, lost, refusal, self.context(), faulty
+    def pull_from(self, neighbours: Iterable[int], timeout: float) -> tuple[Any, ...]:
+        """Pull from these neighbours for stabilize. Return the fields of a `PullProgress`."""
+        return tuple(self._exchanges.pull_from(neighbours, timeout))  # RPyC passes only plain tuples by value
 
     # -- gossip --------------------------------------------------------------------------------------------
 
     def _after_append(self) -> None:
-        """Wake the threads that have to do with a new record in the log, if there is one. The caller holds the lock."""
+        """Wake the sync and gossip threads if they have work to do. The caller holds the lock."""
         if self._options.fsync == "interval":
             self._to_sync.set()
         self._exchanges.wake_up()
@@ -349,7 +343,7 @@ class Server:
         try:
             self._exchanges.gossip_forever()
         except MemoryError as error:  # the next call fails, so the server is killed
-            self.broken = transport.why(error)
+            self.fatal_error = transport.why(error)
 
     def _sync_forever(self) -> None:
         while True:
@@ -370,31 +364,31 @@ class Server:
 
 
 def _start_worker() -> Executor:
-    """An executor with one thread, which is already running. Raises RuntimeError where no thread can be started."""
+    """Return an executor whose one thread is already running. Raises RuntimeError if it cannot be started."""
     worker = ThreadPoolExecutor(1)
-    worker.submit(int).result()  # starts the thread now, and not with a task
+    worker.submit(int).result()  # start the thread now, so that a failure cannot lose a real task
     return worker
 
 
-class _Broken(Exception):
-    """The server can't go on."""
+class _FatalError(Exception):
+    """The server cannot continue."""
 
 
 class _Service(transport.Service):
-    """The calls that a server answers on each of its connections."""
+    """The server's RPC interface. Each connection has its own instance."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
-        self._pieces: Iterator[bytes] = iter(())
+        self._chunks: Iterator[bytes] = iter(())
 
     def called(self, name: str, args: tuple[Any, ...]) -> Any:
-        if self._server.broken is not None:
-            raise _Broken(self._server.broken)
+        if self._server.fatal_error is not None:
+            raise _FatalError(self._server.fatal_error)
         return super().called(name, args)
 
     # for the master
 
-    def exposed_state(self, wait: float) -> State:
+    def exposed_state(self, wait: float) -> StartupState:
         return self._server.state(wait)
 
     def exposed_join(self, entries: bytes) -> None:
@@ -410,7 +404,7 @@ class _Service(transport.Service):
         self._server.shape(neighbours)
 
     def exposed_ping(self) -> None:
-        """Return at once, whatever the server is busy with. An answer shows that the process is alive."""
+        """Show that the process is alive, without waiting for the lock."""
 
     def exposed_is_hung(self, limit: float) -> bool:
         return self._server.is_hung(limit)
@@ -421,50 +415,48 @@ class _Service(transport.Service):
     def exposed_context(self, entries: bytes) -> bytes:
         return self._server.context(entries)
 
-    def exposed_pull_from(
-        self, neighbours: tuple[int, ...], patience: float
-    ) -> tuple[tuple[int, ...], tuple[int, ...], str | None, bytes, tuple[tuple[int, str], ...]]:
-        return self._server.pull_from(neighbours, patience)
+    def exposed_pull_from(self, neighbours: tuple[int, ...], timeout: float) -> tuple[Any, ...]:
+        return self._server.pull_from(neighbours, timeout)
 
     def exposed_print_store(self) -> bytes:
-        """The first piece of the store at this instant; `exposed_print_more` returns the others."""
-        self._pieces = output.store_lines(self._server.writes())
+        """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""
+        self._chunks = output.store_lines(self._server.writes())
         return self.exposed_print_more()
 
     def exposed_print_versions(self) -> bytes:
-        """The first piece of the store at this instant, with timestamps; `exposed_print_more` returns the others."""
-        self._pieces = messages.dated_chunks(self._server.writes())
+        """Return the first chunk of the store with timestamps. `print_more` returns the rest."""
+        self._chunks = messages.timestamped_chunks(self._server.writes())
         return self.exposed_print_more()
 
     def exposed_print_version(self, key: bytes) -> bytes:
-        """What stands under one key, as a piece of the same; empty where nothing does."""
-        return next(messages.dated_chunks(self._server.writes(key)), b"")
+        """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
+        return next(messages.timestamped_chunks(self._server.writes(key)), b"")
 
-    def exposed_news(self, context: bytes, longest: int) -> tuple[bytes, bytes]:
-        """The context, and the first piece of what another one lacks; `exposed_print_more` returns the others."""
-        known, writes = self._server.news(context)
-        self._pieces = messages.brief_chunks(writes, longest)
+    def exposed_changes_since(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes]:
+        """Return the server's context and the first chunk of writes not in *context*. `print_more` returns the rest."""
+        known, writes = self._server.changes_since(context)
+        self._chunks = messages.brief_chunks(writes, max_value_bytes)
         return known, self.exposed_print_more()
 
     def exposed_print_more(self) -> bytes:
-        """The next piece of the store; empty after the last one."""
-        return next(self._pieces, b"")
+        """Return the next chunk, or b"" after the last."""
+        return next(self._chunks, b"")
 
-    def exposed_batch_answers(self, number: int, session: int) -> Answers | None:
-        return self._server.batch_answers(number, session)
+    def exposed_batch_answers(self, batch_id: int, session: int) -> Answers | None:
+        return self._server.batch_answers(batch_id, session)
 
     def exposed_release_batch(self) -> None:
         self._server.release_batch()
 
     # for clients
 
-    def exposed_execute(self, columns: tuple[bytes, bytes, bytes]) -> Answers | str:
-        return self._server.execute(Columns(*columns))
+    def exposed_execute(self, operation: bytes) -> bytes | str:
+        return self._server.execute(messages.unpack_operation(operation))
 
     def exposed_execute_batch(
-        self, number: int, session: int, members: int, part: tuple[bytes, bytes, bytes]
+        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
     ) -> Answers | None:
-        return self._server.execute_batch(number, session, members, Columns(*part))
+        return self._server.execute_batch(batch_id, session, members, Columns(*sub_batch))
 
     # for neighbours
 
@@ -477,8 +469,8 @@ def _pack(value: Any) -> bytes:
     return packed
 
 
-def main(listener: transport.Listener, tether: socket.socket, options: Options) -> None:
-    """Serve until the watchdog, which holds the other end of *tether*, has ended. Then end the process."""
+def main(listener: transport.Listener, watchdog_socket: socket.socket, options: Options) -> None:
+    """Serve until the watchdog closes its end of *watchdog_socket*, then exit the process."""
     server = Server(options)
     server.begin_trace()
     transport.start_thread(transport.accept_forever, listener, lambda: _Service(server))
@@ -486,5 +478,5 @@ def main(listener: transport.Listener, tether: socket.socket, options: Options) 
         transport.start_thread(server.recover)
     except transport.ResourceLimitError as error:
         server.fail(str(error))
-    tether.recv(1)
+    watchdog_socket.recv(1)
     os._exit(0)

@@ -1,66 +1,60 @@
-"""Vector clocks and versions: in which order writes happened, and which of them somebody knows.
+"""Vector clocks, versions and contexts: how writes are ordered, and which of them a replica knows about.
 
-May live here: the names of writes (replicas, dots), their order (vector clocks, versions, timestamps), sets of them
-(contexts), and the rules for all of these. May not: keys, values and stores of them, sockets, threads, files. The time
-of day is handed in.
+This module does no I/O. The wall clock is passed in.
 
 The order of writes
 -------------------
-A *replica* is one incarnation of one server. It is named by the server's id and by the stamp that the master issues
-with each joinServer. Each replica numbers the writes that it takes: 1, 2, 3, … A *dot* is a replica with one of its
-numbers. It names one write for ever (Almeida et al., 2012, "Dotted version vectors").
+A *replica* is one *incarnation* of one server: its id, plus a unique timestamp that the master issues with each
+joinServer. A replica numbers the writes that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
+called a *dot*. A dot identifies one write and is never reused.
 
-A *vector clock* (Fidge, 1988; Mattern, 1988) maps replicas to counters. Clock A happened before clock B if B covers
-everything that A covers, and more. If neither covers everything that the other covers, the two are concurrent.
+A *vector clock* maps replicas to counters. It *covers* a dot if its counter for that replica is at least as large.
+Clock A *happened before* clock B if B covers every dot that A covers, and more. If each covers a dot that the other
+does not, the two are *concurrent*.
 
-A *version* belongs to one write. It is a plain tuple:
+Every write has a *version*:
 
     (timestamp, server, incarnation, counter, past)
+                '--------- the dot --------'
 
-The timestamp comes from the master's clock (see below), and is larger than all timestamps that were issued before. The
-next three numbers are the write's dot. The *past* is the write's vector clock. It covers what the author's session had
-seen of that key, and the dot with all smaller ones of the same replica. So writes that one server took always follow
-each other; of others, the clock says whether the author knew them, whatever its server held. It stands there as plain
-numbers (`VectorClock.flat`), and is empty where it has no entry but the dot, as most do.
+`past` is the write's vector clock. It covers the versions of the key that the writing session had seen, the write's own
+dot, and all earlier dots of the same replica. Two writes accepted by one replica are therefore never concurrent. For
+writes of other replicas, the clock records what the *session* had seen, regardless of what the server held.
 
-Versions are compared as Python compares tuples. Of two versions of which one happened before the other, the later one
-has the larger timestamp, so this is a total order that extends happened-before. Every replica applies it, in whatever
-order writes arrive. That is why replicas converge. (Two dots have the same timestamp only if a put was stored twice, by
-two servers, because the client failed over. They are the same write, and the version with the larger dot is kept.)
+Conflicts are resolved by *last-writer-wins*: versions compare as tuples, so the larger timestamp wins. If one write
+happened before another, it also has the smaller timestamp, so this total order extends happened-before. Replicas
+converge because they all apply this order, no matter when each write arrives. Two dots share a timestamp only if a
+client failed over and two servers stored the same put; the larger dot is then kept.
 
-The store itself never compares vector clocks: the timestamp and the dot decide before. The clocks travel with the
-writes so that this can be verified: tests check that the order never contradicts the clocks, and the report of a run
-uses `VectorClock.compare` to show which writes were concurrent.
+The store itself never needs to compare vector clocks. They travel with the writes so that tests can check that the
+order never contradicts them, and so that the HTML report can show which writes were concurrent.
 
-Each incarnation of a server adds an entry to the clocks of its writes, so the clocks would grow without limit if
-servers were killed and revived again and again. A clock with more than `MAX_ENTRIES` entries therefore drops those of
-incarnations that have ended, the oldest first (Riak prunes its clocks in a similar way). It never drops its own dot. As
-a consequence, a write may seem concurrent with a very old write that it followed. The opposite error can't occur, and
-the order of versions does not change.
+Every incarnation can add an entry to a clock, so repeated restarts would make clocks grow without limit. A clock with
+more than `MAX_ENTRIES` entries is therefore *pruned*: it drops past incarnations, oldest first, but never its own dot.
+A write may then appear concurrent with a very old write that it really followed. The opposite error cannot occur, and
+the order of versions is unaffected.
 
 What a replica knows
 --------------------
-A replica must be able to describe in few bytes which writes it knows, so that a peer sends it only the others. This
-description is its *context*, a set of dots in two parts. The *version vector* holds, for each replica, a counter up to
-which all writes of that replica are known. The *cloud* holds single dots above that counter (Almeida et al., 2018,
-"Delta state replicated data types"). Dots of the cloud that follow the vector without a gap move into the vector:
+A replica summarizes the writes that it knows about in its *context*, so that a peer can send just the rest. A context
+is a set of dots, stored in two parts. The *version vector* holds, for each replica, a counter up to which all writes
+are known. The *dot cloud* holds individual dots beyond a gap. When the gap closes, they move into the vector:
 
     A's writes 1, 2, 3 and 5 are known       vector {A: 3}   cloud {A: {5}}
-    A's write 4 becomes known as well        vector {A: 5}   cloud {}
+    A's write 4 arrives                      vector {A: 5}   cloud {}
 
-All safety rests on one invariant:
+The safety of replication rests on one invariant:
 
-    a replica whose context covers a dot holds the write with that dot, or one that stands over it.
+    If a replica's context covers a dot, the replica holds that write or one that supersedes it.
 
-Therefore a replica may join a peer's context with its own only after it has received all writes that the peer held.
+A replica may therefore merge a peer's context into its own only after it has received all of that peer's writes.
 
 The master's clock
 ------------------
-One *hybrid logical clock* issues all timestamps. A timestamp is the time of day in microseconds, or the last timestamp
-plus one, whichever is larger (Kulkarni et al., 2014, "Logical physical clocks"). Timestamps therefore increase
-strictly, even within one microsecond, and even if the system's clock is set back. If the stores are kept, this must
-hold over several runs. Therefore, before a timestamp is issued, a bound that is not below it is reserved on disk, and
-the next master starts above that bound. The bound is reserved well ahead, so that it is rarely written.
+One *hybrid logical clock* issues all timestamps. Each is the wall-clock time in microseconds or the previous timestamp
+plus one, whichever is larger. Timestamps thus increase strictly, even within one microsecond or when the system clock
+is set back. With persisted data this must also hold across runs, so the clock saves an upper bound to disk before it
+issues a timestamp, and the next master starts above it. The bound is reserved well ahead and rarely needs rewriting.
 """
 
 from __future__ import annotations
@@ -71,13 +65,17 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 MAX_ENTRIES = 20
-"""The largest number of entries of a vector clock; but the newest entry of each server is kept in any case."""
+"""The size above which a vector clock is pruned. The newest entry of each server is always kept."""
 
 RESERVE_AHEAD = 10_000_000
-"""How far above the present timestamp the master's clock reserves its bound, in microseconds."""
+"""How far ahead of the current timestamp the master's clock reserves its bound, in microseconds."""
 
 
 # -- replicas and dots -------------------------------------------------------------------------------------
+
+
+WireDot = tuple[int, int, int]
+"""A dot in a message or on disk: server, incarnation, counter."""
 
 
 class Replica(NamedTuple):
@@ -88,15 +86,15 @@ class Replica(NamedTuple):
 
 
 class Dot(NamedTuple):
-    """The name of one write: the *counter*-th write that *replica* took, counted from 1."""
+    """The unique id of a write: the replica that accepted it, and that replica's counter, which starts at 1."""
 
     replica: Replica
     counter: int
 
     @classmethod
-    def from_wire(cls, flat: list[int]) -> Dot:
-        """A dot from plain numbers: server, incarnation, counter."""
-        server, incarnation, counter = flat
+    def from_wire(cls, wire: WireDot) -> Dot:
+        """Build a dot from `(server, incarnation, counter)`."""
+        server, incarnation, counter = wire
         return cls(Replica(server, incarnation), counter)
 
 
@@ -113,72 +111,71 @@ class Causality(Enum):
 
 
 class VectorClock:
-    """An immutable, hashable map from replicas to counters. The counter of a replica without an entry is 0.
+    """An immutable, hashable map from replicas to counters. A missing entry counts as 0.
 
-    The entries are kept as a sorted tuple of (replica, counter). Most clocks have one to five entries, for which a
-    tuple is both smaller and faster than a dict.
+    The entries are a sorted tuple. Most clocks have one to five, for which a tuple is smaller and faster than a dict.
     """
 
     __slots__ = ("entries",)
     entries: tuple[Dot, ...]
 
     def __init__(self, counters: Mapping[Replica, int] | Iterable[tuple[Replica, int]] = ()) -> None:
-        """Raises ValueError if a counter is below 1."""
+        """Create a clock. Raises ValueError if a counter is below 1."""
         pairs: dict[Replica, int] = dict(counters)
         if any(counter < 1 for counter in pairs.values()):
             raise ValueError("the counters of a vector clock begin at 1")
         self.entries = tuple(sorted(Dot(replica, counter) for replica, counter in pairs.items()))
 
     @classmethod
-    def _of_sorted(cls, entries: tuple[Dot, ...]) -> VectorClock:
+    def _from_sorted(cls, entries: tuple[Dot, ...]) -> VectorClock:
         clock = cls.__new__(cls)
         clock.entries = entries
         return clock
 
     @classmethod
     def from_wire(cls, numbers: Sequence[int]) -> VectorClock:
-        """The inverse of `flat`."""
+        """Build a clock from the result of `to_wire`."""
         entries = zip(numbers[0::3], numbers[1::3], numbers[2::3], strict=True)
-        return cls._of_sorted(tuple([Dot(Replica(server, stamp), counter) for server, stamp, counter in entries]))
+        return cls._from_sorted(tuple([Dot.from_wire(entry) for entry in entries]))
 
     def to_wire(self) -> tuple[int, ...]:
-        """The clock as plain numbers, for messages and the log: server, incarnation, counter, server, …"""
-        return tuple([number for (server, stamp), counter in self.entries for number in (server, stamp, counter)])
+        """Flatten the clock for messages and the log: server, incarnation, counter, server, and so on."""
+        return tuple([number for replica, counter in self.entries for number in (*replica, counter)])
 
     def counter(self, replica: Replica) -> int:
-        """How many writes of *replica* the clock covers; 0 if it has no entry for this replica."""
+        """Return how many writes of *replica* the clock covers."""
         for known, counter in self.entries:
             if known == replica:
                 return counter
         return 0
 
     def covers(self, dot: Dot) -> bool:
-        """Whether the write named *dot* is in the causal past that the clock describes (its own write included)."""
+        """Return whether *dot* is in this clock's causal past, which includes the clock's own write."""
         return self.counter(dot.replica) >= dot.counter
 
     def with_dot(self, dot: Dot) -> VectorClock:
-        """The smallest clock that covers both this clock and *dot*; entries may be dropped, as in `merge`."""
+        """Return the smallest clock that covers both this clock and *dot*, pruned if it is too large."""
         entries = self.entries
         if not entries or (len(entries) == 1 and entries[0] <= dot and entries[0].replica == dot.replica):
-            return VectorClock._of_sorted((dot,))
-        return self.merge(VectorClock._of_sorted((dot,)))
+            return VectorClock._from_sorted((dot,))
+        return self.merge(VectorClock._from_sorted((dot,)))
 
     def merge(self, other: VectorClock) -> VectorClock:
-        """The least upper bound of both clocks, except that entries of old incarnations may have been dropped."""
+        """Return the entry-wise maximum of both clocks, pruned if it is too large."""
         if not other.entries or self.entries == other.entries:
             return self
         counters: dict[Replica, int] = dict(self.entries)
         for replica, counter in other.entries:
             if counters.get(replica, 0) < counter:
                 counters[replica] = counter
-        return VectorClock._of_sorted(_pruned(tuple(sorted(Dot(r, c) for r, c in counters.items()))))
+        return VectorClock._from_sorted(_pruned(tuple(sorted(Dot(r, c) for r, c in counters.items()))))
 
     def __le__(self, other: VectorClock) -> bool:
         counters: dict[Replica, int] = dict(other.entries)
         return all(counters.get(replica, 0) >= counter for replica, counter in self.entries)
 
     def compare(self, other: VectorClock) -> Causality:
-        """Whether this clock happened before or after *other*, is equal to it, or is concurrent with it."""
+        """Return whether this clock is before, after, equal to or concurrent with *other*."""
         below, above = self <= other, other <= self
         if below:
             return Causality.EQUAL if above else Causality.BEFORE
@@ -191,12 +188,12 @@ class VectorClock:
         return hash(self.entries)
 
     def __repr__(self) -> str:
-        inner = ", ".join(f"{server}/{stamp}: {counter}" for (server, stamp), counter in self.entries)
+        inner = ", ".join(f"{server}/{incarnation}: {counter}" for (server, incarnation), counter in self.entries)
         return f"VectorClock({{{inner}}})"
 
 
 def _pruned(entries: tuple[Dot, ...]) -> tuple[Dot, ...]:
-    """The entries without those of the oldest incarnations that have ended, if there are too many entries."""
+    """Drop the oldest past incarnations from a clock that has more than `MAX_ENTRIES` entries."""
     surplus = len(entries) - MAX_ENTRIES
     if surplus <= 0:
         return entries
@@ -224,35 +221,37 @@ class Version(NamedTuple):
 
 
 def dot_of(version: Version) -> Dot:
-    """The name of the write that has this version."""
-    _, server, incarnation, counter, _ = version
-    return Dot(Replica(server, incarnation), counter)
+    """Return the dot of a version."""
+    return Dot(Replica(version.server, version.incarnation), version.counter)
 
 
 def clock_of(version: Version) -> VectorClock:
-    """What is covered by a version, or by what a session has seen."""
-    past = version[4]
-    return VectorClock.from_wire(past) if past else VectorClock([dot_of(version)])
+    """Return the vector clock of a version."""
+    return VectorClock.from_wire(version.past) if version.past else VectorClock([dot_of(version)])
 
 
 def past_of(seen: Version | None, server: int, incarnation: int, counter: int) -> tuple[int, ...]:
-    """The past of a new write with this dot, whose author has *seen* this of the key."""
-    if seen is None or (seen[1] == server and seen[2] == incarnation and not seen[4]):
-        return ()  # nothing but earlier writes of the same replica, which the dot covers
+    """Return `Version.past` for a new write with this dot, by a session that has *seen* that version of the key."""
+    if seen is None or (seen.server == server and seen.incarnation == incarnation and not seen.past):
+        return ()  # the dot already covers the earlier writes of its own replica
     dot = Dot(Replica(server, incarnation), counter)
     return past_to_wire(clock_of(seen).with_dot(dot), dot)
 
 
 def past_to_wire(clock: VectorClock, dot: Dot) -> tuple[int, ...]:
-    """A clock as the past of the write with this dot."""
+    """Encode *clock* as `Version.past` for the write with this dot."""
     return () if clock.entries == (dot,) else clock.to_wire()
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------
 
 
+WireContext = tuple[list[WireDot], list[tuple[int, int, list[int]]]]
+"""A context in a message or on disk: the version vector, and the cloud as (server, incarnation, counters)."""
+
+
 class Context:
-    """A mutable set of dots, kept as a version vector and a cloud. Adding is the only change."""
+    """A grow-only set of dots, stored as a version vector and a dot cloud."""
 
     __slots__ = ("cloud", "vector")
 
@@ -261,12 +260,12 @@ class Context:
         self.cloud: dict[Replica, set[int]] = {}
 
     def covers(self, dot: Dot) -> bool:
-        """Whether *dot* is known."""
+        """Return whether *dot* is in the set."""
         replica, counter = dot
         return counter <= self.vector.get(replica, 0) or counter in self.cloud.get(replica, ())
 
     def includes(self, other: Context) -> bool:
-        """Whether this context covers every dot that *other* covers."""
+        """Return whether this context covers every dot that *other* covers."""
         for replica, counter in other.vector.items():
             known = self.vector.get(replica, 0)
             if known < counter and not self.cloud.get(replica, set()).issuperset(range(known + 1, counter + 1)):
@@ -308,30 +307,27 @@ class Context:
         if not cloud:
             del self.cloud[replica]
 
-    def to_wire(self) -> list[Any]:
-        """The context as plain lists, for messages and the log; equal contexts give equal lists.
-
-        The lists are `[[server, incarnation, counter], …]` and `[[server, incarnation, [counter, …]], …]`, all sorted.
-        """
-        vector = [[server, incarnation, counter] for (server, incarnation), counter in sorted(self.vector.items())]
-        cloud = [[server, incarnation, sorted(dots)] for (server, incarnation), dots in sorted(self.cloud.items())]
-        return [vector, cloud]
+    def to_wire(self) -> WireContext:
+        """Encode the context for messages and the log. The lists are sorted, so equal contexts encode equally."""
+        vector = [(server, incarnation, counter) for (server, incarnation), counter in sorted(self.vector.items())]
+        cloud = [(server, incarnation, sorted(dots)) for (server, incarnation), dots in sorted(self.cloud.items())]
+        return vector, cloud
 
     @classmethod
-    def from_wire(cls, flat: list[Any]) -> Context:
-        """The inverse of `flat`."""
+    def from_wire(cls, wire: Sequence[Any]) -> Context:
+        """Build a context from the result of `to_wire`."""
         context = cls()
-        vector, cloud = flat
+        vector, cloud = wire
         context.vector = {Replica(server, incarnation): counter for server, incarnation, counter in vector}
         context.cloud = {Replica(server, incarnation): set(dots) for server, incarnation, dots in cloud}
         return context
 
     def copy(self) -> Context:
-        """An independent copy."""
-        twin = Context()
-        twin.vector = dict(self.vector)
-        twin.cloud = {replica: set(dots) for replica, dots in self.cloud.items()}
-        return twin
+        """Return an independent copy."""
+        clone = Context()
+        clone.vector = dict(self.vector)
+        clone.cloud = {replica: set(dots) for replica, dots in self.cloud.items()}
+        return clone
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Context) and self.vector == other.vector and self.cloud == other.cloud
@@ -346,7 +342,7 @@ class Context:
 
 
 class HybridClock:
-    """Issues timestamps. Each is larger than all before it, and not below the microseconds since 1970."""
+    """A source of strictly increasing timestamps that never lag behind the wall clock."""
 
     def __init__(
         self,
@@ -354,10 +350,10 @@ class HybridClock:
         bound: int = 0,
         reserve: Callable[[int], None] | None = None,
     ) -> None:
-        """*now* returns the time of day in microseconds.
+        """Create a clock that reads the wall-clock time from *now*, in microseconds since 1970.
 
-        *bound*: the bound that an earlier clock has reserved, or 0. *reserve* writes a new bound to disk before it
-        returns; None if the timestamps need not be larger than those of earlier runs.
+        *bound* is the bound that the previous run reserved, or 0. *reserve* must save a new bound to disk before it
+        returns. Pass None if timestamps need not increase across runs.
         """
         self._now = now
         self._last = bound
@@ -365,10 +361,7 @@ class HybridClock:
         self._reserve = reserve
 
     def next(self, count: int = 1) -> int:
-        """Issue a timestamp, or *count* of them that follow each other; returns the first.
-
-        Raises what *reserve* raises; then no timestamp has been issued.
-        """
+        """Issue *count* consecutive timestamps and return the first. If *reserve* raises, none is issued."""
         first = max(self._last + 1, self._now())
         last = first + count - 1
         if self._reserve is not None and last > self._bound:
@@ -379,5 +372,5 @@ class HybridClock:
         return first
 
     def observe(self, timestamp: int) -> None:
-        """From now on, issue only timestamps that are larger than this one."""
+        """Ensure that all future timestamps are larger than *timestamp*."""
         self._last = max(self._last, timestamp)

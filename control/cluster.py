@@ -1,24 +1,19 @@
-"""The master's side of the cluster: what the commands do.
+"""The master's side of the cluster: how each command is executed.
 
-May live here: how each command changes the processes and connections of a run, by calls to other processes. May not:
-reading commands (control/script_reader.py), and what their outcomes print (console/text_output.py); what follows when a
-process does not answer (control/supervisor.py); what happens inside a server or a client.
+A command blocks until it is done, but never without a timeout (see control/supervisor.py). If it cannot be executed, it
+raises CommandError and leaves the state unchanged.
 
-Every method that carries out a command blocks until the command is done. It raises CommandError if the command can't be
-carried out, and the state is then the same as before. No method waits for a process without limit
-(control/supervisor.py).
-
-At the prompt, Ctrl-C makes every wait raise transport.CallInterruptedError until the command has ended. A start is then undone,
-and a kill is carried out by force. Every other command first changes the master's state, then sends all its calls, and
-only then waits for answers. Each process carries these calls out before any later ones. Therefore an interruption saves
-only the waiting, and Interrupted is passed on.
+At the prompt, Ctrl-C makes every remaining wait of the command raise `transport.CallInterruptedError`. An interrupted
+start is undone, and an interrupted kill is forced. Every other command updates the master's state and sends all its
+calls before it waits, and each process executes its calls in order. An interruption therefore skips only the waiting,
+and the exception propagates to the caller.
 """
 
 from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +45,7 @@ from formats.wal import StorageError
 from protocol.batch import Batch
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
+from rpc.deadline import Deadline
 from vector_clock import Context, HybridClock, Version
 
 
@@ -57,11 +53,11 @@ class Cluster:
     """All processes of one run."""
 
     def __init__(self, settings: Settings, report: Callable[[int, str], None], warn: Callable[[str], None]) -> None:
-        """Start the run's first process, the spawner, or with an engine its agents.
+        """Start the run's fork server or, on several machines, its agents. This forks, so no thread may exist yet.
 
-        *report* is called with the id of each process that is found dead, and a description. *warn* is called with a
-        description of damage that the run survives. Raises StorageError if the data directory can't be used, and
-        OSError if the run can't begin for another reason. Forks, so it must be called before any thread is started.
+        *report* is called with the id and a description of each process found dead. *warn* is called for problems that
+        the run survives, such as corruption. Raises StorageError if the data directory is unusable, and OSError if the
+        run cannot start for another reason.
         """
         self._handlers: dict[str, Callable[[Command], Outcome | None]] = {
             "joinServer": self._join_server,
@@ -76,8 +72,7 @@ class Cluster:
         self._settings = settings
         self._warn = warn
         self.found: list[str] = []
-        """Warnings about what was found at the start, such as damage that was repaired in the data directory. They are
-        shown once they can be recorded as well."""
+        """Warnings from start-up, such as a repaired data directory. They wait until the history can record them."""
         data = DataDirectory(settings.data_directory) if settings.data_directory else None
         bound, reserve = (data.recover_clock(_microseconds, self.found.append), data.write_clock) if data else (0, None)
         self._clock = HybridClock(_microseconds, bound, reserve)
@@ -86,10 +81,10 @@ class Cluster:
         self._supervisor = Supervisor(self._members, settings.timeout, report)
         self._is_closed = False
         if any(settings.shape):
-            self._have_shapes()
+            self._ensure_shapes()
         self._run = RunDirectory()
         self.record = Path(self._run.path, "record")
-        """The folder of the history and the trace that are removed at the end of the run."""
+        """The directory for the temporary history and trace, which are deleted at the end of the run."""
         try:
             if settings.record:
                 self.record.mkdir()
@@ -99,10 +94,10 @@ class Cluster:
         except BaseException:
             self._run.remove()
             raise
-        self._starter = Launcher(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
+        self._launcher = Launcher(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
 
     def _open_hosts(self, data: DataDirectory | None) -> Hosts:
-        """Raises EngineError, OSError, StorageError."""
+        """Set up the local or remote hosts. Raises EngineError, OSError or StorageError."""
         engine = self._settings.engine
         if engine is None:
             return LocalHost(
@@ -110,70 +105,67 @@ class Cluster:
             )
         if sys.platform != "linux":
             raise EngineError("several machines (--hosts, --engine) need Linux")
-        from control.remote.placement import EngineHosts  # not at the top: most runs have no engine
+        from control.remote.placement import EngineHosts  # needs optional libraries
 
         hosts = EngineHosts(engine, self._settings, self._run, data, self._warn)
         self.found += hosts.missing
         return hosts
 
     def close(self) -> None:
-        """End all processes that this run has started, and remove its files. Blocks until they are gone.
-
-        Nothing happens where that is done already.
-        """
+        """Stop all processes of this run, wait for them, and remove its files. Calling this again does nothing."""
         if self._is_closed:
             return
         self._is_closed = True
         self._supervisor.close()
         self._hosts.end()
         self._run.remove()
-        for ident, server in self._members.servers.items():
+        for server_id, server in self._members.servers.items():
             if server.uncut is not None and self._settings.data_directory is not None:
-                self._warn(f"server {ident}, whose host was lost, may keep the last puts of its clients")
+                self._warn(f"server {server_id}, whose host was lost, may keep the last puts of its clients")
 
     # -- commands ------------------------------------------------------------------------------------------
 
     def execute(self, command: Command, timestamp: int | None = None) -> Outcome:
-        """Carry out a command; returns what has come of it. Raises CommandError.
+        """Execute a command and return its outcome. Raises CommandError.
 
-        *timestamp*: the timestamp of a put or get that has been issued before, in a group that left it undone.
+        Pass the original *timestamp* when retrying a put or get from a batch.
         """
         self.notice_deaths()
         handler = self._handlers.get(command.name)
         try:
             outcome = handler(command) if handler else self._put_or_get(command, timestamp)
         finally:
-            if self._hosts.lost_one():  # whatever was there is reported at once, not one by one as it is needed
+            if self._hosts.lost_one():  # report all processes of a lost host together
                 self.notice_deaths()
         return Done() if outcome is None else outcome
 
     def _join_server(self, command: Command) -> None:
-        (ident,) = command.ids
-        self._members.check_server_may_join(ident)
-        server = self._members.servers.get(ident) or ServerEntry(ident)
-        self._starter.start_server(server)
-        self._members.servers[ident] = server
-        # This comes first, since the server is running from here on, whatever happens next.
-        self._members.links.start(ident, server.address)
-        server.told = 0
-        self._supervisor.tell_clients(ident, "server_up", ident, server.address)
-        self._tell_shapes(ident)
-        self._supervisor.ask_servers({ident: ("join", self._members.news_of_links(ident))})
-        self._members.running_server(ident)
+        (server_id,) = command.ids
+        self._members.check_server_may_join(server_id)
+        server = self._members.servers.get(server_id) or ServerEntry(server_id)
+        self._launcher.start_server(server)
+        self._members.servers[server_id] = server
+        # Record this first: the server is running now, even if a later call fails.
+        self._members.links.start(server_id, server.address)
+        server.sent_epoch = 0
+        self._supervisor.tell_clients(server_id, "server_up", server_id, server.address)
+        self._send_shapes(server_id)
+        self._supervisor.ask_servers({server_id: ("join", self._members.news_of_links(server_id))})
+        self._members.running_server(server_id)
 
     def _kill_server(self, command: Command) -> None:
-        (ident,) = command.ids
-        self._members.running_server(ident)
-        self._supervisor.take_down([ident])
+        (server_id,) = command.ids
+        self._members.running_server(server_id)
+        self._supervisor.take_down([server_id])
 
     def _join_client(self, command: Command) -> None:
-        ident, server_ident = command.ids
-        self._members.check_client_may_join(ident)
-        self._members.running_server(server_ident)
-        client = self._members.clients.get(ident)
+        client_id, server_id = command.ids
+        self._members.check_client_may_join(client_id)
+        self._members.running_server(server_id)
+        client = self._members.clients.get(client_id)
         if client is None or not client.running:
-            client = self._members.clients[ident] = self._starter.start_client(ident)
-        self._connect(client, server_ident)
+            client = self._members.clients[client_id] = self._launcher.start_client(client_id)
+        self._connect(client, server_id)
 
     def _break_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
@@ -183,7 +175,7 @@ class Cluster:
             self._disconnect(second, first.id)
         elif self._members.links.are_linked(first.id, second.id):
             self._members.links.cut(first.id, second.id)
-            self._tell_ends("unlink", first.id, second.id)
+            self._notify_ends("unlink", first.id, second.id)
 
     def _create_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
@@ -199,16 +191,16 @@ class Cluster:
             self._connect(second, first.id)
         elif not self._members.links.are_linked(first.id, second.id):
             self._members.links.restore(first.id, second.id)
-            self._tell_ends("link", first.id, second.id)
+            self._notify_ends("link", first.id, second.id)
             self._members.running_server(first.id)
             self._members.running_server(second.id)
 
     def _shape_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
-        shape, shapes = Shape.parse(command.key.decode()), self._have_shapes()
+        shape, shapes = Shape.parse(command.key.decode()), self._ensure_shapes()
         if isinstance(first, ServerEntry) and isinstance(second, ServerEntry):
             shapes.set_servers(first.id, second.id, shape)
-            self._tell_shapes(first.id, second.id)
+            self._send_shapes(first.id, second.id)
         else:
             client, server = (first, second) if isinstance(first, ClientEntry) else (second, first)
             assert isinstance(client, ClientEntry)
@@ -216,44 +208,42 @@ class Cluster:
             self._supervisor.ask_client(client, *shapes.client_call(client.id, server.id))
 
     def _print_store(self, command: Command) -> PrintedStore | Store:
-        (ident,) = command.ids
-        server = self._members.running_server(ident)
-        assert server.remote is not None
-        pieces: list[bytes] = []
-        versions: list[tuple[bytes, bytes, int]] = []
-        try:
-            piece = server.remote.call("print_versions" if self._settings.history else "print_store")
-            while piece:
-                if self._settings.history:
-                    versions += msgpack.unpackb(piece)
-                else:
-                    pieces.append(piece)
-                piece = server.remote.call("print_more")
-        except transport.CallError as failure:
-            self._supervisor.lose({ident: failure})
-            self._members.running_server(ident)
-        return Store(ident, versions) if self._settings.history else PrintedStore(pieces)
+        (server_id,) = command.ids
+        self._members.running_server(server_id)
+        if not self._settings.history:
+            return PrintedStore(list(self._fetch_chunks(server_id, "print_store")))
+        chunks = self._fetch_chunks(server_id, "print_versions")
+        return Store(server_id, [entry for chunk in chunks for entry in msgpack.unpackb(chunk)])
+
+    def _fetch_chunks(self, server_id: int, method: str) -> Iterator[bytes]:
+        """Yield the chunks of a server's store, starting with *method*. Raises CommandError if the server fails."""
+        while chunk := self._supervisor.ask_servers({server_id: (method,)}).get(server_id):
+            yield chunk
+            method = "print_more"
+        self._members.running_server(server_id)
 
     def _put_or_get(self, command: Command, timestamp: int | None) -> OperationOutcome:
-        (ident,) = command.ids
-        client = self._members.running_client(ident)
+        (client_id,) = command.ids
+        client = self._members.running_client(client_id)
         assert client.remote is not None
         if timestamp is None:
             timestamp = self._timestamp()
-        tracing.event("issued", timestamps=[timestamp])
+        if tracing.on:
+            tracing.event("issued", timestamps=[timestamp])
         value = command.value if command.name == "put" else None
         limit = client_silent_seconds(self._supervisor.limit, len(client.connections), len(command.value))
         if self._members.shapes is not None:
-            limit += self._members.shapes.extra_time(ident, client.connections)
+            limit += self._members.shapes.extra_time(client_id, client.connections)
         try:
             outcome, losses = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
         except transport.CallError as failure:
             self._supervisor.lose_client(client, failure, limit)
-            text = f"client {ident} is not running"
+            text = f"client {client_id} is not running"
             if command.name == "put":
                 raise UncertainPutError(f"{text}; uncertain: the value may stand later", timestamp) from failure
             raise CommandError(text) from failure
-        self._supervisor.lose_as_told(dict(losses))
+        if losses:
+            self._supervisor.lose_as_told(dict(losses))
         match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
@@ -279,7 +269,7 @@ class Cluster:
         listed = ", ".join(map(str, client.connections))
         return f"none of the servers of client {client.id} is running: {listed}"
 
-    # -- groups --------------------------------------------------------------------------------------------
+    # -- batches -------------------------------------------------------------------------------------------
 
     def new_batch(self) -> Batch:
         """Return an empty batch that knows which commands it can accept."""
@@ -295,39 +285,34 @@ class Cluster:
             return []  # one slow client would keep all the others waiting
         return [server for server in client.connections if self._members.servers[server].running]
 
-    def can_batch(self, client_id: int) -> bool:  # ALIAS
-        return len(self._batch_servers(client_id)) == 1  # ALIAS
-
-    def start_batch(self, group: Batch) -> bool:
-        """Start a group of clients that may all take part. Does not wait; `finish_batch` does.
-
-        Returns False if that can't be done, since a client or a server has died; then nothing has been started.
-        """
-        if not all(map(self._batch_servers, group.parts)):
+    def start_batch(self, batch: Batch) -> bool:
+        """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out."""
+        if not all(map(self._batch_servers, batch.sub_batches)):
             return False
         try:
-            first = self._clock.next(group.size)
-            number = self._clock.next()
+            first = self._clock.next(batch.size)
+            batch_id = self._clock.next()
         except StorageError:
             return False
-        tracing.event("issued", timestamps=list(range(first, first + group.size)))
+        if tracing.on:
+            tracing.event("issued", timestamps=list(range(first, first + batch.size)))
         self._batch_calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
-        server_of = {ident: self._batch_servers(ident)[0] for ident in group.parts}
-        group.start(self._batch_calls, number, first, server_of)
+        server_of = {client_id: self._batch_servers(client_id)[0] for client_id in batch.sub_batches}
+        batch.start(self._batch_calls, batch_id, first, server_of)
         return True
 
-    def finish_batch(self, group: Batch) -> dict[int, list[Any]]:
-        """Wait until a group has ended; returns the answers to the gets of each client (`Batch.finish`).
+    def finish_batch(self, batch: Batch) -> dict[int, list[Any]]:
+        """Wait for a batch to end, and return the answers to each client's gets (see `Batch.finish`).
 
-        The caller must `execute` the commands that are undone, one by one, which also reports the processes that have
-        died. Then it must call `release_batch`.
+        The caller must retry the remaining commands with `execute`, which also reports any dead processes, and then
+        call `release_batch`.
         """
-        return group.finish(self._batch_calls)
+        return batch.finish(self._batch_calls)
 
-    def release_batch(self, group: Batch) -> None:
-        """Let the servers of a group exchange updates and replace their logs again, since all its commands are done."""
+    def release_batch(self, batch: Batch) -> None:
+        """Tell the servers that the batch is complete, so that they may gossip and replace their logs again."""
         if self._settings.gossip_interval > 0 or self._settings.fsync == "interval":
-            self._supervisor.ask_servers(dict.fromkeys(group.members, ("release_batch",)))
+            self._supervisor.ask_servers(dict.fromkeys(batch.members, ("release_batch",)))
 
     # -- stabilize -----------------------------------------------------------------------------------------
 
@@ -337,22 +322,22 @@ class Cluster:
 
     # -- connections ---------------------------------------------------------------------------------------
 
-    def _have_shapes(self) -> Shapes:
-        """The shapes of links; there are none before a link has one."""
+    def _ensure_shapes(self) -> Shapes:
+        """Return the link shapes, creating the record on first use."""
         if self._members.shapes is None:
             self._members.shapes = Shapes(Shape(*self._settings.shape), self._settings.seed)
         return self._members.shapes
 
-    def _tell_shapes(self, *idents: int) -> None:
-        """Have servers learn of the shapes of their links. (The usual one is an option that they are started with.)"""
+    def _send_shapes(self, *server_ids: int) -> None:
+        """Send servers the individual shapes of their links. They got the default shape at start-up."""
         shapes = self._members.shapes
-        calls = {ident: shapes.server_call(ident) for ident in idents} if shapes is not None else {}
-        self._supervisor.ask_servers({ident: call for ident, call in calls.items() if call is not None})
+        calls = {server_id: shapes.server_call(server_id) for server_id in server_ids} if shapes is not None else {}
+        self._supervisor.ask_servers({server_id: call for server_id, call in calls.items() if call is not None})
 
-    def _tell_ends(self, what: str, one: int, other: int) -> None:
-        """Have two servers learn that the link between them has been made or cut."""
+    def _notify_ends(self, method: str, one: int, other: int) -> None:
+        """Notify two servers that their link has been cut or restored."""
         ends = ((one, other), (other, one))
-        self._supervisor.ask_servers({end: (what, (far,), self._members.news_of_links(end)) for end, far in ends})
+        self._supervisor.ask_servers({end: (method, (far,), self._members.news_of_links(end)) for end, far in ends})
 
     def _connect(self, client: ClientEntry, server: int) -> None:
         if server in client.connections:
@@ -374,50 +359,51 @@ class Cluster:
     # -- the state of the cluster --------------------------------------------------------------------------
 
     def notice_deaths(self) -> None:
-        """Report the servers and clients that have died by themselves, and treat them as killed."""
+        """Report the servers and clients that have crashed, and treat them as killed."""
         self._supervisor.notice_deaths()
 
     def overview(self) -> Overview:
-        """The state of the cluster, as far as the master knows without asking other processes."""
+        """Return the state of the cluster as the master knows it, without any remote call."""
         return self._members.overview()
 
     def awaited(self) -> str:
-        """Whose answer is waited for, as text; empty where that is not known. May be called by any thread."""
+        """Name the process that the master is waiting for, or return "". Safe to call from any thread."""
         return self._members.awaited()
 
     def connections(self, client: int) -> tuple[int, ...]:
-        """A client's servers, in order; none where there is no such client."""
+        """Return a client's servers in order, or none for an unknown client."""
         found = self._members.clients.get(client)
         return tuple(found.connections) if found else ()
 
     def status(self) -> Overview:
-        """The state of the cluster, with the contexts of the servers, and the servers that each believes it can reach.
+        """Return the overview, plus each server's context and the servers that it believes it can reach.
 
-        Blocks for `PROBE_SECONDS` at most. A server that does not answer in time, or before Ctrl-C, is left out of the
-        contexts, and is not killed.
+        A server that does not answer within `PROBE_SECONDS`, or before Ctrl-C, is left out but not killed.
         """
         self.notice_deaths()
         packed, reachable = self._supervisor.ask_without_killing(("context", b""), ("reachable",))
         links = self._members.links
         return self.overview()._replace(
-            contexts={ident: Context.from_wire(msgpack.unpackb(flat)) for ident, flat in packed.items()},
-            # A server does not know those that were started later until they ask it; but it reaches them then.
-            reachable={ident: frozenset(others).union(links.get(ident, ())) for ident, others in reachable.items()},
+            contexts={server_id: Context.from_wire(msgpack.unpackb(context)) for server_id, context in packed.items()},
+            # A server may not have heard of its newer neighbours yet, but it can reach them.
+            reachable={
+                server_id: frozenset(others).union(links.get(server_id, ())) for server_id, others in reachable.items()
+            },
         )
 
     def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None] | None:
-        """What running servers have under a key: value and timestamp, None for nothing. Silent ones are left out.
+        """Return the (value, timestamp) of *key* on each server that answers, with None for no value.
 
-        Returns None if a server answers nonsense, which the next command will notice.
+        Return None instead if a reply is malformed. The next command will report that server.
         """
         try:
             (packed,) = self._supervisor.ask_without_killing(("print_version", key))
         except transport.CallError:
             return None
         found: dict[int, tuple[bytes, int] | None] = {}
-        for ident, piece in packed.items():
-            entries = msgpack.unpackb(piece) if piece else []
-            found[ident] = next(((value, timestamp) for _, value, timestamp in entries), None)
+        for server_id, chunk in packed.items():
+            entries = msgpack.unpackb(chunk) if chunk else []
+            found[server_id] = next(((value, timestamp) for _, value, timestamp in entries), None)
         return found
 
     def sessions(self, keys: Mapping[int, tuple[bytes, ...] | None]) -> dict[int, list[tuple[bytes, Version]]]:
@@ -429,38 +415,40 @@ class Cluster:
         sent = send({client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote})
         return {
             client_id: [(key, Version(*version)) for key, version in msgpack.unpackb(packed, use_list=False)]
-            for client_id, packed in gather(sent, time.monotonic() + PROBE_SECONDS).answers.items()
+            for client_id, packed in gather(sent, Deadline(PROBE_SECONDS)).answers.items()
         }
 
     @property
     def gossips(self) -> bool:
-        """Whether updates move although no command has been given."""
+        """Whether gossip is on, so that stores can change between commands."""
         return self._settings.gossip_interval > 0
 
-    def news(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:  # ALIAS
-        return {s: (c, [r[:4] for r in rows]) for s, (c, rows) in self.changes_since(known, longest).items()}  # ALIAS
+    def news(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, tuple[bytes, list[Any]]]:  # ALIAS
+        return {
+            s: (c, [r[:4] for r in rows]) for s, (c, rows) in self.changes_since(known, max_value_bytes).items()
+        }  # ALIAS
 
-    def changes_since(self, known: Mapping[int, bytes], longest: int) -> dict[int, tuple[bytes, list[Any]]]:
-        """What stands in running servers beyond what is *known* of each, which is a packed context.
+    def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, tuple[bytes, list[Any]]]:
+        """Fetch each server's current writes that its packed context in *known* does not cover.
 
-        Returns the context of each server that answers, and its writes (`messages.brief_chunks`, with *longest*).
+        For each server that answers, return its new context and the rows of `messages.brief_chunks`.
         """
-        calls = {ident: ("news", flat, longest) for ident, flat in known.items()}
+        calls = {server_id: ("changes_since", context, max_value_bytes) for server_id, context in known.items()}
         (answers,) = self._supervisor.ask_without_killing(calls)
         found: dict[int, tuple[bytes, list[Any]]] = {}
-        for ident, (context, piece) in answers.items():
-            found[ident] = context, msgpack.unpackb(piece) if piece else []
-        more = {ident for ident, (_, entries) in found.items() if entries}
+        for server_id, (context, chunk) in answers.items():
+            found[server_id] = context, msgpack.unpackb(chunk) if chunk else []
+        more = {server_id for server_id, (_, entries) in found.items() if entries}
         while more:
-            (pieces,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)))
-            for ident in more - pieces.keys():
-                del found[ident]  # it has fallen silent: next time, all of this comes again
-            more = {ident for ident, piece in pieces.items() if piece}
-            for ident in more:
-                found[ident][1].extend(msgpack.unpackb(pieces[ident]))
+            (chunks,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)))
+            for server_id in more - chunks.keys():
+                del found[server_id]  # it timed out; the next call fetches all of this again
+            more = {server_id for server_id, chunk in chunks.items() if chunk}
+            for server_id in more:
+                found[server_id][1].extend(msgpack.unpackb(chunks[server_id]))
         return found
 
 
 def _microseconds() -> int:
-    """The time of day, in microseconds since 1970."""
+    """Return the wall-clock time in microseconds since 1970."""
     return time.time_ns() // 1000

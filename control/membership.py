@@ -1,9 +1,4 @@
-"""The servers and clients of a run: their ids, their processes, and their connections.
-
-May live here: what the master remembers of them, the errors for an id that can't be used, and the state of the cluster
-at one moment, as values. May not: calls to other processes; noticing a death, and what follows from it
-(control/supervisor.py); how a state is shown (console/status.py); the shapes of links (protocol/shaping.py).
-"""
+"""The master's record of all servers and clients: their ids, processes and connections. It makes no remote calls."""
 
 from __future__ import annotations
 
@@ -16,32 +11,32 @@ import router
 from control.grammar import CommandError
 from control.hosts import Host
 from protocol.shaping import Shapes
-from router import Links
+from router import MembershipTable
 from rpc import transport
 from vector_clock import Context
 
 
 class ServerEntry:
-    """A server id, with its watchdog and its server process, as long as these exist."""
+    """A server id, with its watchdog and server process while they exist."""
 
     kind = "server"
 
-    def __init__(self, ident: int) -> None:
-        self.id = ident
+    def __init__(self, node_id: int) -> None:
+        self.id = node_id
         self.host: Host | None = None
-        """Where its processes are, or were last."""
+        """The host that runs, or last ran, its processes."""
         self.watchdog: transport.Remote | None = None
         self.watchdog_pid = 0
         self.pid = 0
-        """The id of the server process; 0 if there is none."""
+        """The server's process id, or 0 if it has no process."""
         self.address = ""
-        self.told = 0
-        """The number up to which its process was told the book of links."""
+        self.sent_epoch = 0
+        """The epoch up to which the master has sent it the membership table."""
         self.remote: transport.Remote | None = None
         self.loss: transport.CallError | None = None
-        """How it was lost within a group, until this has been reported. None also if it died by itself."""
+        """How it failed during a batch, until that is reported. None if it simply died."""
         self.uncut: int | None = None
-        """The group that must be taken back from its log before it is started again, where its host was lost."""
+        """A batch that could not be rolled back because the host was lost. This must happen before the next start."""
 
     @property
     def running(self) -> bool:
@@ -49,18 +44,18 @@ class ServerEntry:
 
 
 class ClientEntry:
-    """A client id, with its process, as long as that exists, and its connections in order."""
+    """A client id, with its process while it exists, and its connections in order."""
 
     kind = "client"
 
-    def __init__(self, ident: int) -> None:
-        self.id = ident
+    def __init__(self, node_id: int) -> None:
+        self.id = node_id
         self.host: Host | None = None
-        """Where its process is, or was last."""
+        """The host that runs, or last ran, its process."""
         self.pid = 0
         self.remote: transport.Remote | None = None
         self.loss: transport.CallError | None = None
-        """How it was lost within a group, until this has been reported. None also if it died by itself."""
+        """How it failed during a batch, until that is reported. None if it simply died."""
         self.connections: list[int] = []
 
     @property
@@ -73,51 +68,53 @@ class Membership:
 
     def __init__(self) -> None:
         self.shapes: Shapes | None = None
-        """The shapes of links; None as long as none has one."""
+        """The link shapes, or None while no link is shaped."""
         self.servers: dict[int, ServerEntry] = {}
         self.clients: dict[int, ClientEntry] = {}
-        self.links = Links()
-        """The book of links: each running server's neighbours."""
+        self.links = MembershipTable()
+        """The authoritative membership table, which maps each running server to its neighbours."""
 
-    # -- questions -----------------------------------------------------------------------------------------
+    # -- queries -------------------------------------------------------------------------------------------
 
-    def check_server_may_join(self, ident: int) -> None:
+    def check_server_may_join(self, server_id: int) -> None:
         """Raise CommandError unless a server with this id may be started. An id keeps its kind for the whole run."""
-        if ident in self.clients:
-            raise CommandError(f"id {ident} is taken by a client")
-        if ident in self.servers and self.servers[ident].running:
-            raise CommandError(f"server {ident} is already running")
+        if server_id in self.clients:
+            raise CommandError(f"id {server_id} is taken by a client")
+        if server_id in self.servers and self.servers[server_id].running:
+            raise CommandError(f"server {server_id} is already running")
 
-    def check_client_may_join(self, ident: int) -> None:
+    def check_client_may_join(self, client_id: int) -> None:
         """Raise CommandError unless a client may have this id. It may be running already."""
-        if ident in self.servers:
-            raise CommandError(f"id {ident} is taken by a server")
+        if client_id in self.servers:
+            raise CommandError(f"id {client_id} is taken by a server")
 
-    def running_server(self, ident: int) -> ServerEntry:
-        """The server with this id. Raises CommandError if it is not running."""
-        if ident in self.clients:
-            raise CommandError(f"id {ident} is a client's, not a server's")
-        server = self.servers.get(ident)
+    def running_server(self, server_id: int) -> ServerEntry:
+        """Return the server with this id. Raises CommandError if it is not running."""
+        if server_id in self.clients:
+            raise CommandError(f"id {server_id} is a client's, not a server's")
+        server = self.servers.get(server_id)
         if server is None or not server.running:
-            raise CommandError(f"server {ident} is not running")
+            raise CommandError(f"server {server_id} is not running")
         return server
 
-    def running_client(self, ident: int) -> ClientEntry:
-        """The client with this id. Raises CommandError if it is not running."""
-        if ident in self.servers:
-            raise CommandError(f"id {ident} is a server's, not a client's")
-        client = self.clients.get(ident)
+    def running_client(self, client_id: int) -> ClientEntry:
+        """Return the client with this id. Raises CommandError if it is not running."""
+        if client_id in self.servers:
+            raise CommandError(f"id {client_id} is a server's, not a client's")
+        client = self.clients.get(client_id)
         if client is None or not client.running:
-            raise CommandError(f"client {ident} is not running")
+            raise CommandError(f"client {client_id} is not running")
         return client
 
-    def ends_of_connection(self, idents: Sequence[int]) -> tuple[ServerEntry | ClientEntry, ServerEntry | ClientEntry]:
-        """The members with these two ids, running or not. Raises CommandError if they can't be connected."""
+    def ends_of_connection(
+        self, node_ids: Sequence[int]
+    ) -> tuple[ServerEntry | ClientEntry, ServerEntry | ClientEntry]:
+        """Look up both ends of a connection, running or not. Raises CommandError if they cannot be connected."""
         ends: list[ServerEntry | ClientEntry] = []
-        for ident in idents:
-            end = self.servers.get(ident) or self.clients.get(ident)
+        for node_id in node_ids:
+            end = self.servers.get(node_id) or self.clients.get(node_id)
             if end is None:
-                raise CommandError(f"id {ident} is unknown: neither a server nor a client of this run")
+                raise CommandError(f"id {node_id} is unknown: neither a server nor a client of this run")
             ends.append(end)
         first, second = ends
         if first is second:
@@ -126,30 +123,30 @@ class Membership:
             raise CommandError(f"client {first.id} and client {second.id} are both clients; one end must be a server")
         return first, second
 
-    def news_of_links(self, ident: int) -> bytes:
-        """What a server has to be told now of the book of links, packed, so that its copy is up to date."""
-        server = self.servers[ident]
-        told, server.told = server.told, self.links.number
-        packed: bytes = msgpack.packb(self.links.since(told))
+    def news_of_links(self, server_id: int) -> bytes:
+        """Return the packed membership changes that a server has not been sent yet, and mark them as sent."""
+        server = self.servers[server_id]
+        sent_epoch, server.sent_epoch = server.sent_epoch, self.links.epoch
+        packed: bytes = msgpack.packb(self.links.since(sent_epoch))
         return packed
 
     def overview(self) -> Overview:
-        """The state of the cluster, as far as the master knows."""
+        """Return the state of the cluster as far as the master knows it."""
         return Overview(
-            {ident: server.pid if server.running else None for ident, server in self.servers.items()},
-            {ident: frozenset(others) for ident, others in self.links.items()},
+            {node_id: server.pid if server.running else None for node_id, server in self.servers.items()},
+            {node_id: frozenset(others) for node_id, others in self.links.items()},
             {
-                ident: ClientOverview(client.pid if client.running else None, tuple(client.connections))
-                for ident, client in self.clients.items()
+                node_id: ClientOverview(client.pid if client.running else None, tuple(client.connections))
+                for node_id, client in self.clients.items()
             },
             {},
             {},
-            *(self.shapes.shown() if self.shapes is not None else ("", {})),
+            *(self.shapes.describe() if self.shapes is not None else ("", {})),
             self._hosts(),
         )
 
     def awaited(self) -> str:
-        """Whose answer is waited for, as text; empty where that is nobody's here. May be called by any thread."""
+        """Name the process that the master is waiting for, or return "". Safe to call from any thread."""
         for server in [*self.servers.values()]:
             if server.remote is not None and server.remote.waiting:
                 return f"server {server.id}"
@@ -163,8 +160,8 @@ class Membership:
 
     def _hosts(self) -> dict[int, str]:
         members: dict[int, ServerEntry | ClientEntry] = {**self.servers, **self.clients}
-        hosts = {ident: member.host for ident, member in members.items()}
-        return {ident: host.name for ident, host in hosts.items() if host is not None and host.name}
+        hosts = {node_id: member.host for node_id, member in members.items()}
+        return {node_id: host.name for node_id, host in hosts.items() if host is not None and host.name}
 
 
 # -- the state of the cluster at one moment ----------------------------------------------------------------
@@ -174,16 +171,16 @@ class ClientOverview(NamedTuple):
     """The state of one client."""
 
     pid: int | None
-    """The id of its process; None if it has died."""
+    """Its process id, or None if it has died."""
     connections: tuple[int, ...]
-    """The servers that it is connected to, in the order in which the connections were made."""
+    """Its servers, oldest connection first."""
 
 
 class Overview(NamedTuple):
     """The state of a cluster at one moment."""
 
     servers: Mapping[int, int | None]
-    """Server id -> the id of its process; None if it has been killed."""
+    """Server -> its process id, or None if it has been killed."""
     links: Mapping[int, frozenset[int]]
     """Running server -> its neighbours."""
     clients: Mapping[int, ClientOverview]
@@ -192,12 +189,12 @@ class Overview(NamedTuple):
     reachable: Mapping[int, frozenset[int]]
     """Running server -> the servers that it believes it can reach, including itself, for those that have answered."""
     usual_shape: str = ""
-    """The shape of links between servers that have no other, such as `20ms 5ms 2%`; empty if they have none."""
+    """The default shape of server-to-server links, such as `20ms 5ms 2%`; empty if there is none."""
     shapes: Mapping[tuple[int, int], str] = {}
-    """The ends of links whose shape is another than the usual one, the lower id first -> the shape."""
+    """(Lower id, higher id) -> shape, for links with a shape of their own."""
     hosts: Mapping[int, str] = {}
-    """Server or client -> the name of its host; empty where all processes are on one machine."""
+    """Server or client -> its host name. Empty if all processes run on one machine."""
 
     def partitions(self) -> list[list[int]]:
-        """The running servers that can reach each other, each part sorted."""
-        return sorted(sorted(part) for part in router.components(self.links))
+        """Return the sets of servers that can reach each other, as sorted lists."""
+        return sorted(sorted(partition) for partition in router.find_partitions(self.links))

@@ -1,33 +1,26 @@
-"""Typed values, and how they travel: commands, operations, answers, outcomes, and stores.
-
-May live here: the values that processes send each other, how they are packed, and the check that what comes in has the
-shape it should have. May not: what a replica, a session or a group does with them, and who
-asks for them; sockets, threads, files.
+"""The values that processes send each other: commands, operations, answers, outcomes and stores.
 
 Theory of operation
 -------------------
-A put or a get appears in several forms on its way from the master to a replica and back:
+A put or get takes several forms on its way from the master to a replica and back:
 
     master                 client                 server                replica
-    | -- Command --------> |                      |                     |
-    | -- columns --------> | -- columns --------> | -- Operation -----> |
+    | -- one Command ----> | -- Operation ------> | -- Operation -----> |
+    | -- or Columns -----> | -- Columns --------> | -- Operations ----> |
     | <- answers to gets - | <- answers, seen --- | <- Write, Missing - |
 
-A *command* is a line of the script. Many puts and gets travel together, as *columns*: their keys, their values (None
-for a get), their timestamps, and what the session has seen of each key (`Columns`). Each process opens only what it
-needs. An *operation* is one row of them. Only gets are answered; and the server says what the session has seen
-afterwards. The *outcome* is what has come of the command in the end, after the client has gone on to other servers
-where it had to.
+A *command* is a line of the script. A batch of puts and gets travels as *columns* (keys, values, timestamps, and the
+versions that the session has seen), so that each process unpacks only what it needs. An *operation* is one row of these
+columns. The server returns an answer for each get, and the session's updated versions. The *outcome* is the final
+result of a command, after any fail-over to other servers. Keys and values are arbitrary bytes, and may be empty.
 
-The store that printStore prints travels to the master in *pieces*, so that the size of a message does not grow with
-the store.
+A store travels to the master in *chunks*, which keeps messages small however large the store is.
 
-A malformed message must be refused before any part of it is used. Otherwise half of it might be applied, or it might
-enter a log that nobody can read afterwards, or leave a value in a replica that stops a thread much later. So each
-message is checked as a whole where it comes in, against the type hints that tell a reader its shape.
+Every message is validated as a whole on arrival. Otherwise a malformed one could be half applied, make the log
+unreadable, or plant a value that crashes a thread much later.
 
-msgpack and RPyC carry plain values only: numbers, strings, bytes, and lists or tuples of them. The *flat* form of a
-value here is such a plain value; it stands in traces, so it stays readable in later versions.
+msgpack and RPyC carry only numbers, strings, bytes, and sequences of them. The *wire* form of a value consists of
+these. Wire forms are stored in traces, so later releases must still be able to read them.
 """
 
 from __future__ import annotations
@@ -39,25 +32,21 @@ from typing import Any, NamedTuple
 import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.validation import (
-    check_bytes,
-    check_numbers,
-    check_versions,
-)
-from vector_clock import Version
+from formats.validation import check_bytes, check_numbers, check_versions, checker
+from vector_clock import Dot, Replica, Version
 
 WRITE_OVERHEAD_BYTES = 64
-"""About what a write takes in the log in addition to its key and value."""
+"""The approximate size of a write in the log, excluding its key and value."""
 
 STORE_CHUNK_BYTES = 4 << 20
-"""About how many bytes of keys and values one piece holds."""
+"""The approximate size of one chunk of a store."""
 
 
 # -- commands, operations and writes -----------------------------------------------------------------------
 
 
 class Command(NamedTuple):
-    """One parsed line of a script. *ids* are in the order of the line; *key* and *value* are empty if it has none."""
+    """One parsed command. *ids* are in the order given; *key* and *value* are empty if the command takes none."""
 
     name: str
     ids: tuple[int, ...] = ()
@@ -66,13 +55,13 @@ class Command(NamedTuple):
 
     @property
     def line(self) -> bytes:
-        """A line with the same meaning."""
-        words = [self.name.encode(), *(b"%d" % ident for ident in self.ids), self.key, self.value]
+        """The command as a script line, for display. Not every key and value can be parsed back from it."""
+        words = [self.name.encode(), *(b"%d" % node_id for node_id in self.ids), self.key, self.value]
         return b" ".join(word for word in words if word)
 
 
 class Write(NamedTuple):
-    """A value under a key, and its version: the same in a store, in the log and in a message (see vector_clock.py)."""
+    """A key, a value and the fields of a `Version`. The store, the log and messages all use this form."""
 
     key: bytes
     value: bytes
@@ -84,20 +73,25 @@ class Write(NamedTuple):
 
     @property
     def version(self) -> Version:
-        """What is compared with the versions of other writes to the key: all but the key and the value."""
+        """The version that orders this write among the writes to its key."""
         return Version._make(self[2:])
 
     @property
+    def dot(self) -> Dot:
+        """The unique id of this write."""
+        return Dot(Replica(self.server, self.incarnation), self.counter)
+
+    @property
     def size(self) -> int:
-        """About how many bytes the write takes in the log."""
+        """The approximate size of the write in the log, in bytes."""
         return len(self.key) + len(self.value) + WRITE_OVERHEAD_BYTES
 
 
 class Operation(NamedTuple):
-    """One put (*value* is bytes) or get (*value* is None) of a session, and what the session has seen of the key.
+    """A put, or a get if *value* is None.
 
-    *seen* does not include the other operations that are carried out together with this one. *session* distinguishes
-    the sessions whose operations are carried out together.
+    *seen* is the version of the key that the session had seen before the batch. *session* tells the sessions of a batch
+    apart.
     """
 
     key: bytes
@@ -113,10 +107,10 @@ class Missing(Enum):
     KEY = "ERR_KEY"
     """The replica has no value for the key, and the session has not seen one."""
     DEPENDENCY = "ERR_DEP"
-    """The replica is behind: its value is older than what the session has seen, or it has none yet."""
+    """The replica is out of date: the session has seen a newer version of the key."""
 
 
-# -- puts and gets on their way ----------------------------------------------------------------------------
+# -- puts and gets in transit ------------------------------------------------------------------------------
 
 
 class Columns(NamedTuple):
@@ -124,13 +118,13 @@ class Columns(NamedTuple):
 
     keys: bytes
     """`[key, …]`."""
-    rest: bytes
+    payload: bytes
     """`[[value or nil for a get, …], [timestamp, …]]`."""
     seen: bytes
     """What the session has seen of each key: `[version or nil, …]`."""
 
     def operations(self, session: int = 0) -> list[Operation]:
-        """The rows of these columns. Raises ValueError or TypeError unless all of them are operations."""
+        """Unpack and validate the rows. Raises ValueError or TypeError if any is malformed."""
         keys, (values, timestamps), seen = [msgpack.unpackb(column, use_list=False) for column in self]
         if not {type(keys), type(values), type(timestamps), type(seen)} == {tuple} or not keys:
             raise ValueError("not columns")
@@ -142,30 +136,51 @@ class Columns(NamedTuple):
         return list(map(Operation._make, zip(keys, values, timestamps, seen, [session] * len(keys), strict=True)))
 
 
+def pack_operation(operation: Operation) -> bytes:
+    """Pack an operation that runs alone, for which columns would only add overhead."""
+    packed: bytes = msgpack.packb((operation.key, operation.value, operation.timestamp, operation.seen))
+    return packed
+
+
+def unpack_operation(packed: bytes) -> Operation:
+    """Unpack and validate the result of `pack_operation`. Raises ValueError or TypeError if it is malformed."""
+    row = msgpack.unpackb(packed, use_list=False)
+    if not _is_operation(row):
+        raise ValueError("not an operation")
+    key, value, timestamp, token = row
+    seen = None if token is None else Version._make(token)
+    if len(key) > MAX_KEY or len(value or b"") > MAX_VALUE or (seen is not None and len(seen.past) % 3):
+        raise ValueError("not an operation")
+    return Operation(key, value, timestamp, seen)
+
+
+_is_operation = checker(tuple[bytes, bytes | None, int, Version | None])
+
+
 def pack_columns(operations: Sequence[Operation]) -> Columns:
-    """The columns that hold these operations, at least one."""
+    """Pack one or more operations into columns."""
     keys, values, timestamps, seen, _ = zip(*operations, strict=True)
     return Columns(*map(msgpack.packb, (keys, (values, timestamps), seen)))
 
 
 def answer_to_get(found: Write | Missing) -> Any:
-    """What travels as the answer to a get: `[value, timestamp]`, or the name of the reason why there is no value."""
+    """Encode the answer to a get as `(value, timestamp)`, "ERR_KEY" or "ERR_DEP"."""
     return found.value if isinstance(found, Missing) else (found.value, found.timestamp)
 
 
-# -- what comes of a command -------------------------------------------------------------------------------
+# -- outcomes of commands ----------------------------------------------------------------------------------
 # Compare these by type first: as tuples, outcomes of different types with equal fields are equal.
 
 
 class Stored(NamedTuple):
-    """*server* has acknowledged the put, whose write has this timestamp."""
+    """*server* acknowledged the put, which has this timestamp."""
 
     server: int
     timestamp: int
 
 
 class Value(NamedTuple):
-    """*server* has answered the get with this value; *timestamp* is that of the write which the value comes from."""
+    """*server* answered the get with this value, which was written at *timestamp*."""
 
     value: bytes
     server: int
@@ -173,38 +188,38 @@ class Value(NamedTuple):
 
 
 class NoValue(NamedTuple):
-    """*server* satisfies the session, and has no value for the key (ERR_KEY)."""
+    """Neither *server* nor the session has seen a value for the key (ERR_KEY)."""
 
     server: int
 
 
 class Unsatisfied(NamedTuple):
-    """Every server that answered is behind what the session has seen of the key (ERR_DEP)."""
+    """The session has seen a newer version of the key than any server that answered (ERR_DEP)."""
 
     server: int | None = None
-    """The only server that was asked, in a group; None otherwise."""
+    """In a batch, the one server that was asked; otherwise None."""
 
 
 class Refusal(NamedTuple):
-    """A server could not carry out the operation, for instance because its disk is full, and has not done it."""
+    """A server refused the operation, for example because its disk is full. Nothing changed."""
 
     why: str
 
 
 class UncertainPut(NamedTuple):
-    """The put may have been carried out by a server that was lost, and its value may appear later."""
+    """A server failed during the put. It may have stored the value, which may then appear later."""
 
     timestamp: int
 
 
 class Unusable(NamedTuple):
-    """The client has no server that can be reached, and nothing has been done."""
+    """The client cannot reach any server. Nothing changed."""
 
 
 class PrintedStore(NamedTuple):
-    """The store of a server as printStore prints it, in pieces."""
+    """A server's store in chunks, formatted as printStore prints it."""
 
-    pieces: list[bytes]
+    chunks: list[bytes]
 
 
 class Store(NamedTuple):
@@ -215,14 +230,14 @@ class Store(NamedTuple):
 
 
 class Done(NamedTuple):
-    """A command has done what it should, and there is nothing more to say."""
+    """A command succeeded and has no result."""
 
 
 OperationOutcome = Stored | Value | NoValue | Unsatisfied | Refusal | UncertainPut | Unusable
-"""What has come of a put or get. These travel from the client to the master."""
+"""The result of a put or get, which the client returns to the master."""
 
 Outcome = OperationOutcome | PrintedStore | Store | Done
-"""What has come of any command."""
+"""The result of any command."""
 
 _TYPES: dict[str, Callable[..., OperationOutcome]] = {
     "stored": Stored,
@@ -237,7 +252,7 @@ _NAMES = {kind: name for name, kind in _TYPES.items()}
 
 
 def outcome_of(answer: Any, server: int) -> OperationOutcome:
-    """The outcome of a get that a server has answered so (`answer_to_get`)."""
+    """Convert a server's answer to a get (see `answer_to_get`) into an outcome."""
     if isinstance(answer, str):
         return NoValue(server) if answer == Missing.KEY.value else Unsatisfied(server)
     value, timestamp = answer
@@ -245,43 +260,64 @@ def outcome_of(answer: Any, server: int) -> OperationOutcome:
 
 
 def outcome_to_wire(outcome: OperationOutcome) -> tuple[Any, ...]:
-    """An outcome as plain values: its name and its fields, for instance `("stored", server, timestamp)`."""
+    """Encode an outcome as its name followed by its fields, such as `("stored", server, timestamp)`."""
     if type(outcome) is Unsatisfied and outcome.server is None:
         return (Missing.DEPENDENCY.value,)
     return (_NAMES[type(outcome)], *outcome)
 
 
-def outcome_from_wire(flat: list[Any]) -> OperationOutcome:
-    """The inverse of `outcome_to_wire`."""
-    return _TYPES[flat[0]](*flat[1:])
+def outcome_from_wire(wire: list[Any]) -> OperationOutcome:
+    """Decode the result of `outcome_to_wire`."""
+    return _TYPES[wire[0]](*wire[1:])
 
 
-# -- a store in pieces -------------------------------------------------------------------------------------
+# -- stabilize ---------------------------------------------------------------------------------------------
 
 
-def dated_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
-    """These writes with their timestamps, in pieces. Each piece is a packed list `[[key, value, timestamp], …]`."""
-    for piece in in_chunks(writes):
-        yield msgpack.packb([write[:3] for write in piece])
+class PullProgress(NamedTuple):
+    """A server's report on the pulls that stabilize has requested."""
+
+    unfinished: tuple[int, ...]
+    """The neighbours that have more to send."""
+    unreachable: tuple[int, ...]
+    """The neighbours that timed out or could not be reached."""
+    refusal: str | None
+    """The reason if this server's disk or another resource is exhausted."""
+    context: bytes
+    """This server's context, packed."""
+    faulty: tuple[tuple[int, str], ...]
+    """The neighbours that returned an error, each with its message."""
 
 
-def brief_chunks(writes: Iterable[Write], longest: int) -> Iterator[bytes]:
-    """These writes with values cut to *longest* bytes: packed lists `[[key, value, timestamp, whole size], …]`."""
-    for piece in in_chunks(writes):
+# -- a store in chunks -------------------------------------------------------------------------------------
+
+
+def timestamped_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
+    """Yield packed lists of `(key, value, timestamp)`."""
+    for chunk in in_chunks(writes):
+        yield msgpack.packb([(write.key, write.value, write.timestamp) for write in chunk])
+
+
+def brief_chunks(writes: Iterable[Write], max_value_bytes: int) -> Iterator[bytes]:
+    """Yield packed lists of `(key, truncated value, timestamp, size of the full value, version)`."""
+    for chunk in in_chunks(writes):
         yield msgpack.packb(
-            [(write.key, write.value[:longest], write.timestamp, len(write.value), write.version) for write in piece]
+            [
+                (write.key, write.value[:max_value_bytes], write.timestamp, len(write.value), write.version)
+                for write in chunk
+            ]
         )
 
 
 def in_chunks(writes: Iterable[Write]) -> Iterator[list[Write]]:
-    """These writes in lists, none of which is much larger than `STORE_CHUNK_BYTES`, but for a large value."""
-    piece: list[Write] = []
+    """Split writes into lists. Each ends with the write that brings it to `STORE_CHUNK_BYTES`."""
+    chunk: list[Write] = []
     size = 0
     for write in writes:
-        piece.append(write)
+        chunk.append(write)
         size += write.size
         if size >= STORE_CHUNK_BYTES:
-            yield piece
-            piece, size = [], 0
-    if piece:
-        yield piece
+            yield chunk
+            chunk, size = [], 0
+    if chunk:
+        yield chunk

@@ -3,34 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import reduce
 from itertools import chain
 from operator import call
-from types import NoneType, UnionType
-from typing import Any, Literal, Union, get_args, get_origin
+from types import GenericAlias, NoneType, UnionType
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 import msgpack
 
-LARGEST_NUMBER = (1 << 63) - 1
+MAX_NUMBER = (1 << 63) - 1
 """The largest id, counter or timestamp."""
 
-LARGEST_SECONDS = 1e6
+MAX_SECONDS = 1e6
 
 Check = Callable[[Any], bool]
-"""Whether a plain value has the expected shape."""
+"""A predicate that accepts decoded values of the expected type."""
 
 
 def checker(hint: Any) -> Check:
-    """A function that says whether a plain value has the shape that the type *hint* describes.
+    """Build a predicate that checks a decoded value against the type *hint*.
 
-    int stands for a number from 0 to 2**63 - 1, as all ids, counters and timestamps are; float for seconds, which may
-    be any number from 0 to a million. The other simple hints are bool, str, bytes, None and Literal["…"]. They may be
-    combined, in any depth, by list[…], tuple[…, ...], tuple[…, …] of a fixed length, dict[…, …] and … | ….
-    Lists and tuples are not distinguished: msgpack knows only lists, and RPyC passes only tuples by value.
+    `int` means 0 to 2**63 - 1, the range of ids, counters and timestamps. `float` means seconds: any number from 0 to a
+    million. The other simple hints are bool, str, bytes, None and string literals. They can be nested in lists, tuples,
+    named tuples, dicts and unions. Lists and tuples are interchangeable, because msgpack has only lists and RPyC passes
+    only tuples by value.
     """
+    hint = _unnamed(hint)
     if hint is int:
-        return lambda value: type(value) is int and 0 <= value <= LARGEST_NUMBER
+        return lambda value: type(value) is int and 0 <= value <= MAX_NUMBER
     if hint is float:
-        return lambda value: type(value) in (int, float) and 0 <= value <= LARGEST_SECONDS
+        return lambda value: type(value) in (int, float) and 0 <= value <= MAX_SECONDS
     if hint in (bool, str, bytes, NoneType):
         return lambda value: type(value) is hint
     if hint is None:
@@ -40,7 +42,7 @@ def checker(hint: Any) -> Check:
         return lambda value: type(value) is str and value in parts
     checks = [checker(part) for part in parts if part is not ...]
     if origin in (Union, UnionType):
-        return lambda value: any(check(value) for check in checks)
+        return reduce(_either, checks)
     if origin is dict:
         key, item = checks
         return lambda value: type(value) is dict and all(map(key, value)) and all(map(item, value.values()))
@@ -50,15 +52,25 @@ def checker(hint: Any) -> Check:
     if origin is tuple:
         count = len(checks)
         return lambda value: type(value) in (list, tuple) and len(value) == count and all(map(call, checks, value))
-    raise TypeError(f"nothing is known of {hint}")
+    raise TypeError(f"unsupported type hint: {hint}")
+
+
+def _either(first: Check, second: Check) -> Check:
+    return lambda value: first(value) or second(value)
+
+
+def _unnamed(hint: Any) -> Any:
+    """Convert a named tuple class to the plain tuple type that it is sent as. Return other hints unchanged."""
+    return GenericAlias(tuple, tuple(get_type_hints(hint).values())) if hasattr(hint, "_fields") else hint
 
 
 def _column_checker(hint: Any) -> Callable[[Sequence[Any]], bool]:
-    """As `checker`, for many values at once, of which there is at least one: much faster for numbers and tables."""
+    """Build a predicate for a non-empty sequence of values. For numbers and tables it is much faster than a loop."""
     if hint is int:
-        return lambda column: {*map(type, column)} == {int} and min(column) >= 0 and max(column) <= LARGEST_NUMBER
+        return lambda column: {*map(type, column)} == {int} and min(column) >= 0 and max(column) <= MAX_NUMBER
     if hint in (bool, str, bytes):
         return lambda column: {*map(type, column)} == {hint}
+    hint = _unnamed(hint)
     parts = get_args(hint)
     if get_origin(hint) is tuple and ... not in parts:
         checks, count = [*map(_column_checker, parts)], len(parts)
@@ -73,20 +85,20 @@ def _column_checker(hint: Any) -> Callable[[Sequence[Any]], bool]:
     return lambda column: all(map(each, column))
 
 
-def check_bytes(column: Sequence[object], longest: int) -> None:
-    """Raise ValueError unless all of these are bytes, none of them longer than *longest*."""
-    if column and (set(map(type, column)) != {bytes} or max(map(len, column)) > longest):  # type: ignore[arg-type]
+def check_bytes(column: Sequence[object], max_length: int) -> None:
+    """Raise ValueError unless every item is a byte string of at most *max_length* bytes."""
+    if column and (set(map(type, column)) != {bytes} or max(map(len, column)) > max_length):  # type: ignore[arg-type]
         raise ValueError("not keys or values")
 
 
 def check_numbers(column: Sequence[Any]) -> None:
-    """Raise ValueError unless all of these are what `checker(int)` accepts."""
-    if column and (set(map(type, column)) != {int} or min(column) < 0 or max(column) > LARGEST_NUMBER):
+    """Raise ValueError unless every item is an integer from 0 to `MAX_NUMBER`."""
+    if column and (set(map(type, column)) != {int} or min(column) < 0 or max(column) > MAX_NUMBER):
         raise ValueError("not numbers")
 
 
 def check_versions(versions: Sequence[Any]) -> None:
-    """Raise ValueError or TypeError unless all of these are versions (vector_clock.py)."""
+    """Raise ValueError or TypeError unless every item has the fields of a `Version`."""
     if not versions:
         return
     *numbers, pasts = zip(*versions, strict=True)
@@ -97,7 +109,7 @@ def check_versions(versions: Sequence[Any]) -> None:
 
 
 def unpack(packed: bytes, is_expected: Check, unicode_errors: str = "strict") -> Any:
-    """The value that msgpack has packed into these bytes. Raises ValueError unless it is as expected."""
+    """Decode msgpack data. Raises ValueError if it is malformed or *is_expected* rejects it."""
     try:
         value = msgpack.unpackb(packed, strict_map_key=False, unicode_errors=unicode_errors)
     except MemoryError:

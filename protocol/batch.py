@@ -1,47 +1,49 @@
-"""Groups: several puts and gets that are under way at once, with the results of carrying them out one by one.
+"""Batches: many puts and gets in flight at once, with the same results as running them one at a time.
 
-May live here: which commands may be in a group; what a server does with the parts of a group, what a session learns
-from it, and what the master makes of answers, silence and losses. May not: sockets, threads, files or the time of day.
-What a group needs from its surroundings is handed in. Therefore server.py, client.py, control/cluster.py and the
-simulator (checking/simulator/master_calls.py) all run this code.
+This module has the server's, the client's and the master's side. It does no I/O, so the simulator runs the same code.
 
 Theory of operation
 -------------------
-Carried out one after another, each command takes a call from the master to a client, and one from there to a server. So
-the master has consecutive puts and gets that already wait on its standard input under way at once.
+On its own, a command costs two round trips: master to client, and client to server. The master therefore sends
+consecutive puts and gets together if they are already waiting on its standard input.
 
-A *group* is a number of such commands, each with the timestamp that the master has issued for it: their timestamps
-follow each other without a gap. The commands of one client are its *part*, and travel as columns (formats/messages.py). Each
-client adds what it has seen, and sends its part to its only server, in one call. The server waits until it has the
-parts of all its *members*, the clients that have a part there. Then it carries out all of them in the order of their
-timestamps, which is that of the script, with one write to the log.
+The commands of a *batch* get consecutive timestamps. Those of one client form its *sub-batch*, which travels as columns
+(formats/messages.py). The client adds the versions that it has seen and sends the sub-batch to its first running
+server. That server waits for the sub-batches of all its *members*, the clients that use it in this batch. It then
+executes them in timestamp order, which is script order, with a single append to its log.
 
     master                clients                server
-    | -- a part each ---> | -- the part -------> |   waits for the parts of all members,
-    |                     |                      |   carries them out at once
+    | -- sub-batches ---> | -- sub-batch ------> |   waits for all members,
+    |                     |                      |   then executes everything at once
     | <- answers -------- | <- answers, seen --- |
-    | -- release ------------------------------> |   from here on exchanges go on
+    | -- release ------------------------------> |   resumes exchanges
 
-No user can observe a difference from carrying the commands out one after another, because
+Four rules make a batch indistinguishable from serial execution:
 
-1. each server carries out its commands of a group in the order of the script, whichever clients they come from;
-2. only clients with exactly one connection take part: a command that may fail over to another server runs alone;
-3. from the arrival of the first part, a server neither starts, answers nor applies an exchange until the master
-   releases the group: so no put reaches another server before that server has carried out the gets that precede this
-   put in the script;
-4. answers are printed in the order of the script, and only when the group is complete.
+1. Each server executes its commands in script order, whichever clients they come from.
+2. No get can observe a fail-over. A client with several running servers contributes only puts, and after such a put the
+   batch accepts no more gets.
+3. A server pauses all exchanges from its first sub-batch until the master releases the batch. So gossip cannot carry a
+   put to a server that has yet to execute an earlier get.
+4. Answers are printed in script order, once the whole batch is complete.
 
-A server either carries out all its parts or *gives up* all of them: when a part has not arrived in time, when the
-answers would be too large for one message, or when the log refuses the writes. The master then carries out those
-commands one after another, in the order of the script, before it releases the group. **Each command keeps the timestamp
-that it was issued with.** With a new timestamp, a put would stand over a later put of the script that another server of
-the group has already stored.
+Failures
+--------
+A server executes all its sub-batches or none. It *aborts* if one does not arrive in time, if the answers would be too
+large for a message, or if logging fails. The master then retries those commands one by one, in script order, before it
+releases the batch. **A retried command keeps its timestamp.** With a new one, a put would supersede a later put that
+another server has already stored.
 
-When a client is lost, the master asks its server for the answers that this client was given. If the server has not
-carried out the group by then, it gives the group up and refuses the parts that arrive later. When a server is lost, its
-part of the group is undone. If the log of that server ends with the record of the group, the record is cut off: no user
-has been told that those writes were kept, and because of rule 3 no other server has received them. Clients that were
-answered by that server forget these answers.
+If a client fails, the master fetches its answers from its server. A server that has not executed the batch by then
+aborts it, and rejects late sub-batches.
+
+If a server fails, its share is *rolled back* and retried. The batch's record is truncated from its log, and its clients
+forget their answers. This is safe because nothing has been reported to the user and, by rule 3, no other server has
+received the writes.
+
+A retried put may fail over to a server that has already executed later puts. Last-writer-wins gives the same store in
+either order, and by rule 2 no get sees the difference. But a replica must assign its dots in timestamp order, or vector
+clocks would contradict timestamps, so that server starts a new incarnation (see `Peer.execute`).
 """
 
 from __future__ import annotations
@@ -56,78 +58,62 @@ from formats.messages import Columns, Operation, OperationOutcome, Stored, answe
 from formats.output import answer_line
 from model import Decision, Model
 from protocol.session import Session
-from vector_clock import Version
 
 BATCH_STEPS = 5000
+"""The maximum number of commands in a batch."""
 BATCH_BYTES = 1 << 20
-"""How many commands, and about how many bytes of keys and values, are under way at once at most."""
+"""The approximate maximum size of the keys and values in a batch."""
 
 ANSWER_BYTES = 16 << 20
-"""About how many bytes of values a server may answer to one group. A larger group is given up."""
-
-
-def can_batch(connections: Sequence[int], is_running: Callable[[int], bool]) -> bool:
-    """Whether the puts and gets of a client with these connections may be in a group.
-
-    The client must have exactly one connection, to a running server. A client with several connections may fail over in
-    the middle of its part, and its commands would then be spread over several servers.
-    """
-    return len(connections) == 1 and is_running(connections[0])
+"""The approximate maximum size of the values that one server returns for a batch. Above it, the server aborts."""
 
 
 # -- the server's side -------------------------------------------------------------------------------------
 
 
 Answers = tuple[bytes, bytes]
-"""What a server answers to a session, both packed: the answers to its gets (`messages.answer_to_get`), and what it has
-seen of the key after each of its operations."""
+"""A server's reply to a session, as two packed lists: the answers to its gets, and a token for each operation."""
 
 
 def pack_answers(operations: list[Operation], decision: Decision) -> dict[int, Answers]:
-    """The answers to each session that takes part in these operations."""
+    """Split a decision into the replies to each session."""
     answers: dict[int, tuple[list[Any], list[Any]]] = {operation.session: ([], []) for operation in operations}
     for (_, value, _, _, session), answer, seen in zip(operations, decision.answers, decision.seen, strict=True):
-        gets, learnt = answers[session]
-        learnt.append(seen)
+        gets, tokens = answers[session]
+        tokens.append(seen)
         if value is None:
             gets.append(answer_to_get(answer))
-    return {session: (msgpack.packb(gets), msgpack.packb(learnt)) for session, (gets, learnt) in answers.items()}
-
-
-def answer_to_one(answers: Answers) -> tuple[Any, Version | None]:
-    """The answer to the only operation, if that was a get, and what the session has seen of the key afterwards."""
-    gets, (seen,) = (msgpack.unpackb(column, use_list=False) for column in answers)
-    return next(iter(gets), None), seen
+    return {session: (msgpack.packb(gets), msgpack.packb(tokens)) for session, (gets, tokens) in answers.items()}
 
 
 class ServerBatch:
-    """The parts of one group that fall to one server."""
+    """One server's share of a batch."""
 
-    def __init__(self, number: int, members: int, answer_bytes: int) -> None:
-        self.number = number
-        self.parts: dict[int, list[Operation]] = {}
-        """Session -> its operations, in the order in which the parts arrived."""
+    def __init__(self, batch_id: int, members: int, answer_bytes: int) -> None:
+        self.batch_id = batch_id
+        self.sub_batches: dict[int, list[Operation]] = {}
+        """Session -> its operations, in order of arrival."""
         self.closed = False
-        """Whether the group has been carried out or given up. A closed group accepts no further part."""
+        """Whether the batch has been executed or aborted. A closed batch accepts no more sub-batches."""
         self._members = members
         self._answer_bytes = answer_bytes
         self._answers: dict[int, Answers] = {}
 
     def add(self, session: int, operations: list[Operation]) -> bool:
-        """Accept the part of a session; returns whether the parts of all members have now arrived."""
-        self.parts[session] = operations
-        return len(self.parts) == self._members
+        """Add a session's sub-batch. Return whether all members have now sent theirs."""
+        self.sub_batches[session] = operations
+        return len(self.sub_batches) == self._members
 
-    def carry_out(self, model: Model, execute: Callable[[list[Operation], int], Decision | None]) -> None:
-        """Carry out all parts in the order of the script, or none of them if the answers would be too large.
+    def execute(self, model: Model, apply: Callable[[list[Operation], int], Decision | None]) -> None:
+        """Execute all sub-batches in script order, or none if the answers would be too large.
 
-        *execute* logs and applies operations, marks the log's record with the group's number, which is its second
-        argument, and returns the decision. If the log refuses the writes, it does nothing and returns None.
+        *apply* receives the operations and the batch id. It must log and commit them and return the decision, or return
+        None without changing anything if logging fails.
         """
-        operations = [operation for part in self.parts.values() for operation in part]
-        if len(self.parts) > 1:
+        operations = [operation for sub_batch in self.sub_batches.values() for operation in sub_batch]
+        if len(self.sub_batches) > 1:
             operations.sort(key=attrgetter("timestamp"))
-        decision = execute(operations, self.number) if self._fits(model, operations) else None
+        decision = apply(operations, self.batch_id) if self._fits(model, operations) else None
         if decision is not None:
             self._answers = pack_answers(operations, decision)
         self.closed = True
@@ -135,158 +121,162 @@ class ServerBatch:
     def _fits(self, model: Model, operations: list[Operation]) -> bool:
         return model.answer_bytes(operations) <= self._answer_bytes
 
-    def give_up(self) -> None:
-        """Close the group without carrying it out. This has no effect if it has been carried out already."""
+    def abort(self) -> None:
+        """Close the batch without executing it. Do nothing if it has already been executed."""
         self.closed = True
 
     def answers(self, session: int) -> Answers | None:
-        """The answers to a session; None if nothing was carried out."""
+        """Return the reply to a session, or None if the batch was not executed."""
         return self._answers.get(session)
 
 
 class ServerBatches:
-    """A server's side of all groups: the latest one, and whether exchanges are held because of it."""
+    """A server's latest batch, and whether it has paused exchanges."""
 
-    def __init__(self, holds: bool, answer_bytes: int = ANSWER_BYTES) -> None:
-        """*holds*: whether a group holds exchanges; this must be false if nobody will call `release`.
+    def __init__(self, pauses_exchanges: bool, answer_bytes: int = ANSWER_BYTES) -> None:
+        """Start without a batch. *pauses_exchanges* must be false if the master will not call `release`.
 
-        *answer_bytes*: a group whose answers contain more bytes than this is given up.
+        A batch whose answers exceed *answer_bytes* is aborted.
         """
-        self.held = False
-        """Whether exchanges have to wait until `release` is called."""
-        self._holds = holds
+        self.exchanges_paused = False
+        """Whether exchanges must wait for `release`."""
+        self._pauses_exchanges = pauses_exchanges
         self._answer_bytes = answer_bytes
-        self._latest = ServerBatch(0, 0, 0)  # there is none yet: numbers are above 0
+        self._latest = ServerBatch(0, 0, 0)  # a placeholder: real ids are above 0
 
-    def of(self, number: int, members: int) -> ServerBatch | None:
-        """The group with this *number*, for a part of it; None if that group is closed or is older than the latest.
+    def open(self, batch_id: int, members: int) -> ServerBatch | None:
+        """Return the batch for an arriving sub-batch, or None if that batch is closed or outdated.
 
-        A number that is larger than that of the latest group begins a new group, with this many *members*.
+        An id above the latest starts a new batch, which expects *members* sub-batches.
         """
-        if number > self._latest.number:
-            self._latest = ServerBatch(number, members, self._answer_bytes)
-            self.held = self._holds
-        group = self._latest
-        return group if group.number == number and not group.closed else None
+        if batch_id > self._latest.batch_id:
+            self._latest = ServerBatch(batch_id, members, self._answer_bytes)
+            self.exchanges_paused = self._pauses_exchanges
+        batch = self._latest
+        return batch if batch.batch_id == batch_id and not batch.closed else None
 
-    def answers(self, number: int, session: int) -> Answers | None:
-        """The answers to a session in the group *number*, as `ServerBatch.answers` returns them.
+    def answers(self, batch_id: int, session: int) -> Answers | None:
+        """Return the reply to a session whose client has failed, or None if the batch was not executed.
 
-        A group that has not been carried out is given up, also if none of its parts has arrived.
+        A batch that is still incomplete is aborted, even if none of its sub-batches has arrived.
         """
-        if number > self._latest.number:
-            self._latest = ServerBatch(number, 0, 0)
-        if number != self._latest.number:
+        if batch_id > self._latest.batch_id:
+            self._latest = ServerBatch(batch_id, 0, 0)
+        if batch_id != self._latest.batch_id:
             return None
-        self._latest.give_up()
+        self._latest.abort()
         return self._latest.answers(session)
 
     def release(self) -> None:
-        """Let exchanges go on, since the group is complete at all servers."""
-        self.held = False
+        """Resume exchanges, because the batch has completed on all servers."""
+        self.exchanges_paused = False
 
 
 # -- the client's side -------------------------------------------------------------------------------------
 
 
 class SubBatch:
-    """The part of a group that belongs to one session."""
+    """One session's share of a batch."""
 
-    def __init__(self, session: Session, keys: bytes, rest: bytes) -> None:
-        """*keys* and *rest*: the columns that come from the master. Only the keys are opened."""
+    def __init__(self, session: Session, keys: bytes, payload: bytes) -> None:
+        """Add the session's tokens to the columns from the master. Only the keys are unpacked."""
         self._session = session
         self._keys: list[bytes] = msgpack.unpackb(keys)
-        self._before = list(map(session.seen, self._keys))
-        self.columns = Columns(keys, rest, msgpack.packb(self._before))
+        self._before = session.tokens(self._keys)
+        self.columns = Columns(keys, payload, msgpack.packb(self._before))
 
-    def conclude(self, seen: bytes) -> None:
-        """Take in what a server says that the session has seen."""
-        self._session.saw(self._keys, msgpack.unpackb(seen, use_list=False))
+    def commit(self, seen: bytes) -> None:
+        """Store the tokens from the server's reply in the session."""
+        self._session.remember(self._keys, msgpack.unpackb(seen, use_list=False))
 
     def undo(self) -> None:
-        """Have the session forget what it has seen through this part."""
-        self._session.saw(self._keys, self._before)
+        """Restore the session to its state before the batch."""
+        self._session.remember(self._keys, self._before)
 
 
 # -- the master's side -------------------------------------------------------------------------------------
 
 
 class MemberAnswer(NamedTuple):
-    """What a client says of its part of a group."""
+    """A client's reply to the master for its sub-batch."""
 
     answers: list[Any] | None
-    """Those to its gets. None if the server has given the group up, or was lost."""
+    """The answers to its gets, or None if the server aborted the batch or failed."""
     server_loss: str | None
-    """How the client lost its server: "died", "silent", or a description of the failure. None if it was not lost."""
+    """How the server failed, if it did: "died", "silent" (timed out) or an error message."""
 
 
 class Undone(NamedTuple):
-    """A command of a group that has not been carried out, and has to be carried out by itself."""
+    """A command that its batch did not execute. The master must retry it alone."""
 
     timestamp: int
-    """The timestamp that the command was issued with, which it keeps."""
+    """The original timestamp, which the retry must use."""
 
 
 class Calls(Protocol):
-    """What a group needs from the master: calls to other processes. Servers and clients are named by their ids."""
+    """The remote calls that the master makes for a batch. Servers and clients are given by id."""
 
-    def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
-        """Send a client its part of the group *number*. Does not wait for the answer.
+    def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes, /) -> None:
+        """Send a client its sub-batch without waiting for the reply.
 
-        *members*: how many clients have a part at the same server. *keys* and *rest*: see `messages.Columns`.
+        *members* is the number of clients that share its server. For *keys* and *payload*, see `messages.Columns`.
         """
 
     def wait(self, client: int) -> MemberAnswer | None:
-        """Wait for what a client says of its part; None if the client is dead or does not answer in time."""
+        """Wait for a client's reply. Return None if the client is dead or times out."""
 
     def kill_client(self, client: int) -> None:
         """Make sure that a client is dead."""
 
-    def answers_of(self, server: int, number: int, client: int) -> list[Any] | None:
-        """The answers to a client's gets, as its server has them (`ServerBatches.answers`). None also if it is lost."""
+    def answers_of(self, server: int, batch_id: int, client: int, /) -> list[Any] | None:
+        """Fetch the answers to a client's gets from its server. Return None if the server aborted or failed."""
 
     def is_running(self, server: int) -> bool:
-        """Whether a server has not been lost."""
+        """Return whether a server is still considered alive."""
 
-    def roll_back(self, server: int, loss: str, number: int) -> None:
-        """Make sure that a server is dead and that its log does not end with the record of the group *number*."""
+    def roll_back(self, server: int, loss: str, batch_id: int, /) -> None:
+        """Make sure that a server is dead, and remove the batch's record from the end of its log."""
 
     def undo(self, client: int) -> None:
-        """Have a client forget its part (`SubBatch.undo`)."""
+        """Make a client forget its sub-batch (see `SubBatch.undo`)."""
 
 
-class GatheredSubBatch(NamedTuple):
-    """A client's part of a group, as the master gathers it: in columns, one entry for each command."""
+class ClientCommands(NamedTuple):
+    """One client's sub-batch while the master collects it, with one item per command in each list."""
 
     keys: list[bytes]
     values: list[bytes | None]
     """None for a get."""
-    places: list[int]
-    """The position of each command in the group."""
+    positions: list[int]
+    """The position of each command in the batch."""
 
 
 class Batch:
-    """The master's side of a group. `add` gathers its commands; then it is started, and finished.
+    """The master's side of a batch. `add` the commands that it `accepts`, then call `start` and `finish`.
 
-    Its methods block as long as those of the `Calls` that they are given.
+    Its methods block only in the `Calls` that they are given.
     """
 
     def __init__(self, servers_of: Callable[[int], Sequence[int]] = lambda _: ()) -> None:
-        """*servers_of* returns a client's running servers in order, or none if the client must not be batched."""
+        """Create an empty batch.
+
+        *servers_of* returns a client's running servers in order, or none if the client's commands must run alone.
+        """
         self._servers_of = servers_of
         self._server_counts: dict[int, int] = {}  # client -> the number of its running servers
         self._may_fail_over = False
-        self.parts: dict[int, GatheredSubBatch] = {}
+        self.sub_batches: dict[int, ClientCommands] = {}
         """By client."""
+        self.parts = self.sub_batches  # ALIAS
         self.size = 0
-        """How many commands it has."""
+        """The number of commands."""
         self.bytes = 0
-        """Those of its keys and values."""
+        """The total size of the keys and values."""
         self.members: dict[int, list[int]] = {}
-        """Server -> the clients that have a part there."""
-        self._gets: list[tuple[int, bytes]] = []  # client and key of each get, in the order of the script
-        self._number = 0
-        self._first = 0  # the timestamp of the first command; those of the others follow
+        """Server -> the clients that send their sub-batches to it."""
+        self._gets: list[tuple[int, bytes]] = []  # (client, key) of each get, in script order
+        self._batch_id = 0
+        self._first_timestamp = 0
         self._server_of: Mapping[int, int] = {}
 
     def accepts(self, client: int, is_get: bool) -> bool:
@@ -299,14 +289,14 @@ class Batch:
         return servers > 0
 
     def add(self, client: int, key: bytes, value: bytes | None) -> None:
-        """Add a put of a client, or a get where *value* is None."""
-        part = self.parts.get(client)
-        if part is None:
-            part = self.parts[client] = GatheredSubBatch([], [], [])
+        """Add a put, or a get if *value* is None."""
+        sub_batch = self.sub_batches.get(client)
+        if sub_batch is None:
+            sub_batch = self.sub_batches[client] = ClientCommands([], [], [])
             self._may_fail_over |= len(self._servers_of(client)) > 1
-        part.keys.append(key)
-        part.values.append(value)
-        part.places.append(self.size)
+        sub_batch.keys.append(key)
+        sub_batch.values.append(value)
+        sub_batch.positions.append(self.size)
         self.size += 1
         self.bytes += len(key)
         if value is None:
@@ -314,56 +304,58 @@ class Batch:
         else:
             self.bytes += len(value)
 
-    def start(self, calls: Calls, number: int, first: int, server_of: Mapping[int, int]) -> None:
-        """Send each client its part.
+    def start(self, calls: Calls, batch_id: int, first_timestamp: int, server_of: Mapping[int, int]) -> None:
+        """Send each client its sub-batch.
 
-        *number* must be larger than the numbers of all earlier groups. *first*: the timestamp of the first command;
-        those of the others follow it. *server_of*: client -> its only server.
+        *batch_id* must exceed all earlier ids. The commands get consecutive timestamps from *first_timestamp*.
+        *server_of* maps each client to its first running server.
         """
-        self._number, self._first, self._server_of = number, first, server_of
-        for client in self.parts:
+        self._batch_id, self._first_timestamp, self._server_of = batch_id, first_timestamp, server_of
+        for client in self.sub_batches:
             self.members.setdefault(server_of[client], []).append(client)
         for clients in self.members.values():
             for client in clients:
-                part = self.parts[client]
-                rest = part.values, [first + place for place in part.places]
-                calls.send(client, number, len(clients), msgpack.packb(part.keys), msgpack.packb(rest))
+                sub_batch = self.sub_batches[client]
+                payload = sub_batch.values, [first_timestamp + position for position in sub_batch.positions]
+                calls.send(client, batch_id, len(clients), msgpack.packb(sub_batch.keys), msgpack.packb(payload))
 
     def finish(self, calls: Calls) -> dict[int, list[Any]]:
-        """Wait until the group has ended; returns the answers to the gets of each client.
+        """Wait for the batch to end, and return the answers to each client's gets.
 
-        The commands of a client that has no answers are undone: they must be carried out one after another, in the
-        order of the script and with the timestamps that they were issued with, before the group is released.
+        If a client is missing from the result, its commands were not executed. Before releasing the batch, the caller
+        must retry them one by one, in script order and with their original timestamps.
         """
         answered, dead, lost = self._collect(calls)
         for client in dead:
             calls.kill_client(client)
-            self._ask_server_of(client, calls, answered, lost)
+            self._recover_answers(client, calls, answered, lost)
         for server, loss in lost.items():
-            calls.roll_back(server, loss, self._number)
+            calls.roll_back(server, loss, self._batch_id)
             for client in self.members[server]:
                 if answered.pop(client, None) is not None and client not in dead:
                     calls.undo(client)
         return answered
 
     def printed(self, answered: Mapping[int, list[Any]]) -> list[bytes]:
-        """What the gets print, where every client was answered."""
-        answers = {client: iter(found) for client, found in answered.items()}
-        return [piece for client, key in self._gets for piece in answer_line(key, next(answers[client]))]
+        """Return the output of the gets in script order. Every client must be in *answered*."""
+        answers = {client: iter(gets) for client, gets in answered.items()}
+        return [chunk for client, key in self._gets for chunk in answer_line(key, next(answers[client]))]
 
     def outcomes(self, answered: Mapping[int, list[Any]]) -> list[OperationOutcome | Undone]:
-        """What has become of each command, in the order of the script."""
-        outcomes: list[OperationOutcome | Undone] = [Undone(self._first + place) for place in range(self.size)]
-        for client, found in answered.items():
-            server, answers = self._server_of[client], iter(found)
-            _, values, places = self.parts[client]
-            for place, value in zip(places, values, strict=True):
-                stored = Stored(server, self._first + place)
-                outcomes[place] = stored if value is not None else outcome_of(next(answers), server)
+        """Return the outcome of each command, in script order."""
+        outcomes: list[OperationOutcome | Undone] = [
+            Undone(self._first_timestamp + position) for position in range(self.size)
+        ]
+        for client, gets in answered.items():
+            server, answers = self._server_of[client], iter(gets)
+            _, values, positions = self.sub_batches[client]
+            for position, value in zip(positions, values, strict=True):
+                stored = Stored(server, self._first_timestamp + position)
+                outcomes[position] = stored if value is not None else outcome_of(next(answers), server)
         return outcomes
 
     def _collect(self, calls: Calls) -> tuple[dict[int, list[Any]], list[int], dict[int, str]]:
-        """Wait for all clients: (client -> its answers, clients that are dead or silent, server -> how it was lost)."""
+        """Wait for all clients. Return their answers, the failed clients, and the failed servers with the cause."""
         answered: dict[int, list[Any]] = {}
         dead: list[int] = []
         lost: dict[int, str] = {}
@@ -379,12 +371,12 @@ class Batch:
                     answered[client] = answer.answers
         return answered, dead, lost
 
-    def _ask_server_of(self, client: int, calls: Calls, answered: dict[int, list[Any]], lost: dict[int, str]) -> None:
-        """Find out the answers that a lost client was given, unless its server is lost as well."""
+    def _recover_answers(self, client: int, calls: Calls, answered: dict[int, list[Any]], lost: dict[int, str]) -> None:
+        """Fetch a failed client's answers from its server, unless the server has failed too."""
         server = self._server_of[client]
         if server in lost:
             return
-        answers = calls.answers_of(server, self._number, client)
+        answers = calls.answers_of(server, self._batch_id, client)
         if answers is not None:
             answered[client] = answers
         elif not calls.is_running(server):

@@ -1,100 +1,97 @@
-"""A server without its sockets and threads: one replica with its log, its links, and what its neighbours know.
+"""A server's protocol logic: its replica, write-ahead log, links and gossip.
 
-May live here: what a server does, and in which order (the log before the store, and the store before the answer); what
-may cross a link, and when; which neighbour to gossip with next. May not: sockets, threads, locks, files or the time of
-day. The log and the time are handed in. server.py calls this under one lock; the simulator (checking/simulator/) runs many peers
-in one process.
+This module does no I/O and no locking; the log and the time are passed in. server.py calls it under one lock, and the
+simulator runs many peers in one process.
 
 Theory of operation
 -------------------
-A `Peer` consists of a `Model` (what the server holds) and a `Router` (what it knows of the links), with a log in front
-of them. Every change of the replica is appended to the log first. If the log refuses it, the change does not happen.
+A `Peer` combines a `Model` (the data) with a `Router` (the topology). Every change to the data is first appended to the
+write-ahead log, then applied, and only then acknowledged. If the append fails, the change does not happen.
 
-Updates cross a link in an *exchange*, which this server starts and the neighbour answers:
+Updates cross a link in an *exchange*, in which this server pulls from a neighbour:
 
     exchange = peer.exchange(neighbour)
     while not exchange.done:
         answer = the neighbour's answer_pull(exchange.request())
         exchange.receive(answer)
 
-Both sides look up the link at each of these steps, each in its own copy of the book of links (router.py). An exchange
-that was under way when its link was broken therefore transfers nothing more, even if the link has been made again since
-then, because the new link is another object. While a group holds exchanges (protocol/batch.py), none of these steps
-may be taken: the caller waits until `groups.held` is false.
+Each side checks the link in its own membership table whenever a message arrives. Once a link is cut, an exchange in
+flight transfers nothing more, even if the link is restored, because the restored link is a new object. Exchanges are
+also paused during a batch (protocol/batch.py): the caller must wait until `batches.exchanges_paused` is false.
 
-*Gossip* is driven by news. protocol/gossip_timer.py says when a server passes it on, and router.py to which neighbours: those
-in its spanning tree. The server pulls from them, and thereby shows each its own context. A neighbour that finds that it
-lacks something pulls in turn, whether the other is in its own tree or not:
+Gossip
+------
+A server that has learned something new pulls from its neighbours in the spanning tree. (protocol/gossip_timer.py
+decides when, and router.py builds the tree.) The request reveals the server's context. A neighbour that finds something
+unknown there pulls in return, whether or not the server is in its own tree:
 
-    A, which has taken a put                      B
-    | -- request [A's context, …] ------------> |   finds a dot in the context that it does not know
-    | <- answer: what A lacks ----------------- |
-    | <- request [B's context, …] ------------- |   so it asks as well
-    | -- answer: the put ---------------------> |   has news now, which it passes on in the same way
+    A, which has accepted a put                   B
+    | -- request(A's context) ----------------> |   finds an unknown dot in the context,
+    | <- answer(what A is missing) ------------ |
+    | <- request(B's context) ----------------- |   so it pulls in return
+    | -- answer(the put) ---------------------> |   and later forwards the put in the same way
 
-Each remembers what the other knows, so that no server starts an exchange that can't transfer anything new. `GossipLoop`
-chooses the next exchange.
+Each server remembers what its neighbours know, and skips exchanges that cannot transfer anything.
 
-The same exchanges bring the copies of the book up to date. Each request has the number of the asking server's copy, and
-the answer has the entries that this copy lacks. A neighbour with an older copy learns from the number that it lacks
-something, as from a context, and asks in turn.
+The same exchanges update the membership tables. A request carries the sender's epoch, and the answer carries any newer
+entries. A neighbour that sees a later epoch than its own pulls in return, just as for an unknown dot.
 
-A server may be asked by one that was started after its copy was written, and that it therefore does not know. Then it
-answers only with the number of its copy, and the other one repeats the request, with the entries that are missing:
+A request may come from a server that joined after the receiver's epoch. The receiver then answers with only its epoch,
+and the sender repeats the request with the missing entries:
 
-    C, which was just started (book: 7)           A (book: 5)
-    | -- request [C, started at 7, …] ----------> |   does not know C
-    | <- answer [nothing, 5] -------------------- |
-    | -- request [C, …, entries 6 and 7] -------> |   knows C, and where it answers, and that they are linked
-    | <- answer [what C lacks, 7] --------------- |
+    C, which has just joined (epoch 7)            A (epoch 5)
+    | -- request(C, joined at 7) -------------> |   has not heard of C
+    | <- answer(no data, epoch 5) ------------- |
+    | -- request(C, entries 6 and 7) ---------> |   now knows C, its address and their link
+    | <- answer(what C is missing, epoch 7) --- |
 
-A request that a server has sent before it was killed and started again is not answered, since it says when its sender
-was started.
+Because a request says when its sender joined, a delayed request from before a restart is recognized and rejected.
 
-The record of a group remains the last one in the log until the group is *settled*. This is the case once the master has
-released the group, or has asked for something else, since it can't take the group back after that. Nothing else changes
-the replica before.
+Batches and the log
+-------------------
+The master rolls a batch back by truncating the log, so the batch must remain the last record until it is *committed*.
+That happens when the master releases the batch or sends another command. Until then, nothing else changes the replica.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from formats import validation
 from formats.messages import Operation, Write
-from model import Decision, Model, Pull, pack_delta, unpack_delta
+from model import Decision, Model, Pull, PullAnswer, PullRequest, pack_delta, unpack_delta
 from protocol.batch import ANSWER_BYTES, ServerBatches
 from protocol.gossip_timer import GossipTimer
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
-from router import ENTRIES, Router
+from router import Router, TableEntry
 from vector_clock import Context, Replica
 
-# -- what crosses a link, and what changes are written to --------------------------------------------------
+# -- the log, links and messages ---------------------------------------------------------------------------
 
 
 class Log(Protocol):
-    """The log that changes are written to before they are made. `storage.Storage` is one."""
+    """The write-ahead log. `storage.Storage` implements it."""
 
-    def append(self, delta: bytes, source: Model, group: int | None = None) -> None:
-        """Append *delta*, with the number of its *group* if it has one. If this raises, nothing has been appended.
+    def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
+        """Append *delta*, tagged with its *batch* id if it has one. If this raises, nothing was appended.
 
-        *source*: the replica before the change, in case the log has to be replaced by a snapshot.
+        *source* is the replica before the change, in case the log needs to be compacted into a snapshot.
         """
 
     def renew(self, source: Model) -> None:
-        """Replace the log, which is no longer reliable, by a new one that holds all of *source*. May raise."""
+        """Replace an unreliable log with a new one that holds all of *source*. May raise."""
 
 
 class Link(NamedTuple):
-    """A link to a neighbour. Links are compared by identity: one that was broken and made again is a different link."""
+    """A link to a neighbour. Compare links by identity: a link that was cut and restored is a different link."""
 
-    started: int
-    """When the neighbour was started (`router.Links.started`)."""
+    joined_at: int
+    """The epoch at which the neighbour joined."""
     address: str
-    lanes: LinkChannels | None = None
-    """How messages cross the link, if it has a shape."""
+    channels: LinkChannels | None = None
+    """The source of delays and losses, if the link is shaped."""
 
 
 class NotLinkedError(Exception):
@@ -102,72 +99,89 @@ class NotLinkedError(Exception):
 
 
 class PeerKnowledge(NamedTuple):
-    """What a server knows: the context of its replica, and the number of its copy of the book."""
+    """A summary of what a server knows: its context and the epoch of its membership table."""
 
     context: Context
-    number: int
+    epoch: int
 
     def includes(self, other: PeerKnowledge) -> bool:
-        """Whether whoever knows this knows the other, too."""
-        return self.number >= other.number and self.context.includes(other.context)
+        """Return whether this covers every write and membership change that *other* covers."""
+        return self.epoch >= other.epoch and self.context.includes(other.context)
 
 
-class HeldError(Exception):
-    """A step of an exchange was taken while a group holds exchanges. The caller should have waited."""
+class ExchangesPausedError(Exception):
+    """An exchange was used during a batch. The caller should have waited for the release."""
+
+
+class GossipRequest(NamedTuple):
+    """One request of an exchange."""
+
+    sender: int
+    joined_at: int
+    """The epoch at which the sender joined."""
+    is_gossip: bool
+    """False during stabilize, in which the receiver does not pull in return."""
+    epoch: int
+    """The epoch of the sender's membership table."""
+    entries: list[TableEntry]
+    """Membership changes for a receiver that has not heard of the sender."""
+    pull: PullRequest
+
+    @classmethod
+    def from_bytes(cls, packed: bytes) -> GossipRequest:
+        """Decode and validate a request. Raises ValueError."""
+        request = cls(*validation.unpack(packed, _is_request))
+        return request._replace(entries=list(map(TableEntry._make, request.entries)), pull=PullRequest(*request.pull))
+
+
+class WireAnswer(NamedTuple):
+    """The answer to a `GossipRequest`, as it is sent."""
+
+    pull: PullAnswer | None
+    """None if the server that answers has not heard of the requester."""
+    epoch: int
+    """The epoch of the answering server's membership table."""
+    entries: list[TableEntry]
+    """The membership changes that the requester is missing."""
 
 
 class GossipAnswer(NamedTuple):
-    """A neighbour's answer to a request of an exchange."""
+    """A received `WireAnswer`, plus the unpacked contents of its delta."""
 
-    pull: list[Any] | None
-    """The model's answer: `[delta, cursor or nil]`; None if the neighbour does not know who asks."""
+    pull: PullAnswer | None
+    epoch: int
+    entries: list[TableEntry]
     writes: list[Write]
     context: Context | None
-    number: int
-    """The number of the neighbour's copy of the book."""
-    entries: list[Any]
-    """The entries of the book that the asking server lacks."""
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> GossipAnswer:
-        """The answer in these bytes: the packed result of `Peer.answer_pull`. Raises ValueError or TypeError."""
-        pull, number, entries = validation.unpack(packed, _is_answer)
-        return cls(pull, *(unpack_delta(pull[0]) if pull else ([], None)), number, entries)
+        """Decode and validate an answer. Raises ValueError or TypeError."""
+        pull, epoch, rows = validation.unpack(packed, _is_answer)
+        entries = list(map(TableEntry._make, rows))
+        if pull is None:
+            return cls(None, epoch, entries, [], None)
+        pull = PullAnswer(*pull)
+        return cls(pull, epoch, entries, *unpack_delta(pull.delta))
 
 
-def unpack_request(packed: bytes) -> list[Any]:
-    """The request in these bytes: the packed result of `Exchange.request`. Raises ValueError for anything else."""
-    request: list[Any] = validation.unpack(packed, _is_request)
-    return request
+def unpack_entries(packed: bytes) -> list[TableEntry]:
+    """Decode and validate membership changes from the master. Raises ValueError."""
+    return list(map(TableEntry._make, validation.unpack(packed, _are_entries)))
 
 
-def unpack_entries(packed: bytes) -> list[Any]:
-    """Entries of the book in these bytes: the packed result of `Links.since`. Raises ValueError for anything else."""
-    entries: list[Any] = validation.unpack(packed, _are_entries)
-    return entries
-
-
-_are_entries = validation.checker(ENTRIES)
-_is_request = validation.checker(
-    tuple[
-        int,
-        int,
-        bool,
-        int,
-        ENTRIES,
-        tuple[tuple[list[tuple[int, int, int]], list[tuple[int, int, list[int]]]], tuple[int, int, int] | None],
-    ]
-)
-_is_answer = validation.checker(tuple[tuple[bytes, tuple[int, int, int] | None] | None, int, ENTRIES])
+_are_entries = validation.checker(list[TableEntry])
+_is_request = validation.checker(GossipRequest)
+_is_answer = validation.checker(WireAnswer)
 
 
 # -- the server --------------------------------------------------------------------------------------------
 
 
 class Peer:
-    """The state of one server. Only calls of the log may block. No two threads may use it at the same time.
+    """The state of one server. It is not thread-safe, and blocks only in calls to the log.
 
-    Times are in seconds of any clock that does not go backwards. What the log raises is passed on.
+    Times are seconds on a monotonic clock. Exceptions from the log propagate to the caller.
     """
 
     def __init__(
@@ -178,39 +192,36 @@ class Peer:
         shape: Shape = NO_SHAPE,
         seed: int = 0,
     ) -> None:
-        """*gossip_interval*: in seconds; 0 for a server that never gossips.
+        """Create an empty peer. A *gossip_interval* of 0 turns gossip off.
 
-        *batch_limit*: the *answer_bytes* of `protocol.batch.ServerBatches`. *shape*: that of links that get no other.
-        *seed*: what the delays and losses of all links are drawn from.
+        *batch_limit* caps the size of the answers to a batch, in bytes. *shape* is the default for all links, and
+        *seed* determines their delays and losses.
         """
         self.model = Model(replica)
         self.router = Router(replica.server)
-        self.groups = ServerBatches(gossip_interval > 0, batch_limit)
-        self._links: dict[int, Link] = {}  # those that have been needed so far
+        self.batches = ServerBatches(gossip_interval > 0, batch_limit)
+        self._links: dict[int, Link] = {}  # by neighbour, created on first use
         self._shape = shape
         self._seed = seed
-        self._lanes: dict[
-            int, LinkChannels | None
-        ] = {}  # neighbour -> how messages cross the link, also while there is none
+        self._channels: dict[int, LinkChannels | None] = {}  # by neighbour; these outlast a cut
         self._log: Log
-        self._ends_with_batch = False  # whether the log ends with a group that the master may still take back
+        self._ends_with_batch = False  # whether the log ends with a batch that the master may still roll back
         self._gossips = gossip_interval > 0
         self._timer = GossipTimer(gossip_interval)
-        self._ahead: set[int] = set()  # neighbours that have shown that they know something more than this server
-        self._failed: set[int] = set()  # neighbours with which the last exchange has failed
+        self._ahead: set[int] = set()  # neighbours that have advertised something unknown to this server
+        self._failed: set[int] = set()  # neighbours whose last exchange failed
         self.first_contacts: set[int] = set()
         """The tree neighbours at the time of the join, until the first gossip round contacts them."""
         self._last_put = 0  # the timestamp of the last put that this server accepted
-        self._may_have_news: set[int] = set()  # neighbours of both kinds whose turn has come, but not yet the exchange
-        self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows, or will ask for
+        self._must_pull: set[int] = set()  # neighbours from those two sets that are queued for an exchange
+        self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows or is about to pull
 
     # -- start ---------------------------------------------------------------------------------------------
 
     def recover(self, deltas: Iterable[bytes], damaged: bool) -> None:
-        """Apply the deltas from the disk; to be called before anything else.
+        """Replay the deltas from disk. Call this first. Raises ValueError or TypeError for a malformed delta.
 
-        *damaged*: whether some of them may be missing. If so, the contexts among them are ignored, since they may cover
-        writes that are lost. Raises what `unpack_delta` raises.
+        If the files were *damaged*, stored contexts are ignored, because they may cover writes that were lost.
         """
         for delta in deltas:
             writes, context = unpack_delta(delta, from_disk=True)
@@ -222,10 +233,10 @@ class Peer:
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def execute(self, operations: Sequence[Operation], now: float, group: int | None = None) -> Decision:
-        """Carry out operations in order, with one append to the log; returns what has come of them.
+    def execute(self, operations: Sequence[Operation], now: float, batch: int | None = None) -> Decision:
+        """Execute one or more operations in order, with a single append to the log.
 
-        *group*: the number of the group that they belong to. Raises what the log raises; then nothing has changed.
+        *batch* is the id of their batch, if any. If the log raises, the store is unchanged.
         """
         first = operations[0]
         if first.value is not None and first.timestamp < self._last_put:
@@ -234,23 +245,22 @@ class Peer:
             self.model.replica = Replica(self.router.server, first.timestamp)
         decision = self.model.decide(operations)
         if decision.writes:
-            self._log.append(pack_delta(decision.writes), self.model, group)
-            self.model.take(decision)
+            self._log.append(pack_delta(decision.writes), self.model, batch)
+            self.model.commit(decision)
             self._last_put = decision.writes[-1].timestamp
-            self._note_news(now)
-        self._ends_with_batch = group is not None and bool(decision.writes)
+            self._schedule_gossip(now)
+        self._ends_with_batch = batch is not None and bool(decision.writes)
         return decision
 
     def release_batch(self) -> None:
-        """Settle the latest group, which is complete at all servers: exchanges may go on."""
-        self.groups.release()
+        """Commit the latest batch, which has completed on all servers, and resume exchanges."""
+        self.batches.release()
         self._ends_with_batch = False
 
     def renew_log(self) -> bool:
-        """Replace the log after a sync has failed. Returns False if this must wait until a group is settled.
+        """Replace the log after a failed fsync. Return False if this must wait until a batch is committed.
 
-        In the new log, the writes of the group would not be separate from the others, so the master could not take them
-        back.
+        A new log would mix the batch's writes with all others, and the master could no longer roll them back.
         """
         if self._ends_with_batch:
             return False
@@ -259,256 +269,255 @@ class Peer:
 
     # -- links ---------------------------------------------------------------------------------------------
 
-    def learn_links(self, entries: Iterable[Any], now: float) -> None:
-        """Bring the copy of the book up to date. When this returns, nothing crosses a link that is gone.
+    def update_membership(self, entries: Iterable[TableEntry], now: float) -> None:
+        """Apply changes to the membership table. After this, nothing crosses a link that was removed.
 
-        Where there are writes to pass on, any change counts as news, also one about a link that is not part of this
-        server's spanning tree: it may be part of the trees of others, and what was to cross it must go another way.
+        A server that holds writes gossips about every change, even outside its own spanning tree: the link may be in
+        another server's tree, and the writes may need a new route. See the two rules in router.py.
         """
-        has_just_started = not self.router.links.number
-        if self.router.links.learn(entries):
-            if has_just_started and self._gossips:
+        has_just_joined = not self.router.table.epoch
+        if self.router.table.update(entries):
+            if has_just_joined and self._gossips:
                 self.first_contacts = self.router.tree_neighbours()
-            if has_just_started or self.model.largest_timestamp:
-                self._note_news(now)
+            if has_just_joined or self.model.largest_timestamp:
+                self._schedule_gossip(now)
             for neighbour, link in [*self._links.items()]:
-                if not self._is_there(neighbour) or link.started != self.router.links.started(neighbour):
-                    self._forget(neighbour)
+                if not self._is_linked(neighbour) or link.joined_at != self.router.table.joined_at(neighbour):
+                    self._forget_link(neighbour)
 
-    def _is_there(self, neighbour: int) -> bool:
-        return self.router.links.are_linked(self.router.server, neighbour)
+    def _is_linked(self, neighbour: int) -> bool:
+        return self.router.table.are_linked(self.router.server, neighbour)
 
-    def _forget(self, neighbour: int) -> None:
-        """Forget a link that is gone, and what the neighbour knew."""
+    def _forget_link(self, neighbour: int) -> None:
+        """Discard a removed link and everything known about that neighbour."""
         del self._links[neighbour]
         self._knowledge.pop(neighbour, None)
         self._ahead.discard(neighbour)
         self._failed.discard(neighbour)
-        self._may_have_news.discard(neighbour)
+        self._must_pull.discard(neighbour)
 
     def link(self, neighbour: int) -> Link | None:
-        """The link to a server; None if there is none."""
-        if neighbour not in self._links and self._is_there(neighbour):
-            links, lanes = self.router.links, self._lanes_to(neighbour)
-            if lanes is not None:
-                lanes.clear()
-            self._links[neighbour] = Link(links.started(neighbour), links.address(neighbour), lanes)
+        """Return the link to a server, or None if it is not a neighbour."""
+        if neighbour not in self._links and self._is_linked(neighbour):
+            table, channels = self.router.table, self._channels_to(neighbour)
+            if channels is not None:
+                channels.clear()
+            self._links[neighbour] = Link(table.joined_at(neighbour), table.address(neighbour), channels)
         return self._links.get(neighbour)
 
-    def _lanes_to(self, neighbour: int) -> LinkChannels | None:
-        if neighbour not in self._lanes:
-            self._lanes[neighbour] = LinkChannels.changed(None, self._shape, self._seed, self.router.server, neighbour)
-        return self._lanes[neighbour]
+    def _channels_to(self, neighbour: int) -> LinkChannels | None:
+        if neighbour not in self._channels:
+            self._channels[neighbour] = LinkChannels.for_shape(
+                None, self._shape, self._seed, self.router.server, neighbour
+            )
+        return self._channels[neighbour]
 
     def shape(self, neighbour: int, shape: Shape) -> None:
-        """Give the link to this neighbour a shape, now or when it is made.
+        """Set the shape of the link to a server, whether or not the link exists yet.
 
-        An exchange that is under way over a link whose shape changes has failed, as if its messages were lost.
+        If the shape changes, an exchange in flight fails as if its messages had been lost.
         """
-        known = self._lanes_to(neighbour)
-        lanes = self._lanes[neighbour] = LinkChannels.changed(known, shape, self._seed, self.router.server, neighbour)
+        known = self._channels_to(neighbour)
+        channels = self._channels[neighbour] = LinkChannels.for_shape(
+            known, shape, self._seed, self.router.server, neighbour
+        )
         link = self._links.get(neighbour)
-        if link is not None and lanes is not known:
-            self._links[neighbour] = link._replace(lanes=lanes)
+        if link is not None and channels is not known:
+            self._links[neighbour] = link._replace(channels=channels)
 
     # -- anti-entropy --------------------------------------------------------------------------------------
 
-    def answer_pull(self, request: list[Any], now: float) -> list[Any] | None:
-        """The answer to an `Exchange.request`: `[Model.answer or nil, the number of this copy of the book, entries]`.
-
-        None if the server that asks is not a neighbour. Raises HeldError.
-        """
-        self._check_not_held()
-        neighbour, started, is_gossip, number, entries, pull_request = request
-        self.learn_links(entries, now)
-        links = self.router.links
-        if started > links.number:
-            return [None, links.number, []]
-        if started != links.started(neighbour) or self.link(neighbour) is None:
+    def answer_pull(self, request: GossipRequest, now: float) -> WireAnswer | None:
+        """Answer a request, or return None if its sender is not a neighbour. Raises ExchangesPausedError."""
+        self.check_not_paused()
+        self.update_membership(request.entries, now)
+        table, sender = self.router.table, request.sender
+        if request.joined_at > table.epoch:
+            return WireAnswer(None, table.epoch, [])
+        if request.joined_at != table.joined_at(sender) or self.link(sender) is None:
             return None
-        if is_gossip and self._gossips:
-            theirs = self._knowledge[neighbour] = PeerKnowledge(Context.from_wire(pull_request[0]), number)
-            if not self._known().includes(theirs):
-                self._ahead.add(neighbour)
-        return [self.model.answer(pull_request), links.number, links.since(number)]
+        if request.is_gossip and self._gossips:
+            theirs = self._knowledge[sender] = PeerKnowledge(Context.from_wire(request.pull.context), request.epoch)
+            if not self._own_knowledge().includes(theirs):
+                self._ahead.add(sender)
+        return WireAnswer(self.model.answer(request.pull), table.epoch, table.since(request.epoch))
 
-    def _known(self) -> PeerKnowledge:
-        """What this server knows. It changes with the server; `Exchange` has a copy."""
-        return PeerKnowledge(self.model.context, self.router.links.number)
+    def _own_knowledge(self) -> PeerKnowledge:
+        """Return what this server knows. The context is live, not a copy."""
+        return PeerKnowledge(self.model.context, self.router.table.epoch)
 
     def exchange(self, neighbour: int, is_gossip: bool = False) -> Exchange:
-        """A new exchange, which fetches what a neighbour has and this server lacks. Raises NotLinkedError."""
+        """Start an exchange that pulls whatever this server is missing from a neighbour. Raises NotLinkedError."""
         link = self.link(neighbour)
         if link is None:
             raise NotLinkedError
         return Exchange(self, neighbour, link, is_gossip)
 
-    def take_in(self, answer: GossipAnswer, now: float) -> None:
-        """Log and apply a neighbour's answer. It does no harm to do this twice, or late.
+    def apply_answer(self, answer: GossipAnswer, now: float) -> None:
+        """Log and apply a neighbour's answer. Duplicate and late answers are harmless.
 
-        Raises HeldError, and what the log raises; then nothing has changed.
+        Raises ExchangesPausedError or an error from the log, in which case nothing has changed.
         """
-        self._check_not_held()
-        if answer.pull is not None and self.model.is_news(answer.writes, answer.context):
-            self._log.append(answer.pull[0], self.model)
+        self.check_not_paused()
+        if answer.pull is not None and self.model.would_change(answer.writes, answer.context):
+            self._log.append(answer.pull.delta, self.model)
             self.model.apply(answer.writes, answer.context)
             self._ends_with_batch = False
-            self._note_news(now)
-        self.learn_links(answer.entries, now)
+            self._schedule_gossip(now)
+        self.update_membership(answer.entries, now)
 
-    def _check_not_held(self) -> None:
-        if self.groups.held:
-            raise HeldError
+    def check_not_paused(self) -> None:
+        """Raise ExchangesPausedError if a batch is in progress."""
+        if self.batches.exchanges_paused:
+            raise ExchangesPausedError
 
     # -- gossip --------------------------------------------------------------------------------------------
 
-    def _note_news(self, now: float) -> None:
-        """Note that something new has reached this server."""
+    def _schedule_gossip(self, now: float) -> None:
+        """Schedule a gossip round, unless gossip is off."""
         if self._gossips:
-            self._timer.add_news(now)
+            self._timer.record_update(now)
 
     @property
     def due(self) -> float | None:
-        """When to call `partners` again. A time in the past means at once, and None that there is nothing to do."""
+        """The time at which to call `partners` again, possibly in the past; None if the server is idle."""
         return float("-inf") if self._ahead else self._timer.due()
 
     def partners(self, now: float) -> list[int]:
-        """The neighbours to gossip with now: those in the tree if news is due, and those that know something more.
+        """Return the neighbours to contact now: those that are ahead and, if the timer has expired, the tree.
 
-        Neighbours with which the last exchange has failed come last, so that the others do not wait for them.
+        Neighbours whose last exchange failed come last, so that they do not delay the others.
         """
-        found: set[int] = set()
+        targets: set[int] = set()
         failed: set[int] = set()
         due = self._timer.due()
         if due is not None and due <= now:
             self._timer.clear()
-            found = self.router.tree_neighbours() | self.first_contacts
+            targets = self.router.tree_neighbours() | self.first_contacts
             self.first_contacts = set()
             failed, self._failed = self._failed, set()
         ahead, self._ahead = self._ahead, set()
-        self._may_have_news |= ahead | failed
-        return [*sorted((found | ahead) - failed), *sorted(failed)]
+        self._must_pull |= ahead | failed
+        return [*sorted((targets | ahead) - failed), *sorted(failed)]
 
     def gossip(self, neighbour: int) -> Exchange | None:
-        """A new exchange with a partner; None if it could bring nothing new to either side. Raises NotLinkedError."""
-        if neighbour not in self._may_have_news and self._knows_all(neighbour):
+        """Start an exchange with a partner, or return None if neither side would gain. Raises NotLinkedError."""
+        if neighbour not in self._must_pull and self.is_up_to_date(neighbour):
             return None
         exchange = self.exchange(neighbour, is_gossip=True)
-        self._may_have_news.discard(neighbour)
+        self._must_pull.discard(neighbour)
         return exchange
 
-    def _knows_all(self, neighbour: int) -> bool:
-        """Whether this neighbour knows everything that this server knows, or will ask for it by itself."""
+    def is_up_to_date(self, neighbour: int) -> bool:
+        """Return whether a neighbour is known to have, or to be about to pull, everything that this server has."""
         known = self._knowledge.get(neighbour)
-        return known is not None and known.includes(self._known())
+        return known is not None and known.includes(self._own_knowledge())
 
     def gossip_done(self, exchange: Exchange) -> None:
-        """Note that an exchange of gossip is done: the neighbour has been shown what this server knows."""
+        """Record a completed exchange: the neighbour has now seen this server's context and epoch."""
         if self.link(exchange.neighbour) is not exchange.link:
             return
         known = self._knowledge.get(exchange.neighbour)
-        if known is None or not known.includes(exchange.shown):  # it may have shown that it knows more
-            self._knowledge[exchange.neighbour] = exchange.shown
+        if known is None or not known.includes(exchange.advertised):  # it may have advertised more in the meantime
+            self._knowledge[exchange.neighbour] = exchange.advertised
 
     def gossip_failed(self, neighbour: int, now: float) -> None:
-        """Note that an exchange of gossip has failed. If the link still exists, it is repeated after an interval."""
+        """Record a failed exchange. It is retried after an interval if the link still exists."""
         if self.link(neighbour) is not None:
             self._failed.add(neighbour)
-            self._note_news(now)
+            self._schedule_gossip(now)
 
 
 # -- exchanges that this server starts ---------------------------------------------------------------------
 
 
 class Exchange:
-    """The asking side of one exchange (`Peer.exchange` makes one)."""
+    """The requesting side of one exchange. Create it with `Peer.exchange`."""
 
     def __init__(self, peer: Peer, neighbour: int, link: Link, is_gossip: bool) -> None:
         self.neighbour = neighbour
         self.link = link
-        self.shown = PeerKnowledge(peer.model.context.copy(), peer.router.links.number)
-        """What the neighbour learns of what this server knows."""
+        self.advertised = PeerKnowledge(peer.model.context.copy(), peer.router.table.epoch)
+        """What this exchange tells the neighbour about this server's knowledge."""
         self._peer = peer
         self._pull = Pull(peer.model)
         self._is_gossip = is_gossip
-        self._number: int | None = None  # that of the neighbour's copy of the book, if it did not know this server
+        self._neighbour_epoch: int | None = None  # set if the neighbour has not heard of this server
 
     @property
     def done(self) -> bool:
         """Whether this server has everything that the neighbour held when it gave its last answer."""
         return self._pull.done
 
-    def request(self) -> list[Any]:
-        """The next request. Raises HeldError.
-
-        It is `[who asks, when that was started, whether it is gossip, the number of its copy of the book, entries for a
-        neighbour that does not know it, Pull.request]`.
-        """
+    def request(self) -> GossipRequest:
+        """Return the next request. Raises ExchangesPausedError."""
         peer = self._peer
-        peer._check_not_held()
-        server, links = peer.router.server, peer.router.links
-        entries = [] if self._number is None else links.since(self._number)
-        return [server, links.started(server), self._is_gossip, links.number, entries, self._pull.request()]
+        peer.check_not_paused()
+        server, table = peer.router.server, peer.router.table
+        entries = [] if self._neighbour_epoch is None else table.since(self._neighbour_epoch)
+        return GossipRequest(
+            server, table.joined_at(server), self._is_gossip, table.epoch, entries, self._pull.request()
+        )
 
     def receive(self, answer: GossipAnswer | None, now: float) -> None:
-        """Log and apply the answer to the last request; None is the answer of a server that is not a neighbour.
+        """Log and apply the answer to the last request. None means that the other server has rejected the link.
 
-        Raises NotLinkedError, Held, and what the log raises. The earlier answers of the exchange remain in effect.
+        Raises NotLinkedError, ExchangesPausedError or an error from the log. Earlier answers remain applied.
         """
         if answer is None or self._peer.link(self.neighbour) is not self.link:
             raise NotLinkedError
         if answer.pull is not None:
             self._pull.receive(answer.pull)
-            self._peer.take_in(answer, now)
-        elif self._number is None:
-            self._number = answer.number
+            self._peer.apply_answer(answer, now)
+        elif self._neighbour_epoch is None:
+            self._neighbour_epoch = answer.epoch
         else:
-            raise NotLinkedError  # it was told already who asks
+            raise NotLinkedError  # it has already been sent the missing entries
 
 
 class GossipLoop:
-    """The exchanges that a server starts of its own accord, at most one with each neighbour at a time.
+    """The scheduler of a server's gossip, which allows one exchange per neighbour at a time.
 
-    When `next` returns an exchange, carry it out, and then call `done` or `failed`. Over a link with a shape this takes
-    a while, in which `next` may be called for further ones.
+    Run each exchange that `next` returns, then call `done` or `failed`. While one waits on a slow link, `next` may be
+    called again to start others.
     """
 
     def __init__(self, peer: Peer) -> None:
-        self.under_way: dict[int, Exchange] = {}
-        """Neighbour -> the exchange with it that is under way."""
+        self.in_flight: dict[int, Exchange] = {}
+        """The unfinished exchanges, by neighbour."""
         self._peer = peer
         self._partners: deque[int] = deque()
-        self._again: set[int] = set()  # neighbours whose turn has come again while an exchange with them is under way
+        self._repeat: set[int] = set()  # neighbours that became due again during an exchange
 
     def next(self, now: float) -> Exchange | None:
-        """Begin the next exchange that is due; None if none is due now (`Peer.due` is the time of the next)."""
+        """Start the next exchange that is due, or return None. `Peer.due` says when to try again."""
         while True:
             if not self._partners:
                 self._partners.extend(self._peer.partners(now))
                 if not self._partners:
                     return None
             neighbour = self._partners.popleft()
-            if neighbour in self.under_way:
-                self._again.add(neighbour)
+            if neighbour in self.in_flight:
+                self._repeat.add(neighbour)
                 continue
             try:
                 exchange = self._peer.gossip(neighbour)
             except NotLinkedError:
-                continue  # the link was broken meanwhile
+                continue  # the link has been cut in the meantime
             if exchange is not None:
-                self.under_way[neighbour] = exchange
+                self.in_flight[neighbour] = exchange
                 return exchange
 
     def done(self, exchange: Exchange) -> None:
-        """Note that an exchange is complete."""
+        """Record that an exchange has completed."""
         self._peer.gossip_done(exchange)
-        del self.under_way[exchange.neighbour]
-        if exchange.neighbour in self._again:
-            self._again.discard(exchange.neighbour)
+        del self.in_flight[exchange.neighbour]
+        if exchange.neighbour in self._repeat:
+            self._repeat.discard(exchange.neighbour)
             self._partners.append(exchange.neighbour)
 
     def failed(self, exchange: Exchange, now: float) -> None:
-        """Note that an exchange has failed: the neighbour was lost or silent, a message was, or the log has refused."""
+        """Record that an exchange has failed: the neighbour was unreachable, a message was lost, or logging failed."""
         self._peer.gossip_failed(exchange.neighbour, now)
-        del self.under_way[exchange.neighbour]
-        self._again.discard(exchange.neighbour)
+        del self.in_flight[exchange.neighbour]
+        self._repeat.discard(exchange.neighbour)

@@ -1,11 +1,9 @@
-"""Which of its servers a client asks, and which one next.
+"""A client's session: its connections, fail-over between them, and the versions that it has seen.
 
-May live here: a client's session: its connections in order, which of them are usable, and what it has seen of each key.
-May not: what a server may answer (model.py); sockets, threads, files or the time of day. The function that
-asks a server is handed in by client.py.
+Every put and get starts at the first connection. It fails over to the next one if the server is down, or cannot answer
+without violating a session guarantee (see model.py). A restarted server keeps its position in the order.
 
-Every put and get starts at the first connection. It goes on to the next one if the server is down, or can't answer
-without breaking a guarantee. A server that comes back has kept its place.
+This module does no I/O: client.py passes in the function that calls a server.
 """
 
 from __future__ import annotations
@@ -26,15 +24,18 @@ from formats.messages import (
 )
 from vector_clock import Version
 
+Token = tuple[Any, ...] | None
+"""The fields of the `Version` that a session has seen of a key, as a server returned them; None if it has seen none."""
+
 
 class RefusedError(Exception):
-    """The server could not carry out the operation, for instance because its disk is full. The text says why."""
+    """The server refused the operation, for example because its disk is full. The message gives the reason."""
 
 
 class ServerLostError(Exception):
-    """The server gave no answer, and counts as down from now on.
+    """The server did not answer and is now considered down.
 
-    *cut_short*: whether it may have carried out the operation.
+    *cut_short* is true if the request may have reached it.
     """
 
     def __init__(self, cut_short: bool) -> None:
@@ -42,67 +43,71 @@ class ServerLostError(Exception):
         self.cut_short = cut_short
 
 
-Ask = Callable[[int, Operation], tuple[Any, Version | None]]
-"""A function that has a server carry out an operation; returns the answer to a get (`messages.answer_to_get`), and what
-the session has seen of the key afterwards.
+Ask = Callable[[int, Operation], tuple[Any, Token]]
+"""A blocking call that executes an operation on a server.
 
-It may block. It raises RefusedError or ServerLost if there is no answer.
+It returns the answer to a get (see `messages.answer_to_get`) and the version that the session has seen afterwards. It
+raises RefusedError or ServerLostError if there is no answer.
 """
 
 
 class Session:
-    """The connections of one client, and what it has seen. Only `execute` may block."""
+    """One client's connections and the versions that it has seen. Only `execute` may block."""
 
     def __init__(self) -> None:
-        self._servers: dict[int, bool] = {}  # id -> whether it is up; the order of the dict is that of the connections
-        self._seen: dict[bytes, Version | None] = {}
+        self._servers: dict[int, bool] = {}  # id -> whether it is up, in connection order
+        self._seen: dict[bytes, Token] = {}
 
     # -- connections ---------------------------------------------------------------------------------------
 
     @property
     def connections(self) -> tuple[int, ...]:
-        """The servers that the session is connected to, in the order in which the connections were made."""
+        """The connected servers, oldest connection first."""
         return tuple(self._servers)
 
     @property
     def usable(self) -> tuple[int, ...]:
-        """The servers to try, in this order: those of all connections, except servers that are down."""
+        """The connected servers that are up, in the order in which they are tried."""
         return tuple(server for server, up in self._servers.items() if up)
 
     def connect(self, server: int) -> None:
-        """Add a connection at the end, to a server that is up. A connection that exists keeps its position."""
+        """Append a connection to a running server. An existing connection keeps its position."""
         self._servers[server] = True
 
     def disconnect(self, server: int) -> None:
-        """Remove a connection, if it exists. The session keeps what it has seen through it."""
+        """Remove a connection, if it exists. The session still remembers the versions that it saw there."""
         self._servers.pop(server, None)
 
     def mark(self, server: int, up: bool) -> None:
-        """Note whether *server* is up. It keeps its position. A server without a connection is ignored."""
+        """Mark a connected server as up or down, without changing its position. Ignore other servers."""
         if server in self._servers:
             self._servers[server] = up
 
-    # -- what has been seen --------------------------------------------------------------------------------
+    # -- versions seen -------------------------------------------------------------------------------------
 
     def seen(self, key: bytes) -> Version | None:
-        """What the session has seen of *key*; None if it has neither read a value of the key nor written one."""
-        return self._seen.get(key)
+        """Return the largest version of *key* that the session has read or written, if any."""
+        token = self._seen.get(key)
+        return None if token is None else Version._make(token)
+
+    def tokens(self, keys: Iterable[bytes]) -> list[Token]:
+        """Return the tokens to send with operations on these keys."""
+        return list(map(self._seen.get, keys))
 
     def versions(self, keys: Iterable[bytes] | None) -> list[tuple[bytes, Version]]:
         """Return the version that the session has seen of each of these keys, or of all keys. Omit unseen keys."""
         return [(key, seen) for key in (self._seen if keys is None else keys) if (seen := self.seen(key))]
 
-    def saw(self, keys: Iterable[bytes], versions: Iterable[Version | None]) -> None:
-        """Note what the session has seen of these keys, as a server says."""
-        self._seen.update(zip(keys, versions, strict=True))
+    def remember(self, keys: Iterable[bytes], tokens: Iterable[Token]) -> None:
+        """Store the tokens that a server has returned for these keys."""
+        self._seen.update(zip(keys, tokens, strict=True))
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
     def execute(self, key: bytes, value: bytes | None, timestamp: int, ask: Ask) -> OperationOutcome:
-        """Carry out a put (or a get if *value* is None) at the first server that can do so; returns the outcome.
+        """Execute a put (or a get if *value* is None) on the first server that can, and return the outcome.
 
-        Blocks as long as *ask* does, which is called for one server after another. A put that is tried again at another
-        server keeps its timestamp, since it is the same write.
+        A put that fails over keeps its timestamp, because it is still the same write.
         """
         operation = Operation(key, value, timestamp, self.seen(key))
         cut_short = unsatisfied = False
@@ -110,7 +115,7 @@ class Session:
             try:
                 answer, seen = ask(server, operation)
             except RefusedError as refusal:
-                if cut_short and value is not None:  # a server that was lost may have stored it
+                if cut_short and value is not None:  # a server that failed earlier may have stored it
                     return UncertainPut(timestamp)
                 return Refusal(f"server {server}: {refusal}")
             except ServerLostError as loss:

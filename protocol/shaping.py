@@ -1,18 +1,17 @@
-"""The shape of a link: how late its messages arrive, and which of them are lost.
+"""Traffic shaping: the delay, jitter and message loss of a link.
 
-May live here: shapes, how they are written, which link has which, and the fate of each message. May not: waiting,
-sockets, threads, or the time of day. Times are handed in, in seconds of any clock that does not go backwards. Servers
-and clients carry fates out by rpc/delayed_calls.py, and the simulator by checking/simulator/cluster.py.
+This module only decides when each message arrives. rpc/delayed_calls.py and the simulator do the waiting. Times are
+passed in, as seconds on a monotonic clock.
 
 Theory of operation
 -------------------
-A *shape* belongs to a pair of ids, and holds for both directions. Each message is lost with the same probability. One
-that is not lost arrives after the delay, more or less by up to the jitter (uniformly distributed), but never before a
-message that was sent earlier in the same direction. (The words are those of Linux's netem.)
+A *shape* belongs to a pair of ids and applies in both directions. Its terms are those of Linux's netem. Each message is
+lost with the same probability. Otherwise it arrives after the delay, plus or minus a uniformly distributed jitter, but
+never before an earlier message in the same direction.
 
-Whoever has sent a message that was lost sends it again after `RETRANSMISSION_SECONDS`, until it arrives. The time does
-not depend on the delay, as with a link that repeats what it has lost by itself, so a few losses do not make a command
-wait for long. Gossip alone does not wait for that: an exchange with a lost message has failed, and is repeated later.
+A lost message is retransmitted every `RETRANSMISSION_SECONDS` until it arrives. As with link-layer retransmission, this
+time does not depend on the delay, so a few losses do not hold up a command for long. Only gossip does not retransmit:
+an exchange that loses a message fails, and is retried later.
 """
 
 from __future__ import annotations
@@ -23,15 +22,14 @@ from random import Random
 from typing import Any, NamedTuple
 
 RETRANSMISSION_SECONDS = 0.1
-"""After how long a message that was lost is sent again."""
+"""The time after which a lost message is sent again."""
 
-MOST_LOSSES = 50
-"""How often one message can be lost. So there is a limit to the time that it takes (`Shape.longest`)."""
+MAX_LOSSES = 50
+"""How many times one message can be lost. This bounds its latency (see `Shape.max_latency`)."""
 
-LONGEST_SECONDS = 60.0
-"""The longest delay."""
-LARGEST_LOSS = 90.0
-"""The largest loss, in percent. A link that loses everything is one to break."""
+MAX_DELAY_SECONDS = 60.0
+MAX_LOSS_PERCENT = 90.0
+"""The highest loss rate. To lose every message, use breakConnection."""
 
 _UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 _TIME = "([0-9]{1,9}(?:\\.[0-9]{1,9})?)(us|ms|s)"
@@ -39,18 +37,18 @@ _LOSS = "([0-9]{1,3}(?:\\.[0-9]{1,9})?)%"
 
 
 class Shape(NamedTuple):
-    """The shape of a link."""
+    """The delay, jitter and loss rate of a link."""
 
     delay: float = 0.0
     """In seconds, one way."""
     jitter: float = 0.0
-    """By how many seconds, at most, the delay of a message is shorter or longer; not more than the delay."""
+    """The largest deviation from the delay, in seconds. It cannot exceed the delay."""
     loss: float = 0.0
     """The probability with which a message is lost."""
 
     @classmethod
     def parse(cls, text: str) -> Shape:
-        """The shape in a text such as `200ms`, `200ms 50ms` or `200ms 50ms 10%`. Raises ValueError."""
+        """Parse text such as `200ms`, `200ms 50ms` or `200ms 50ms 10%`. Raises ValueError."""
         words = text.split(" ")
         loss = loss_of(words.pop()) if len(words) > 1 and words[-1].endswith("%") else 0.0
         if not 1 <= len(words) <= 2:
@@ -60,53 +58,53 @@ class Shape(NamedTuple):
 
     @classmethod
     def checked(cls, delay: float, jitter: float, loss: float) -> Shape:
-        """The shape with these values. Raises ValueError if the jitter is longer than the delay."""
+        """Create a shape. Raises ValueError if the jitter exceeds the delay."""
         if jitter > delay:
-            raise ValueError(f"the jitter, {_written(jitter)}, is longer than the delay, {_written(delay)}")
+            raise ValueError(f"the jitter, {_format_time(jitter)}, is longer than the delay, {_format_time(delay)}")
         return cls(delay, jitter, loss)
 
     def __str__(self) -> str:
-        """The shape as `parse` reads it."""
-        words = [_written(self.delay)]
+        """Format the shape in the syntax that `parse` accepts."""
+        words = [_format_time(self.delay)]
         if self.jitter:
-            words.append(_written(self.jitter))
+            words.append(_format_time(self.jitter))
         if self.loss:
             words.append(f"{self.loss * 100:.9g}%")
         return " ".join(words)
 
     @property
-    def longest(self) -> float:
-        """The longest time that a message takes, in seconds, if it is sent again whenever it was lost."""
-        return self.delay + self.jitter + (MOST_LOSSES * RETRANSMISSION_SECONDS if self.loss else 0.0)
+    def max_latency(self) -> float:
+        """The longest time that a message can take, including retransmissions, in seconds."""
+        return self.delay + self.jitter + (MAX_LOSSES * RETRANSMISSION_SECONDS if self.loss else 0.0)
 
 
 NO_SHAPE = Shape()
-"""The shape of a link whose messages arrive at once."""
+"""A link without delay or loss."""
 
 
 def time_of(text: str) -> float:
-    """The seconds in a text such as `1.5s`, `20ms` or `300us`. Raises ValueError."""
+    """Parse a time such as `1.5s`, `20ms` or `300us` into seconds. Raises ValueError."""
     found = re.fullmatch(_TIME, text)
     seconds = float(found[1]) * _UNITS[found[2]] if found else 0.0
-    if not found or seconds > LONGEST_SECONDS:
-        raise ValueError(f"not a time from 0s to {LONGEST_SECONDS:g}s: {_short(text)} (examples: 200ms, 1.5s)")
+    if not found or seconds > MAX_DELAY_SECONDS:
+        raise ValueError(f"not a time from 0s to {MAX_DELAY_SECONDS:g}s: {_truncate(text)} (examples: 200ms, 1.5s)")
     return seconds
 
 
 def loss_of(text: str) -> float:
-    """The probability in a text such as `2%`. Raises ValueError."""
+    """Parse a percentage such as `2%` into a probability. Raises ValueError."""
     found = re.fullmatch(_LOSS, text)
-    if not found or float(found[1]) > LARGEST_LOSS:
-        raise ValueError(f"not a loss from 0% to {LARGEST_LOSS:g}%: {_short(text)} (an example: 2%)")
+    if not found or float(found[1]) > MAX_LOSS_PERCENT:
+        raise ValueError(f"not a loss from 0% to {MAX_LOSS_PERCENT:g}%: {_truncate(text)} (an example: 2%)")
     return float(found[1]) / 100
 
 
-def _short(text: str) -> str:
+def _truncate(text: str) -> str:
     return text if len(text) <= 40 else text[:37] + "..."
 
 
-def _written(seconds: float) -> str:
-    """A time as `time_of` reads it, in the unit that suits it."""
+def _format_time(seconds: float) -> str:
+    """Format a time in a suitable unit that `time_of` accepts."""
     unit = "s" if seconds >= 1 else "ms" if seconds >= 1e-3 or not seconds else "us"
     return f"{seconds / _UNITS[unit]:.9g}{unit}"
 
@@ -115,56 +113,56 @@ def _written(seconds: float) -> str:
 
 
 class Delivery(NamedTuple):
-    """What becomes of a message that is sent now."""
+    """Whether and when a message arrives."""
 
     lost: bool
     due: float
-    """When it arrives; if it is lost, when it can be sent again."""
+    """The time of arrival or, for a lost message, of its retransmission."""
 
 
 class LinkChannel:
-    """The messages in one direction of a link, between a process that calls and one that answers."""
+    """One direction of a shaped link between a caller and a callee."""
 
     def __init__(self, shape: Shape, seed: str) -> None:
-        """Equal seeds give equal fates, message by message."""
+        """Create a channel. The same seed gives the same sequence of delays and losses."""
         self.shape = shape
-        self._random = Random(seed)
-        self._last = float("-inf")  # when the last of the messages that are under way arrives
+        self._rng = Random(seed)
+        self._last = float("-inf")  # when the last message in flight arrives
 
     def send(self, now: float, losses: int = 0) -> Delivery:
-        """Send a message, which has been lost *losses* times before; returns its fate."""
-        lost = self._random.random() < self.shape.loss
-        delay = self.shape.delay + self.shape.jitter * self._random.uniform(-1.0, 1.0)
-        if lost and losses < MOST_LOSSES:
+        """Decide the delivery of a message that has already been lost *losses* times."""
+        lost = self._rng.random() < self.shape.loss
+        delay = self.shape.delay + self.shape.jitter * self._rng.uniform(-1.0, 1.0)
+        if lost and losses < MAX_LOSSES:
             return Delivery(True, now + RETRANSMISSION_SECONDS)
         self._last = max(self._last, now + delay)
         return Delivery(False, self._last)
 
     def clear(self) -> None:
-        """Forget the messages that are under way: the link has been broken, and nothing waits for them."""
+        """Forget the messages in flight after the link was cut, so that new ones do not queue behind them."""
         self._last = float("-inf")
 
 
 class LinkChannels:
     """The two directions of a link, for the calls that one of its ends makes."""
 
-    def __init__(self, shape: Shape, seed: int, caller: int, called: int) -> None:
-        """*seed*: that of the run. *caller*, *called*: the ids of the two ends."""
+    def __init__(self, shape: Shape, seed: int, caller: int, callee: int) -> None:
+        """Create both channels from the run's *seed* and the ids of the two ends."""
         self.shape = shape
-        self.calls = LinkChannel(shape, f"{seed}: {caller} calls {called}")
-        self.answers = LinkChannel(shape, f"{seed}: {called} answers {caller}")
+        self.calls = LinkChannel(shape, f"{seed}: {caller} calls {callee}")
+        self.answers = LinkChannel(shape, f"{seed}: {callee} answers {caller}")
 
     @classmethod
-    def changed(
-        cls, known: LinkChannels | None, shape: Shape, seed: int, caller: int, called: int
+    def for_shape(
+        cls, existing: LinkChannels | None, shape: Shape, seed: int, caller: int, callee: int
     ) -> LinkChannels | None:
-        """The lanes of a link that gets a shape: those *known* from before, if the shape is the same; None for none."""
+        """Return channels for *shape*: the *existing* ones if it is unchanged, or None for `NO_SHAPE`."""
         if shape == NO_SHAPE:
             return None
-        return known if known is not None and known.shape == shape else cls(shape, seed, caller, called)
+        return existing if existing is not None and existing.shape == shape else cls(shape, seed, caller, callee)
 
     def clear(self) -> None:
-        """Forget the messages that are under way."""
+        """Forget the messages in flight in both directions."""
         self.calls.clear()
         self.answers.clear()
 
@@ -173,51 +171,50 @@ class LinkChannels:
 
 
 class Shapes:
-    """The shapes of all links.
+    """The master's record of all link shapes. A shape outlasts disconnections and restarts of either end."""
 
-    A shape belongs to two ids, whether they are connected and run or not. It stays until it is changed.
-    """
-
-    def __init__(self, usual: Shape, seed: int) -> None:
-        """*seed*: what all delays and losses of the run are drawn from."""
-        self.usual = usual
-        """The shape of links between servers that have no other."""
+    def __init__(self, default: Shape, seed: int) -> None:
+        """Create the record. *seed* determines all delays and losses of the run."""
+        self.default = default
+        """The shape of server-to-server links that have none of their own."""
         self._seed = seed
-        self._of_servers: dict[frozenset[int], Shape] = {}
-        self._of_clients: dict[frozenset[int], Shape] = {}
+        self._server_links: dict[frozenset[int], Shape] = {}
+        self._client_links: dict[frozenset[int], Shape] = {}
 
     def set_servers(self, one: int, other: int, shape: Shape) -> None:
-        """Note the shape of the link between two servers."""
-        self._of_servers[frozenset((one, other))] = shape
+        """Set the shape of the link between two servers."""
+        self._server_links[frozenset((one, other))] = shape
 
     def set_client(self, client: int, server: int, shape: Shape) -> None:
-        """Note the shape of the link between a client and a server."""
-        self._of_clients[frozenset((client, server))] = shape
+        """Set the shape of the link between a client and a server."""
+        self._client_links[frozenset((client, server))] = shape
 
     def of_client(self, client: int, server: int) -> Shape:
-        """The shape of the link between a client and a server."""
-        return self._of_clients.get(frozenset((client, server)), NO_SHAPE)
+        """Return the shape of the link between a client and a server."""
+        return self._client_links.get(frozenset((client, server)), NO_SHAPE)
 
-    def shown(self) -> tuple[str, dict[tuple[int, int], str]]:
-        """The usual shape, empty if there is none, and those of links with one of their own, the lower id first."""
-        found = {(min(ends), max(ends)): str(shape) for ends, shape in (self._of_servers | self._of_clients).items()}
-        return "" if self.usual == NO_SHAPE else str(self.usual), dict(sorted(found.items()))
+    def describe(self) -> tuple[str, dict[tuple[int, int], str]]:
+        """Format the default shape ("" if none) and the individual shapes, keyed by (lower id, higher id)."""
+        found = {
+            (min(ends), max(ends)): str(shape) for ends, shape in (self._server_links | self._client_links).items()
+        }
+        return "" if self.default == NO_SHAPE else str(self.default), dict(sorted(found.items()))
 
     def has_shape(self, client: int, servers: Iterable[int]) -> bool:
-        """Whether the link of a client to one of these servers has a shape."""
+        """Return whether the client's link to any of these servers is shaped."""
         return any(self.of_client(client, server) != NO_SHAPE for server in servers)
 
     def client_call(self, client: int, server: int) -> tuple[Any, ...]:
-        """The call by which a client learns of the shape of its link to a server."""
+        """Return the RPC that sends a client the shape of its link to a server."""
         return ("shape", server, *self.of_client(client, server), self._seed)
 
     def server_call(self, server: int) -> tuple[Any, ...] | None:
-        """The call by which a server learns of the shapes of its links, but for the usual one; None if it has none."""
+        """Return the RPC that sends a server the individual shapes of its links, or None if it has none."""
         found = [
-            (other, *shape) for ends, shape in self._of_servers.items() if server in ends for other in ends - {server}
+            (other, *shape) for ends, shape in self._server_links.items() if server in ends for other in ends - {server}
         ]
         return ("shape", tuple(found)) if found else None
 
     def extra_time(self, client: int, servers: Iterable[int]) -> float:
-        """How many seconds longer than without shapes a client takes, at most, to ask all these servers."""
-        return sum(2 * self.of_client(client, server).longest for server in servers)
+        """Return the most time that shaping can add when a client tries all these servers, in seconds."""
+        return sum(2 * self.of_client(client, server).max_latency for server in servers)

@@ -1,18 +1,15 @@
-"""The exchanges of a server with its neighbours: those of gossip, and those that stabilize asks for.
-
-May live here: connections to neighbours; carrying exchanges out over them, when a thread goes on with one, and waiting
-for that. May not: what an exchange does to the replica, and with whom to gossip (protocol/peer.py).
+"""Run a server's exchanges with its neighbours over real connections, for gossip and for stabilize.
 
 Theory of operation
 -------------------
-A link is logical. A connection for it is opened when it is first needed, and closed when the link is broken. Therefore
-50 servers that are all linked to each other do not need 2,450 open connections.
+A link is logical. Its connection is opened on first use and closed when the link is cut, so a full mesh of 50 servers
+does not need 2,450 open connections.
 
-Two threads carry out exchanges: the one that gossips, and the one that serves the master. Over a link without a shape,
-an exchange goes on until it is done. Over one with a delay it has to wait, and its thread goes on with others meanwhile
-(`delayed_calls.CallScheduler`). So each thread waits in one place only, which `end_waits` wakes up when a link has changed.
+Two threads run exchanges: the gossip thread, and the one that serves the master. On an unshaped link, an exchange runs
+straight to completion. On a link with a delay, the thread works on other exchanges in the meantime (see
+`CallScheduler`). Each thread therefore sleeps in just one place, where `end_waits` can wake it if a link changes.
 
-An exchange of stabilize goes on only while the master asks for it. So nothing crosses a link after stabilize has ended.
+The exchanges of stabilize advance only during the master's calls, so none continues after stabilize has returned.
 """
 
 from __future__ import annotations
@@ -20,64 +17,65 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgpack
 
+from formats.messages import PullProgress
 from protocol.gossip_timer import GOSSIP_TIMEOUT_SECONDS
 from protocol.peer import Exchange, GossipAnswer, GossipLoop, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
 from rpc import delayed_calls, tracing, transport
 from rpc.delayed_calls import AT_ONCE, CallScheduler
 
-KEPT_CONNECTIONS = 8
-"""How many connections at most a server keeps open between two rounds of gossip."""
+MAX_IDLE_CONNECTIONS = 8
+"""The most connections that a server keeps open between gossip rounds."""
 
 STABILIZE_SLICE_SECONDS = 0.25
-"""How long one `pull_from` goes on before it reports to the master that there is more to fetch."""
+"""How long `pull_from` works before it reports its progress to the master."""
 
 # -- connections -------------------------------------------------------------------------------------------
 
 
-class Neighbours:
-    """The connections of one thread."""
+class ConnectionPool:
+    """One thread's connections to its neighbours."""
 
     def __init__(self, timeout: float, send: delayed_calls.Send) -> None:
         self.timeout = timeout
         self._send = send
         self._remotes: dict[int, tuple[Link, transport.Remote]] = {}
 
-    def call(self, neighbour: int, link: Link, patient: bool, name: str, *args: Any) -> Generator[float, None, Any]:
-        """Call the method *name* of a neighbour; returns its answer.
+    def call(self, neighbour: int, link: Link, retransmit: bool, name: str, *args: Any) -> Generator[float, None, Any]:
+        """Call a neighbour's method and return the result. Raises CallError.
 
-        If the link has a shape, this yields the times at which to go on. Each step blocks up to `timeout` seconds.
-        Raises Failure. *patient*: as in `delayed_calls.call`.
+        On a shaped link, this generator yields the times at which to resume it, and resends lost messages if
+        *retransmit* is true. Each step blocks for at most `timeout` seconds.
         """
         try:
-            if link.lanes is None:
+            if link.channels is None:
                 return self._remote(neighbour, link).call(name, *args)
 
             def connect() -> transport.Remote:
                 return self._remote(neighbour, link)
 
-            called = f"server {neighbour}"
-            return (yield from delayed_calls.call(connect, link.lanes, self._send, patient, called, name, *args))
+            callee = f"server {neighbour}"
+            return (yield from delayed_calls.call(connect, link.channels, self._send, retransmit, callee, name, *args))
         except transport.CallError:
-            known = self._remotes.get(neighbour)
-            if known is not None and known[0] is link:
-                known[1].close()
+            cached = self._remotes.get(neighbour)
+            if cached is not None and cached[0] is link:
+                cached[1].close()
             raise
 
     def _remote(self, neighbour: int, link: Link) -> transport.Remote:
-        """The connection for a link, which is opened if there is none. Raises Unreachable."""
-        known = self._remotes.get(neighbour)
-        if known is None or known[0] is not link or not known[1].alive:
-            if known is not None:
-                known[1].close()
+        """Return the connection for a link, opening it if necessary. Raises UnreachableError."""
+        cached = self._remotes.get(neighbour)
+        if cached is None or cached[0] is not link or not cached[1].alive:
+            if cached is not None:
+                cached[1].close()
             self._drop_dead()
-            self._remotes[neighbour] = known = (link, transport.Remote(link.address, self.timeout))
-        known[1].timeout = self.timeout
-        return known[1]
+            self._remotes[neighbour] = cached = (link, transport.Remote(link.address, self.timeout))
+        cached[1].timeout = self.timeout
+        return cached[1]
 
     def _drop_dead(self) -> None:
         for neighbour, (_, remote) in list(self._remotes.items()):
@@ -86,128 +84,112 @@ class Neighbours:
                 del self._remotes[neighbour]
 
     def trim(self) -> None:
-        """Close all connections if there are more of them than are worth keeping."""
-        if len(self._remotes) > KEPT_CONNECTIONS:
+        """Close all connections if there are more than `MAX_IDLE_CONNECTIONS`."""
+        if len(self._remotes) > MAX_IDLE_CONNECTIONS:
             for _, remote in self._remotes.values():
                 remote.close()
             self._remotes.clear()
 
     def abort(self, neighbour: int) -> None:
-        """End the connection to a neighbour, even while a call is under way. May be called from any thread."""
-        known = self._remotes.get(neighbour)
-        if known is not None:
-            known[1].abort()
+        """Shut down the connection to a neighbour, even during a call. Safe to call from any thread."""
+        cached = self._remotes.get(neighbour)
+        if cached is not None:
+            cached[1].abort()
 
 
 # -- exchanges ---------------------------------------------------------------------------------------------
 
 
-class Pulled(NamedTuple):
-    """What has come of a `pull_from`."""
-
-    left: tuple[int, ...]
-    """The neighbours from which there is more to fetch."""
-    lost: tuple[int, ...]
-    """The neighbours that were silent or could not be reached."""
-    refusal: str | None
-    """Why the disk refused, or what was exhausted."""
-    faulty: tuple[tuple[int, str], ...]
-    """The neighbours that failed, each with a description."""
-
-
 class Exchanges:
-    """The exchanges that are under way, and the two threads' waiting for them."""
+    """A server's exchanges in flight, and the loops that drive them."""
 
     def __init__(
         self,
         peer: Peer,
         lock: threading.Lock,
         timeout: float,
-        refused: type[Exception],
-        released: Callable[[], None],
-        appended: Callable[[], None],
+        log_error: type[Exception],
+        wait_for_release: Callable[[], None],
+        after_append: Callable[[], None],
     ) -> None:
-        """*lock* guards the peer. *timeout*: how long a neighbour may be silent, in seconds.
+        """Prepare to run exchanges for *peer*, which *lock* guards. Neighbours have *timeout* seconds to answer.
 
-        *refused*: what the log raises if it does not take a record. The two functions are called with the lock held:
-        *released* waits until no group holds exchanges, and *appended* is told that there may be a new record.
+        *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_release*
+        blocks while a batch has exchanges paused, and *after_append* is called when the log may have grown.
         """
         self._peer = peer
         self._lock = lock
-        self._refused = refused
-        self._released = released
-        self._appended = appended
-        self._for_master = Neighbours(timeout, self._send)
+        self._log_error = log_error
+        self._wait_for_release = wait_for_release
+        self._after_append = after_append
+        self._for_master = ConnectionPool(timeout, self._send)
         self._pulls = CallScheduler()
         self._pulls_changed = threading.Condition(lock)
-        self._for_gossip = Neighbours(min(timeout, GOSSIP_TIMEOUT_SECONDS), self._send)
+        self._for_gossip = ConnectionPool(min(timeout, GOSSIP_TIMEOUT_SECONDS), self._send)
         self._gossip = GossipLoop(peer)
         self._gossips = CallScheduler()
         self._wake = threading.Condition(lock)
-        self._wakes_at = float("-inf")  # when the thread that gossips will wake up by itself
+        self._wakes_at = float("-inf")  # when the gossip thread's current sleep ends
 
     # -- links ---------------------------------------------------------------------------------------------
 
     def abort(self, neighbour: int) -> None:
-        """End the calls to a neighbour to which there is no link any more, and wake the threads that wait for others.
-
-        The caller holds the lock.
-        """
+        """Abort all calls over a link that has been removed. The caller holds the lock."""
         self._for_gossip.abort(neighbour)
         self._for_master.abort(neighbour)
         self.end_waits()
 
     def end_waits(self) -> None:
-        """Give up waiting for messages over links that are broken, or have another shape. The caller holds the lock."""
+        """Wake both threads so that they drop exchanges on cut or reshaped links. The caller holds the lock."""
         self._wake.notify()
         self._pulls_changed.notify()
 
-    def _is_over(self, exchange: Exchange) -> bool:
-        """Whether the link that an exchange goes over is broken, or has another shape by now."""
+    def _is_stale(self, exchange: Exchange) -> bool:
+        """Return whether an exchange's link has been cut or reshaped since it started."""
         return self._peer.link(exchange.neighbour) is not exchange.link
 
     # -- an exchange ---------------------------------------------------------------------------------------
 
-    def _carry_out(self, neighbours: Neighbours, exchange: Exchange, patient: bool) -> Generator[float, None, None]:
-        """Carry out an exchange in steps; yields the times at which to go on.
+    def _run(self, pool: ConnectionPool, exchange: Exchange, retransmit: bool) -> Generator[float, None, None]:
+        """Run an exchange step by step, yielding the times at which to resume.
 
-        *patient*: as in `delayed_calls.call`. Raises Failure, NotLinked or what the log raises; what has been applied
-        by then remains in effect.
+        Raises CallError, NotLinkedError or an error from the log. Earlier answers remain applied.
         """
         while not exchange.done:
             with self._lock:
-                self._released()
-                asked = exchange.request()
-            request = msgpack.packb(asked)
-            packed = yield from neighbours.call(exchange.neighbour, exchange.link, patient, "pull", request)
+                self._wait_for_release()
+                request = exchange.request()
+            packed = yield from pool.call(exchange.neighbour, exchange.link, retransmit, "pull", msgpack.packb(request))
             try:
                 answer = None if packed is None else GossipAnswer.from_bytes(packed)
             except (TypeError, ValueError) as error:
                 raise transport.RemoteError("a malformed answer") from error
             with self._lock:
-                self._released()
+                self._wait_for_release()
                 exchange.receive(answer, time.monotonic())
-                self._appended()
+                self._after_append()
                 if tracing.on and answer is not None and answer.pull is not None and answer.writes:
-                    tracing.event("learnt", neighbour=exchange.neighbour, delta=answer.pull[0], context=asked[5][0])
+                    tracing.event(
+                        "learnt", neighbour=exchange.neighbour, delta=answer.pull.delta, context=request.pull.context
+                    )
             yield AT_ONCE
 
-    def _send(self, lane: LinkChannel, losses: int) -> Delivery:
-        """Send a message over a link with a shape (`delayed_calls.Send`)."""
+    def _send(self, channel: LinkChannel, losses: int) -> Delivery:
+        """Decide the delivery of a message on a shaped link (implements `delayed_calls.Send`)."""
         with self._lock:
-            return lane.send(time.monotonic(), losses)
+            return channel.send(time.monotonic(), losses)
 
     # -- stabilize -----------------------------------------------------------------------------------------
 
-    def pull_from(self, neighbours: Iterable[int], patience: float) -> Pulled:
-        """Fetch what these neighbours hold, or go on with that. Blocks for `STABILIZE_SLICE_SECONDS`, and a call.
+    def pull_from(self, neighbours: Iterable[int], timeout: float) -> PullProgress:
+        """Start or continue pulling from these neighbours, each of which has *timeout* seconds to answer.
 
-        *patience*: how long each neighbour may be silent, in seconds.
+        Blocks for at most `STABILIZE_SLICE_SECONDS` plus one call.
         """
-        self._for_master.timeout = patience
+        self._for_master.timeout = timeout
         deadline = time.monotonic() + STABILIZE_SLICE_SECONDS
         self._begin_pulls(neighbours)
-        lost, faulty = [], []
+        unreachable, faulty = [], []
         refusal = None
         while refusal is None and self._await_pull(deadline):
             ended, failure = self._pulls.step() or (None, None)
@@ -218,27 +200,29 @@ class Exchanges:
             elif isinstance(failure, transport.RemoteError):
                 faulty.append((ended.neighbour, str(failure)))
             elif isinstance(failure, transport.CallError):
-                lost.append(ended.neighbour)
-            elif isinstance(failure, self._refused):
+                unreachable.append(ended.neighbour)
+            elif isinstance(failure, self._log_error):
                 refusal = str(failure)
             else:
                 raise failure
-        return Pulled(self._pulls.neighbours, tuple(lost), refusal, tuple(faulty))
+        with self._lock:
+            context = msgpack.packb(self._peer.model.context.to_wire())
+        return PullProgress(self._pulls.neighbours, tuple(unreachable), refusal, context, tuple(faulty))
 
     def _begin_pulls(self, neighbours: Iterable[int]) -> None:
-        """Begin those pulls from these neighbours that are not yet under way, and give up all others."""
+        """Ensure that a pull from each of these neighbours is in flight, and drop all other pulls."""
         with self._lock:
-            self._pulls.drop(lambda exchange: exchange.neighbour not in neighbours or self._is_over(exchange))
+            self._pulls.drop(lambda exchange: exchange.neighbour not in neighbours or self._is_stale(exchange))
             for neighbour in neighbours:
                 if neighbour not in self._pulls.neighbours and self._peer.link(neighbour) is not None:
                     exchange = self._peer.exchange(neighbour)
-                    self._pulls.add(exchange, self._carry_out(self._for_master, exchange, patient=True))
+                    self._pulls.add(exchange, self._run(self._for_master, exchange, retransmit=True))
 
     def _await_pull(self, deadline: float) -> bool:
-        """Wait until one of the pulls can go on. Returns False if none does so before the deadline, or is left."""
+        """Wait until a pull can resume. Return False if the deadline passes or no pull is left."""
         with self._lock:
             while True:
-                self._pulls.drop(self._is_over)
+                self._pulls.drop(self._is_stale)
                 due, now = self._pulls.due, time.monotonic()
                 if due is None or now > deadline:
                     return False
@@ -249,13 +233,13 @@ class Exchanges:
     # -- gossip --------------------------------------------------------------------------------------------
 
     def wake_up(self) -> None:
-        """Wake the thread that gossips, if it would wake up too late by itself. The caller holds the lock."""
+        """Wake the gossip thread if gossip is due before its sleep ends. The caller holds the lock."""
         due = self._peer.due
         if due is not None and due < self._wakes_at:
             self._wake.notify()
 
     def gossip_forever(self) -> None:
-        """Gossip. Raises MemoryError; then an answer may be half applied."""
+        """Run the gossip loop. Raises MemoryError, after which an answer may be half applied."""
         while True:
             self._await_gossip()
             ended, failure = self._gossips.step() or (None, None)
@@ -264,28 +248,28 @@ class Exchanges:
             with self._lock:
                 if failure is None:
                     self._gossip.done(ended)
-                elif isinstance(failure, (transport.CallError, NotLinkedError, self._refused)):
+                elif isinstance(failure, (transport.CallError, NotLinkedError, self._log_error)):
                     self._gossip.failed(ended, time.monotonic())
                 else:
                     raise failure
 
     def _await_gossip(self) -> None:
-        """Wait until an exchange can go on, perhaps one that is begun now."""
+        """Wait until an exchange can resume or a new one is due."""
         with self._wake:
             while True:
                 now = time.monotonic()
-                for over in self._gossips.drop(self._is_over):
-                    self._gossip.failed(over, now)
-                going_on = self._gossips.due
-                if going_on is not None and going_on <= now:
+                for stale in self._gossips.drop(self._is_stale):
+                    self._gossip.failed(stale, now)
+                resume_at = self._gossips.due
+                if resume_at is not None and resume_at <= now:
                     return
                 exchange = self._gossip.next(now)
                 if exchange is not None:
-                    self._gossips.add(exchange, self._carry_out(self._for_gossip, exchange, patient=False))
+                    self._gossips.add(exchange, self._run(self._for_gossip, exchange, retransmit=False))
                     return
-                if going_on is None:
+                if resume_at is None:
                     self._for_gossip.trim()
-                due = min((due for due in (self._peer.due, going_on) if due is not None), default=None)
+                due = min((due for due in (self._peer.due, resume_at) if due is not None), default=None)
                 self._wakes_at = float("inf") if due is None else due
                 self._wake.wait(None if due is None else max(0.0, due - time.monotonic()))
                 self._wakes_at = float("-inf")

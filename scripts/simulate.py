@@ -1,18 +1,17 @@
 #!/usr/bin/env python3
-"""Runs simulated clusters: by the thousand, to find mistakes, or a large one, to see how gossip scales.
+"""Run simulated clusters: thousands of small ones to find bugs, or a large one to see how gossip scales.
 
-    scripts/simulate.py                      10,000 random schedules; what docs/reliability.md promises is checked
-    scripts/simulate.py --seed 37            only the schedules of one seed, which a failure names
-    scripts/simulate.py --replay FILE        one schedule, a step a line; the steps are explained in
-                                             checking/simulator/simulation.py
+    scripts/simulate.py                      check the guarantees of docs/reliability.md on 10,000 random schedules
+    scripts/simulate.py --seed 37            repeat the schedules of one seed
+    scripts/simulate.py --replay FILE        run one schedule (checking/simulator/simulation.py lists the steps)
+    scripts/simulate.py --exhaustive 8       check convergence after every sequence of up to 8 topology changes
     scripts/simulate.py --servers 1000 --topology random
-                                             rounds, messages and bytes until a write has reached all servers
-    scripts/simulate.py --plot FILE          a picture of these figures for several topologies and sizes (needs
-                                             matplotlib: make plots)
-    scripts/simulate.py --plot-delay FILE    a picture of how long gossip takes over slow and lossy links
+                                             count rounds, messages and bytes until a write reaches all servers
+    scripts/simulate.py --plot FILE          chart these for several topologies and sizes (needs matplotlib)
+    scripts/simulate.py --plot-delay FILE    chart how long gossip takes on slow and lossy links
 
-The real code runs in one process, with a network, disks and a time of day that a seed decides. A
-failure is shrunk to the smallest schedule that still fails (by hypothesis) and printed with its seed.
+The real code runs in one process, and a seed controls the network, the disks and the clock. Hypothesis shrinks a
+failure to a minimal schedule, which is printed with its seed.
 """
 
 from __future__ import annotations
@@ -27,18 +26,20 @@ from console import environment
 environment.enter(__name__, ("msgpack", "hypothesis"))
 
 import argparse
+import itertools
 import math
 import time
 from pathlib import Path
 
-from checking.simulator import measurements
+from checking.simulator import exhaustive, measurements
+from checking.simulator.ghost_state import Violation
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import Step
 from scripts.shared import at_least, need, run_main, show_progress
 
 
 def check(options: argparse.Namespace) -> int:
-    """Run random schedules and print the result; returns the exit status."""
+    """Run random schedules and print the result. Return the exit status."""
     if options.seed is not None:
         seeds = range(options.seed, options.seed + 1)
     else:
@@ -50,12 +51,26 @@ def check(options: argparse.Namespace) -> int:
         print(failure)
         return 1
     seconds = time.monotonic() - begin
-    print(f"{len(seeds) * SCHEDULES_PER_SEED} schedules of {STEPS} steps in {seconds:.0f} s: all promises held")
+    print(f"{len(seeds) * SCHEDULES_PER_SEED} schedules of {STEPS} steps in {seconds:.0f} s: all invariants held")
+    return 0
+
+
+def search(depth: int) -> int:
+    """Run the exhaustive search in all four modes and print the results. Return the exit status."""
+    for with_data, gossip_between in itertools.product((False, True), repeat=2):
+        data = "earlier data" if with_data else "empty stores"
+        gossip = "gossip after each command" if gossip_between else "gossip only at the end"
+        try:
+            states = exhaustive.search(depth, with_data=with_data, gossip_between=gossip_between)
+        except Violation as error:
+            print(f"{data}, {gossip}: {error}")
+            return 1
+        print(f"{data}, {gossip}: all {states:,} states converge", flush=True)
     return 0
 
 
 def replay(path: Path) -> int:
-    """Run the schedule in a file, and show each step; returns the exit status."""
+    """Run the schedule in a file, and show each step. Return the exit status."""
     try:
         schedule = _read(path)
     except OSError as error:
@@ -69,7 +84,7 @@ def replay(path: Path) -> int:
     except Exception as error:
         print(f"{type(error).__name__}: {error}")
         return 1
-    print("all promises held")
+    print("all invariants held")
     return 0
 
 
@@ -86,12 +101,12 @@ def _read(path: Path) -> list[Step]:
 
 
 def scale(options: argparse.Namespace) -> int:
-    """Measure one large cluster; returns the exit status."""
+    """Measure one large cluster. Return the exit status."""
     name, writes = options.topology or measurements.TOPOLOGY, options.writes or measurements.WRITES
     graph = measurements.topology(name, options.servers)
     links = sum(map(len, graph.values())) // 2
     print(f"{options.servers} servers, {links} links ({name}), {writes} writes at one server")
-    print("| how | rounds | messages | a server | bytes | a server |")
+    print("| method | rounds | messages | per server | bytes | per server |")
     print("|---|---|---|---|---|---|")
     for name, measure in (
         ("gossip", measurements.measure_gossip),
@@ -106,26 +121,38 @@ def scale(options: argparse.Namespace) -> int:
 
 
 def main() -> int:
-    """Returns the exit status: 0, or 1 if a promise was broken, or 2 for wrong options."""
+    """Run the chosen mode. Return 0 on success, 1 if an invariant was violated, and 2 for bad input."""
     parser = argparse.ArgumentParser(
-        description="Runs simulated clusters: thousands to find mistakes, or a large one to see how gossip scales.",
+        description="Run simulated clusters: thousands to find bugs, or a large one to see how gossip scales.",
         epilog="checking/simulator/simulation.py explains what is simulated, and what the steps of a schedule do.",
     )
     schedules = parser.add_argument_group("many random schedules")
     schedules.add_argument(
-        "--schedules", type=at_least(1), default=10_000, metavar="N", help="how many (default: %(default)s)"
+        "--schedules", type=at_least(1), default=10_000, metavar="N", help="number of schedules (default: %(default)s)"
     )
-    schedules.add_argument("--seed", type=at_least(0), metavar="N", help=f"only the {SCHEDULES_PER_SEED} of this seed")
     schedules.add_argument(
-        "--jobs", type=at_least(1), default=os.cpu_count(), metavar="N", help="processes (default: %(default)s)"
+        "--seed", type=at_least(0), metavar="N", help=f"run only this seed's {SCHEDULES_PER_SEED} schedules"
     )
-    schedules.add_argument("--no-shrink", action="store_true", help="show a failure as it was found")
-    schedules.add_argument("--replay", type=Path, metavar="FILE", help="one schedule: a step a line, # for comments")
+    schedules.add_argument(
+        "--jobs", type=at_least(1), default=os.cpu_count(), metavar="N", help="worker processes (default: %(default)s)"
+    )
+    schedules.add_argument("--no-shrink", action="store_true", help="do not minimize a failing schedule")
+    schedules.add_argument("--replay", type=Path, metavar="FILE", help="run the schedule in FILE, one step per line")
+    parser.add_argument_group("exhaustive search").add_argument(
+        "--exhaustive",
+        type=at_least(1),
+        metavar="DEPTH",
+        help="check that gossip converges after every sequence of up to DEPTH joins, kills and link changes",
+    )
     large = parser.add_argument_group("one large cluster")
-    large.add_argument("--servers", type=at_least(1), metavar="N", help="how many; 1,000 take a few seconds")
-    large.add_argument("--topology", choices=measurements.TOPOLOGIES, help=f"default: {measurements.TOPOLOGY}")
+    large.add_argument("--servers", type=at_least(1), metavar="N", help="number of servers; 1,000 take a few seconds")
     large.add_argument(
-        "--writes", type=at_least(1), metavar="N", help=f"how many writes (default: {measurements.WRITES})"
+        "--topology",
+        choices=measurements.TOPOLOGIES,
+        help=f"how the servers are linked (default: {measurements.TOPOLOGY})",
+    )
+    large.add_argument(
+        "--writes", type=at_least(1), metavar="N", help=f"number of writes (default: {measurements.WRITES})"
     )
     large.add_argument("--plot", type=Path, metavar="FILE", help="draw all topologies, up to --servers (default: 200)")
     large.add_argument("--plot-delay", type=Path, metavar="FILE", help="draw how long gossip takes over slow links")
@@ -140,6 +167,8 @@ def main() -> int:
         need("matplotlib", "requirements-plots.txt")
         measurements.plot_staleness(options.plot_delay)
         return 0
+    if options.exhaustive:
+        return search(options.exhaustive)
     if options.servers:
         return scale(options)
     return replay(options.replay) if options.replay else check(options)

@@ -12,16 +12,18 @@ from typing import Any
 
 import msgpack
 import pytest
-from support.lone_server import GET, Host, packed, served, used
+from support.lone_server import GET, Host, served, used
 
 import client
 import server
 import watchdog
 from control import grammar
 from control.hosts import load_roles
-from formats.messages import Operation
+from formats.messages import Operation, pack_columns
 from rpc import spawner, transport
 from tools.dev.driver import LIMIT_SECONDS, wait_until
+
+COLUMNS = tuple(pack_columns([Operation(b"k", b"v", 5, None)]))
 
 ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "state": [(), ("1",), (-1.0,), (float("nan"),), (float("inf"),), (1e300,), (None,), (1.0, 2.0)],
@@ -47,25 +49,10 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "print_more": [(1,)],
     "batch_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
     "release_batch": [(1,)],
-    "execute": [
-        *(
-            (),
-            ("text",),
-            (5,),
-            (None,),
-            ((),),
-            (b"\x90",),
-            ((b"\x90",),),
-            (GET[:2],),
-            ((*GET, b"\x90"),),
-            (GET, 1),
-            GET,
-        ),
-        *(((*GET[:number], junk, *GET[number + 1 :]),) for number in range(3) for junk in ("text", 5, None, ())),
-    ],
+    "execute": [(), ("text",), (5,), (None,), ((),), ((GET,),), (GET, 1)],
     "execute_batch": [
-        *((), (1, 1, 1), ("1", 1, 1, GET), (1, -1, 1, GET), (1, 1, True, GET), (1, 1, 1, "x"), (1, 1, 1, b"\x90")),
-        *((1, 1, 1, GET[:2]), (1, 1, 1, (*GET, b"\x90")), (1, 1, 1, (*GET[:2], None)), (1, 1, 1, *GET)),
+        *((), (1, 1, 1), ("1", 1, 1, COLUMNS), (1, -1, 1, COLUMNS), (1, 1, True, COLUMNS), (1, 1, 1, *COLUMNS)),
+        *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:2], (*COLUMNS, b"\x90"), (*COLUMNS[:2], None))),
     ],
     "pull": [(), ("text",), (5,), (b"", b"")],
 }
@@ -73,7 +60,7 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("method", ARGUMENTS)
-def test_wrong_arguments_are_refused_and_change_nothing(host: Host, method: str) -> None:
+def test_wrong_arguments(host: Host, method: str) -> None:
     before = host.contents()
     for arguments in ARGUMENTS[method]:
         with host.caller() as caller, pytest.raises(transport.RemoteError, match="wrong arguments"):
@@ -88,7 +75,7 @@ GOOD = [b"new", b"value", 5, None]
 
 
 def mixed(*values: object) -> tuple[object, ...]:
-    """Values of several types, to be taken one after another."""
+    """Return values of mixed types as one tuple."""
     return values
 
 
@@ -97,7 +84,7 @@ def with_item(position: int, item: Any) -> list[Any]:
 
 
 def in_columns(*rows: list[Any]) -> tuple[bytes, ...]:
-    """Puts and gets as `packed` makes them, of whatever stands in these rows."""
+    """Pack arbitrary rows in the layout of `pack_columns`."""
     keys, values, timestamps, seen = map(list, zip(*rows, strict=True))
     return tuple(map(msgpack.packb, (keys, [values, timestamps], seen)))
 
@@ -113,22 +100,22 @@ ROWS = [
     *(with_item(3, [*SEEN[:4], junk]) for junk in (5, [1], [1, 2], [1, 2, None], [1, 2, -3], ["a", 2, 3], {"a": 1})),
     *(with_item(3, [*SEEN[:4], junk]) for junk in mixed(None, 0, "", b"", {}, "abc", b"abc")),
 ]
-"""Each is a put or a get, but for one thing."""
+"""Operations with exactly one invalid field."""
 
-NO_COLUMNS = [
+BAD_COLUMNS = [
     *map(msgpack.packb, mixed(5, None, "text", b"bytes", "", b"", {}, {b"k": b"v"}, [5], [[]], [[], []], [b"k", b"l"])),
     *(msgpack.packb(rest) for rest in ([[b"v"]], [[b"v"], [5], []], [[b"v"], []], [[], [5]], [b"v", [5]], [[b"v"], 5])),
     *(b"", b"\xc1", b"\x91" * 100_000, b"\xdd\xff\xff\xff\xff", b"\xdf\xff\xff\xff\xff", b"\xc6\xff\xff\xff\xff"),
     *(b"\x90\x90", b"\x91\xc7\x04\x01abcd", b"\x91\xd6\xff\0\0\0\0", b"\xa4\xff\xff\xff\xff", b"\x81\x90\x01"),
 ]
-"""None of these is a column for one put."""
+"""Byte strings that are not a valid column for one put."""
 
 PUT = in_columns(GOOD)
 
 MALFORMED = [
     *map(in_columns, ROWS),
     *(in_columns(GOOD, row) for row in ROWS),
-    *((*PUT[:number], blob, *PUT[number + 1 :]) for number in range(3) for blob in NO_COLUMNS),
+    *((*PUT[:number], blob, *PUT[number + 1 :]) for number in range(3) for blob in BAD_COLUMNS),
     *((*PUT[:number], column, *PUT[number + 1 :]) for number, column in enumerate(in_columns(GOOD, GOOD))),
     tuple(map(msgpack.packb, ([], [[], []], []))),
 ]
@@ -136,29 +123,31 @@ MALFORMED = [
 
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["execute", "execute_batch"])
-def test_malformed_operations_are_refused_whole(host: Host, method: str) -> None:
-    """Also if valid ones precede them: nothing of the call is carried out, and nothing is logged."""
+def test_malformed_operations(host: Host, method: str) -> None:
+    """Nothing is executed or logged, even if valid operations come first."""
     before = host.contents()
     log = (Path(host.path).parent / "store" / "log.0").read_bytes()
+    if method == "execute":
+        calls = [(blob,) for blob in (*map(msgpack.packb, (*ROWS, GOOD[:3], [*GOOD, 0])), *BAD_COLUMNS)]
+    else:
+        calls = [(batch_id, 5, 1, columns) for batch_id, columns in enumerate(MALFORMED, 1)]
     with host.caller() as caller:
-        for number, columns in enumerate(MALFORMED):
-            arguments = (columns,) if method == "execute" else (number + 1, 5, 1, columns)
+        for number, arguments in enumerate(calls):
             with pytest.raises(transport.RemoteError):
-                print(number, [column[:100] for column in columns], caller.call(method, *arguments))
+                print(number, caller.call(method, *arguments))
     assert host.contents() == before
     assert (Path(host.path).parent / "store" / "log.0").read_bytes() == log
 
 
-def test_a_group_with_a_malformed_part_is_given_up_and_the_next_is_not(host: Host) -> None:
-    part = packed(Operation(b"k", b"v", 5, None))
+def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
     with host.caller() as one, host.caller() as other:
-        waiting = one.send("execute_batch", 1, 5, 2, part)
+        waiting = one.send("execute_batch", 1, 5, 2, COLUMNS)
         with pytest.raises(transport.RemoteError):
-            other.call("execute_batch", 1, 6, 2, (*part[:2], b"\xc1"))
+            other.call("execute_batch", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
         assert other.call("batch_answers", 1, 6) is None
         assert waiting.wait() is None
-        waiting = one.send("execute_batch", 2, 5, 2, part)
-        assert other.call("execute_batch", 2, 6, 2, part) is not None
+        waiting = one.send("execute_batch", 2, 5, 2, COLUMNS)
+        assert other.call("execute_batch", 2, 6, 2, COLUMNS) is not None
         assert waiting.wait() is not None
         one.call("release_batch")
     assert b"k:v\n" in host.call("print_store")
@@ -170,11 +159,11 @@ ENTRIES = [
     *mixed(5, "text", {}, [5], [[]], [ENTRY[:4]], [[*ENTRY, 1]], [ENTRY, 5]),
     *([[*ENTRY[:place], junk, *ENTRY[place + 1 :]]] for place in range(5) for junk in mixed(None, -1, b"x", ["x"])),
 ]
-"""None of these is a list of entries of the book of links."""
+"""Invalid lists of membership entries."""
 
 
 @pytest.mark.parametrize("method", ["join", "link", "unlink", "context"])
-def test_malformed_links_are_refused(host: Host, method: str) -> None:
+def test_malformed_membership_entries(host: Host, method: str) -> None:
     neighbours = ((9,),) if method in ("link", "unlink") else ()
     for packed_entries in (b"\xc1", b"\x91", *map(msgpack.packb, ENTRIES)):
         with host.caller() as caller, pytest.raises(transport.RemoteError):
@@ -184,33 +173,37 @@ def test_malformed_links_are_refused(host: Host, method: str) -> None:
 
 CONTEXT: list[Any] = [[], []]
 
-ASKED = [9, 2, True, 2, [], [CONTEXT, None]]
+REQUEST = [9, 2, True, 2, [], [CONTEXT, None]]
 
 REQUESTS = [
-    *(5, [], ASKED[:3], ASKED[:5], [*ASKED, 1], [*ASKED[:5], [CONTEXT]]),
-    *([*ASKED[:place], junk, *ASKED[place + 1 :]] for place in range(6) for junk in mixed(None, "9", -1, 1.5, {4: []})),
-    *([*ASKED[:4], entries, ASKED[5]] for entries in ENTRIES),
+    *(5, [], REQUEST[:3], REQUEST[:5], [*REQUEST, 1], [*REQUEST[:5], [CONTEXT]]),
     *(
-        [*ASKED[:5], [context, None]]
+        [*REQUEST[:place], junk, *REQUEST[place + 1 :]]
+        for place in range(6)
+        for junk in mixed(None, "9", -1, 1.5, {4: []})
+    ),
+    *([*REQUEST[:4], entries, REQUEST[5]] for entries in ENTRIES),
+    *(
+        [*REQUEST[:5], [context, None]]
         for context in mixed(5, [], [[]], [[[1, 2]], []], [[[1, 2, "x"]], []], [[], [[1, 2, 3]]])
     ),
-    *([*ASKED[:5], pull] for pull in ([[[[1, 2, -3]], []], None], [[[], [[1, 2, ["x"]]]], None], [CONTEXT, [1]])),
+    *([*REQUEST[:5], pull] for pull in ([[[[1, 2, -3]], []], None], [[[], [[1, 2, ["x"]]]], None], [CONTEXT, [1]])),
 ]
 
 
-def test_malformed_pulls_are_refused(host: Host) -> None:
-    """Of a neighbour: what it tells is kept, and read by the gossip's thread."""
+def test_malformed_pull_requests(host: Host) -> None:
+    """A neighbour's context is stored, so a bad one would later crash the gossip thread."""
     with neighbour(host, lambda request: None):
         for shape in REQUESTS:
             with host.caller() as caller, pytest.raises(transport.RemoteError):
                 print(shape, caller.call("pull", msgpack.packb(shape)))
-        assert host.call("pull", msgpack.packb(ASKED)) is not None
+        assert host.call("pull", msgpack.packb(REQUEST)) is not None
         host.put(b"more", b"to tell", 9)
 
 
 @contextmanager
-def neighbour(host: Host, answer: Callable[[bytes], bytes | None], ident: int = 9) -> Iterator[list[bytes]]:
-    """A neighbour of the server's that answers its pulls so; gives the requests that come."""
+def neighbour(host: Host, answer: Callable[[bytes], bytes | None], server_id: int = 9) -> Iterator[list[bytes]]:
+    """Link the server to a neighbour that replies with *answer*. Yield the list of requests received."""
     asked: list[bytes] = []
 
     class Neighbour(transport.Service):
@@ -223,21 +216,21 @@ def neighbour(host: Host, answer: Callable[[bytes], bytes | None], ident: int = 
     threading.Thread(target=transport.accept_forever, args=(listener, Neighbour), daemon=True).start()
     if not host.links:
         host.links.start(3, host.address)
-    host.links.start(ident, address)
+    host.links.start(server_id, address)
     host.tell("join")
     try:
         yield asked
     finally:
-        host.links.kill(ident)
-        host.tell("unlink", (ident,))
+        host.links.kill(server_id)
+        host.tell("unlink", (server_id,))
 
 
-def test_connections_to_neighbours_that_are_gone_are_not_kept(host: Host) -> None:
+def test_connections_to_dead_neighbours_close(host: Host) -> None:
     answer = msgpack.packb([[delta([], CONTEXT), None], 0, []])
     with host.caller() as caller:
-        for ident in range(100, 140):
-            with neighbour(host, lambda request: answer, ident):
-                assert caller.call("pull_from", (ident,), 5.0)[:3] == ((), (), None)
+        for server_id in range(100, 140):
+            with neighbour(host, lambda request: answer, server_id):
+                assert caller.call("pull_from", (server_id,), 5.0)[:3] == ((), (), None)
     wait_until(lambda: used(host.pid)[1] <= host.at_rest[1] + 10, "the connections' end")
 
 
@@ -275,7 +268,7 @@ ANSWERS: list[Any] = [
 ]
 
 
-def test_malformed_answers_of_a_neighbour_are_not_learnt(host: Host) -> None:
+def test_malformed_pull_answers(host: Host) -> None:
     before = host.contents()
     current = b""
     with neighbour(host, lambda request: current):
@@ -288,24 +281,25 @@ def test_malformed_answers_of_a_neighbour_are_not_learnt(host: Host) -> None:
     assert b"from 9:v\n" in host.call("print_store")
 
 
-def test_operations_with_some_bits_changed_never_spoil_a_store(host: Host) -> None:
-    """Some still mean something: then that is stored, and read again by the next start (see `host`)."""
-    random = Random(11)
+@pytest.mark.long
+def test_bit_flips_never_corrupt_store(host: Host) -> None:
+    """Operations that remain valid are stored, and must survive the restart in the `host` fixture."""
+    rng = Random(11)
     good = in_columns([b"first", b"1", 1, None], [b"k", b"v", 4, SEEN])
-    stored = refused_ones = 0
+    stored = refused = 0
     with host.caller() as caller:
-        for _ in range(3000):
+        for batch_id in range(1, 3001):
             columns = list(map(bytearray, good))
-            for _ in range(random.randrange(1, 4)):
-                (column,) = random.choices(columns, map(len, columns))
-                column[random.randrange(len(column))] ^= 1 << random.randrange(8)
+            for _ in range(rng.randrange(1, 4)):
+                (column,) = rng.choices(columns, map(len, columns))
+                column[rng.randrange(len(column))] ^= 1 << rng.randrange(8)
             try:
-                caller.call("execute", tuple(map(bytes, columns)))
+                caller.call("execute_batch", batch_id, 5, 1, tuple(map(bytes, columns)))
                 stored += 1
             except transport.RemoteError:
-                refused_ones += 1
-        caller.call("execute", packed(Operation(b"first", b"1", 1 << 60, None)))
-    assert stored > 100 and refused_ones > 100
+                refused += 1
+        host.put(b"first", b"1", 1 << 60)
+    assert stored > 100 and refused > 100
 
 
 OPTIONS = server.Options(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
@@ -329,7 +323,7 @@ OPTIONS = server.Options(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
         ),
     ],
 )
-def test_a_watchdog_refuses_options_that_are_none(tmp_path: Path, options: bytes) -> None:
+def test_watchdog_rejects_bad_options(tmp_path: Path, options: bytes) -> None:
     with served(watchdog._Watchdog(3, str(tmp_path))) as caller:
         with pytest.raises(transport.RemoteError, match="message"):
             caller.call("start", transport.new_address(str(tmp_path), "server"), options)
@@ -348,7 +342,7 @@ def test_a_watchdog_refuses_options_that_are_none(tmp_path: Path, options: bytes
         ("client", 1),
     ],
 )
-def test_the_spawner_refuses_what_is_no_start(tmp_path: Path, arguments: tuple[Any, ...]) -> None:
+def test_spawner_rejects_bad_arguments(tmp_path: Path, arguments: tuple[Any, ...]) -> None:
     with served(spawner.SpawnerService(load_roles(), str(tmp_path))) as caller:
         with pytest.raises(transport.RemoteError, match="wrong arguments"):
             caller.call("start", *arguments)
@@ -359,7 +353,7 @@ def test_the_spawner_refuses_what_is_no_start(tmp_path: Path, arguments: tuple[A
 
 
 @pytest.mark.parametrize("address", ["", "unix:", "unix:/nowhere", "unix:" + "x" * 200, "\0", "tls:x", "unix:a\0b"])
-def test_a_client_lives_with_odd_addresses(address: str) -> None:
+def test_client_survives_bad_addresses(address: str) -> None:
     with served(client._Client(5, 0)) as caller:
         caller.call("connect", 0, address, 1.0)
         assert caller.call("execute", b"k", None, 5) == (("unusable",), ((0, "died"),))
@@ -372,7 +366,7 @@ def test_a_client_lives_with_odd_addresses(address: str) -> None:
         *((b"k", None, 5, 5), ((b"k", None, 5),), (msgpack.packb([[b"k", None, 5]]),)),
     ],
 )
-def test_a_client_refuses_what_is_no_put_or_get(arguments: tuple[Any, ...]) -> None:
+def test_client_rejects_bad_arguments(arguments: tuple[Any, ...]) -> None:
     with served(client._Client(5, 0)) as caller:
         with pytest.raises(transport.RemoteError, match="wrong arguments"):
             caller.call("execute", *arguments)
@@ -382,8 +376,8 @@ def test_a_client_refuses_what_is_no_put_or_get(arguments: tuple[Any, ...]) -> N
 @pytest.mark.parametrize(
     "keys", [b"", b"\xc1", b"\x90\x90", *map(msgpack.packb, (5, None, [[]], [{}], [b"k", [b"l"]]))]
 )
-def test_a_client_refuses_keys_that_are_none(host: Host, keys: bytes) -> None:
-    """Its server has not been asked then, and the client goes on."""
+def test_client_rejects_bad_keys(host: Host, keys: bytes) -> None:
+    """The client does not call its server, and keeps working."""
     with served(client._Client(5, 0)) as caller:
         caller.call("connect", 3, host.address, LIMIT_SECONDS)
         with pytest.raises(transport.RemoteError):

@@ -1,6 +1,6 @@
-"""One replica's puts and gets, and anti-entropy between replicas that is cut off, doubled and late.
+"""Puts and gets on one replica, and anti-entropy with interrupted, duplicated and late answers.
 
-All tests of exchanges pack what crosses between replicas, as the wire does.
+Everything that passes between replicas is serialized, as it is between processes.
 """
 
 from __future__ import annotations
@@ -22,21 +22,20 @@ from formats.messages import Missing, Operation, Write, pack_columns
 from model import Decision, Model, Pull, pack_delta, unpack_delta
 from vector_clock import Context, Dot, Replica, VectorClock, Version, clock_of, dot_of
 
-KEYS = [b"a", b"b", b"c", b"d"]
+KEYS = [b"a", b"", b"c", b"d"]
 
 
-def replica(server: int, life: int = 1) -> Model:
-    return Model(Replica(server, life))
+def replica(server: int, incarnation: int = 1) -> Model:
+    return Model(Replica(server, incarnation))
 
 
-def wire(value: list[Any]) -> list[Any]:
-    """A message as it arrives at the other side."""
-    received: list[Any] = msgpack.unpackb(msgpack.packb(value))
-    return received
+def wire(message: Any) -> Any:
+    """Return a message after a round trip through msgpack."""
+    return type(message)(*msgpack.unpackb(msgpack.packb(message)))
 
 
 def step(receiver: Model, sender: Model, pull: Pull) -> list[Write]:
-    """One request, one answer, applied; returns the writes that the answer carried."""
+    """Send one request, apply the answer, and return its writes."""
     delta = pull.receive(wire(sender.answer(wire(pull.request()))))
     writes, context = unpack_delta(delta)
     receiver.apply(writes, context)
@@ -44,17 +43,17 @@ def step(receiver: Model, sender: Model, pull: Pull) -> list[Write]:
 
 
 def answers(receiver: Model, sender: Model, limit: int = 2000) -> Iterator[list[Write]]:
-    """A whole pull: the writes in each answer. The pull must end."""
-    going = Pull(receiver)
+    """Run a pull to completion, yielding the writes of each answer."""
+    pending = Pull(receiver)
     for _ in range(limit):
-        if going.done:
+        if pending.done:
             return
-        yield step(receiver, sender, going)
+        yield step(receiver, sender, pending)
     raise AssertionError(f"not done after {limit} answers")
 
 
 def pull(receiver: Model, sender: Model, cut: int | None = None) -> list[Write]:
-    """A pull, whole or cut off after so many answers; returns all writes that were sent."""
+    """Run a pull, optionally interrupted after *cut* answers. Return all writes sent."""
     return [write for writes in islice(answers(receiver, sender), cut) for write in writes]
 
 
@@ -77,35 +76,35 @@ def write_of(key: bytes, value: bytes, timestamp: int, dot: Dot) -> Write:
 
 @pytest.fixture
 def small_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Answers of one or two writes."""
+    """Limit answers to one or two writes."""
     monkeypatch.setattr(model, "CHUNK_BYTES", 100)
 
 
 # -- puts, gets, printStore --------------------------------------------------------------------------------
 
 
-def test_a_put_is_read_back() -> None:
+def test_put_then_get() -> None:
     m = replica(0)
     write = m.put(b"k", b"v", 1)
     assert m.get(b"k") == write
     assert (write.key, write.value, write.timestamp) == (b"k", b"v", 1)
 
 
-def test_the_last_put_stands() -> None:
+def test_last_writer_wins() -> None:
     m = replica(0)
     m.put(b"k", b"old", 1)
     m.put(b"k", b"new", 2)
     assert store(m) == {b"k": b"new"}
 
 
-def test_a_put_that_is_older_than_what_stands_does_not_replace_it() -> None:
+def test_older_put_loses() -> None:
     m = replica(0)
     m.put(b"k", b"new", 2)
     m.put(b"k", b"old", 1)
     assert store(m) == {b"k": b"new"}
 
 
-def test_writes_are_sorted_by_bytes() -> None:
+def test_writes_are_sorted() -> None:
     m = replica(0)
     keys = [b"b", b"a", b"\xff", b"B", b"aa", "ä".encode(), b"\x00", b"10", b"9"]
     for timestamp, key in enumerate(keys, 1):
@@ -113,13 +112,13 @@ def test_writes_are_sorted_by_bytes() -> None:
     assert [write.key for write in m.writes()] == sorted(keys)
 
 
-def test_an_empty_store_has_no_writes() -> None:
+def test_empty_store() -> None:
     assert replica(0).writes() == []
 
 
-def test_each_put_has_the_next_dot_and_the_past_of_its_session() -> None:
+def test_put_version() -> None:
     m = replica(4, 7)
-    first, second = m.put(b"k", b"v", 5), m.put(b"k", b"w", 6, seen=(1, 1, 1, 3, ()))
+    first, second = m.put(b"k", b"v", 5), m.put(b"k", b"w", 6, seen=Version(1, 1, 1, 3, ()))
     assert first == (b"k", b"v", 5, 4, 7, 1, ())
     assert clock_of(first.version) == VectorClock({Replica(4, 7): 1})
     assert dot_of(second.version) == Dot(Replica(4, 7), 2)
@@ -132,7 +131,7 @@ OLD, MID, NEW = (version_of(timestamp, Dot(Replica(0, 1), timestamp)) for timest
 
 
 @pytest.mark.parametrize(
-    ("standing", "seen", "answer"),
+    ("current", "seen", "answer"),
     [
         (None, None, Missing.KEY),
         (None, OLD, Missing.DEPENDENCY),
@@ -142,31 +141,29 @@ OLD, MID, NEW = (version_of(timestamp, Dot(Replica(0, 1), timestamp)) for timest
         (MID, NEW, Missing.DEPENDENCY),
     ],
 )
-def test_a_get_is_answered_unless_the_session_has_seen_something_newer(
-    standing: Version | None, seen: Version | None, answer: object
-) -> None:
+def test_session_guarantees(current: Version | None, seen: Version | None, answer: object) -> None:
     m = replica(9)
-    if standing:
-        m.apply([Write(b"k", b"v", *standing)])
+    if current:
+        m.apply([Write(b"k", b"v", *current)])
     got = m.get(b"k", seen)
     assert got == answer if isinstance(answer, Missing) else isinstance(got, Write) and got.version == answer
     seen_afterwards = got.version if isinstance(got, Write) else seen
     assert m.decide([Operation(b"k", None, 99, seen)]) == Decision([got], [seen_afterwards], [], {})
 
 
-def test_what_a_session_has_seen_is_asked_of_the_same_key_only() -> None:
+def test_guarantees_are_per_key() -> None:
     m = replica(0)
     m.put(b"k", b"v", 1)
     assert m.get(b"other") is Missing.KEY
     assert m.get(b"k", OLD) is not Missing.DEPENDENCY
 
 
-def test_the_missing_answers_have_the_names_that_are_printed() -> None:
+def test_error_names() -> None:
     assert Missing.KEY.value == "ERR_KEY"
     assert Missing.DEPENDENCY.value == "ERR_DEP"
 
 
-def test_the_other_dot_of_the_same_write_satisfies_a_session_that_has_seen_the_larger_one() -> None:
+def test_duplicate_put_satisfies_session() -> None:
     taken_first, taken_again = Dot(Replica(0, 1), 1), Dot(Replica(1, 1), 1)
     m = replica(2)
     write = write_of(b"k", b"v", 5, taken_first)
@@ -174,7 +171,7 @@ def test_the_other_dot_of_the_same_write_satisfies_a_session_that_has_seen_the_l
     assert m.get(b"k", version_of(5, taken_again)) == write
 
 
-# -- decide and take ---------------------------------------------------------------------------------------
+# -- decide and commit -------------------------------------------------------------------------------------
 
 OPERATIONS = st.lists(
     st.tuples(st.sampled_from(KEYS[:2]), st.one_of(st.none(), st.binary(max_size=2)), st.integers(1, 20)), max_size=8
@@ -182,7 +179,7 @@ OPERATIONS = st.lists(
 
 
 @given(OPERATIONS)
-def test_a_decision_changes_nothing_before_it_is_taken(operations: list[tuple[bytes, bytes | None, int]]) -> None:
+def test_decide_changes_nothing(operations: list[tuple[bytes, bytes | None, int]]) -> None:
     m = replica(0)
     m.put(b"a", b"before", 10)
     before = state(m)
@@ -192,46 +189,44 @@ def test_a_decision_changes_nothing_before_it_is_taken(operations: list[tuple[by
 
 
 @given(OPERATIONS)
-def test_a_batch_answers_what_single_operations_would(operations: list[tuple[bytes, bytes | None, int]]) -> None:
+def test_batch_matches_single_operations(operations: list[tuple[bytes, bytes | None, int]]) -> None:
     batch, single = replica(0), replica(0)
     for m in (batch, single):
         m.put(b"a", b"before", 10)
     asked = [Operation(key, value, timestamp, None) for key, value, timestamp in operations]
     decision = batch.decide(asked)
-    batch.take(decision)
+    batch.commit(decision)
     one_by_one = []
     for operation in asked:
         alone = single.decide([operation])
-        single.take(alone)
+        single.commit(alone)
         one_by_one += alone.answers
     assert decision.answers == one_by_one
     assert state(batch) == state(single)
 
 
 @given(OPERATIONS)
-def test_a_decision_that_is_taken_leaves_what_applying_its_writes_would(
+def test_commit_matches_apply(
     operations: list[tuple[bytes, bytes | None, int]],
 ) -> None:
-    """As recovery applies them, and peers do."""
-    taker, learner = replica(0), replica(0)
-    for m in (taker, learner):
+    """Recovery and peers use `apply`, so both must give the same state."""
+    origin, learner = replica(0), replica(0)
+    for m in (origin, learner):
         m.put(b"a", b"before", 10)
-    decision = taker.decide([Operation(key, value, timestamp, None) for key, value, timestamp in operations])
-    assert list(decision.standing.values()) == [
-        write for write in decision.writes if write in decision.standing.values()
-    ]
-    taker.take(decision)
+    decision = origin.decide([Operation(key, value, timestamp, None) for key, value, timestamp in operations])
+    assert list(decision.current.values()) == [write for write in decision.writes if write in decision.current.values()]
+    origin.commit(decision)
     learner.apply(decision.writes)
-    assert state(taker) == state(learner)
-    assert pull(replica(1), taker) == pull(replica(1), learner)
+    assert state(origin) == state(learner)
+    assert pull(replica(1), origin) == pull(replica(1), learner)
 
 
-def test_the_answer_to_a_put_is_its_write() -> None:
+def test_put_answers_with_write() -> None:
     decision = replica(0).decide([Operation(b"k", b"v", 1, None), Operation(b"k", None, 2, None)])
     assert decision.answers == [decision.writes[0], decision.writes[0]]
 
 
-def test_within_a_batch_each_session_learns_from_its_own_operations_only() -> None:
+def test_sessions_in_batch_are_separate() -> None:
     m = replica(0)
     operations = [
         Operation(b"k", b"v", 1, None, session=1),
@@ -250,7 +245,7 @@ def test_within_a_batch_each_session_learns_from_its_own_operations_only() -> No
     assert seen == [answer.version for answer in answers if isinstance(answer, Write)]
 
 
-def test_within_a_batch_a_session_carries_on_the_past_that_it_had() -> None:
+def test_batch_keeps_causal_past() -> None:
     m, past = replica(0), Dot(Replica(7, 1), 3)
     seen = version_of(1, past)
     first, second = m.decide([Operation(b"k", b"v", 5, seen, 1), Operation(b"k", b"w", 6, seen, 1)]).writes
@@ -260,7 +255,7 @@ def test_within_a_batch_a_session_carries_on_the_past_that_it_had() -> None:
     assert clock_of(other.version) == VectorClock([dot_of(other.version)])
 
 
-def test_dots_of_writes_that_the_log_refused_are_free_again() -> None:
+def test_refused_dots_are_reused() -> None:
     """Otherwise there would be a gap, above which all later dots would stay in clouds for ever."""
     m = replica(0)
     (refused,) = m.decide([Operation(b"k", b"v", 1, None)]).writes
@@ -268,9 +263,9 @@ def test_dots_of_writes_that_the_log_refused_are_free_again() -> None:
     assert dot_of(m.put(b"k", b"v", 2).version) == dot_of(refused.version)
 
 
-def test_a_refused_put_does_not_make_contexts_grow_with_every_later_one() -> None:
+def test_refusal_keeps_context_small() -> None:
     m = replica(0)
-    m.decide([Operation(b"k", b"v", 1, None)])  # the disk refuses, so it is never taken
+    m.decide([Operation(b"k", b"v", 1, None)])  # the disk refuses, so it is never committed
     for timestamp in range(2, 1000):
         m.put(b"k", b"v", timestamp)
     assert len(msgpack.packb(m.context.to_wire())) < 100
@@ -281,7 +276,7 @@ def test_a_refused_put_does_not_make_contexts_grow_with_every_later_one() -> Non
 
 @st.composite
 def some_writes(draw: st.DrawFn) -> list[Write]:
-    """Writes with their own dots; some of them share a timestamp and a key, as one put taken twice does."""
+    """Draw writes with distinct dots. Some share a key and timestamp, like a put that failed over."""
     counters = dict.fromkeys(range(3), 0)
     writes = []
     for _ in range(draw(st.integers(1, 10))):
@@ -294,9 +289,7 @@ def some_writes(draw: st.DrawFn) -> list[Write]:
 
 
 @given(some_writes(), st.data())
-def test_in_whatever_order_and_however_often_writes_come_the_store_is_the_same(
-    writes: list[Write], data: st.DataObject
-) -> None:
+def test_apply_is_commutative(writes: list[Write], data: st.DataObject) -> None:
     one, other = replica(8), replica(9)
     one.apply(writes)
     for write in data.draw(st.permutations(writes + writes[::2])):
@@ -307,27 +300,27 @@ def test_in_whatever_order_and_however_often_writes_come_the_store_is_the_same(
 
 
 @given(some_writes())
-def test_applying_writes_twice_makes_no_difference(writes: list[Write]) -> None:
+def test_apply_is_idempotent(writes: list[Write]) -> None:
     m = replica(9)
-    assert m.is_news(writes, None)
+    assert m.would_change(writes, None)
     m.apply(writes)
     before = state(m)
-    assert not m.is_news(writes, m.context.copy())
+    assert not m.would_change(writes, m.context.copy())
     m.apply(writes, m.context.copy())
     assert state(m) == before
 
 
-def test_of_one_write_taken_twice_the_larger_dot_is_kept_everywhere() -> None:
-    first, again, witness = replica(0), replica(1), replica(2)
+def test_larger_dot_breaks_tie() -> None:
+    first, again, observer = replica(0), replica(1), replica(2)
     for m in (first, again):
         m.put(b"k", b"v", 7)
-    for receiver, sender in ((witness, again), (witness, first), (first, witness), (again, first)):
+    for receiver, sender in ((observer, again), (observer, first), (first, observer), (again, first)):
         pull(receiver, sender)
-    kept = {dot_of(m.writes()[0].version) for m in (first, again, witness)}
+    kept = {dot_of(m.writes()[0].version) for m in (first, again, observer)}
     assert kept == {Dot(Replica(1, 1), 1)}
 
 
-def test_live_bytes_follow_the_standing_writes() -> None:
+def test_live_bytes() -> None:
     m = replica(0)
     for timestamp, length in enumerate((10, 500, 0, 3), 1):
         m.put(b"k", b"x" * length, timestamp)
@@ -348,14 +341,14 @@ OPERATION = st.builds(
 
 
 @given(st.lists(OPERATION, min_size=1, max_size=5), st.integers(0, 10**18))
-def test_operations_come_back_from_columns_as_those_of_a_session(operations: list[Operation], session: int) -> None:
+def test_columns_round_trip(operations: list[Operation], session: int) -> None:
     assert pack_columns(operations).operations(session) == [
         operation._replace(session=session) for operation in operations
     ]
 
 
 @given(st.lists(WRITES), st.none() | st.lists(DOTS, max_size=4))
-def test_deltas_come_back_from_bytes(writes: list[Write], dots: list[Dot] | None) -> None:
+def test_delta_round_trip(writes: list[Write], dots: list[Dot] | None) -> None:
     context = None
     if dots is not None:
         context = Context()
@@ -365,7 +358,7 @@ def test_deltas_come_back_from_bytes(writes: list[Write], dots: list[Dot] | None
 
 
 @given(some_writes(), some_writes())
-def test_a_snapshot_is_the_whole_replica_whatever_comes_later(writes: list[Write], later: list[Write]) -> None:
+def test_snapshot_ignores_later_writes(writes: list[Write], later: list[Write]) -> None:
     m, back = replica(9), replica(10)
     m.apply(writes)
     before, deltas = state(m), m.snapshot()
@@ -378,7 +371,7 @@ def test_a_snapshot_is_the_whole_replica_whatever_comes_later(writes: list[Write
 # -- anti-entropy ------------------------------------------------------------------------------------------
 
 
-def test_a_pull_brings_everything() -> None:
+def test_pull_copies_everything() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 50):
         b.put(b"%d" % (timestamp % 7), b"%d" % timestamp, timestamp)
@@ -387,14 +380,14 @@ def test_a_pull_brings_everything() -> None:
     assert a.context == b.context
 
 
-def test_a_pull_from_an_equal_replica_carries_nothing_in_one_answer() -> None:
+def test_pull_from_equal_replica() -> None:
     a, b = replica(0), replica(1)
     a.put(b"k", b"v", 1)
     exchange(a, b)
     assert list(answers(a, b)) == [[]]
 
 
-def test_writes_that_were_replaced_are_not_sent() -> None:
+def test_superseded_writes_are_not_sent() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 1001):
         b.put(b"k", b"v", timestamp)
@@ -403,10 +396,8 @@ def test_writes_that_were_replaced_are_not_sent() -> None:
 
 
 @given(some_writes(), st.data())
-def test_a_pull_brings_just_what_is_missing_in_whatever_order_it_had_come(
-    writes: list[Write], data: st.DataObject
-) -> None:
-    """Also where so much is missing that the index is read from its start."""
+def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject) -> None:
+    """This includes the binary search for many missing writes, and writes that arrived out of order."""
     a, b = replica(8), replica(9)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(model, "MANY_WRITES", 3)
@@ -417,13 +408,13 @@ def test_a_pull_brings_just_what_is_missing_in_whatever_order_it_had_come(
             if data.draw(st.booleans()):
                 pull(replica(10), b)  # somebody else reads in between
         missing = [write for write in b.writes() if write not in known]
-        assert pull(a, b) == sorted(missing, key=lambda write: dot_of(write.version))
+        assert pull(a, b) == sorted(missing, key=lambda write: write.dot)
     assert a.writes() == b.writes()
     assert a.context == b.context
 
 
 @pytest.mark.parametrize("new", [1, model.MANY_WRITES - 1, model.MANY_WRITES, model.MANY_WRITES + 1])
-def test_few_and_many_new_writes_come_in_the_order_of_their_dots(new: int) -> None:
+def test_writes_are_sent_in_dot_order(new: int) -> None:
     a, b, author = replica(0), replica(1), replica(2)
     writes = [author.put(b"%d" % timestamp, b"v", timestamp) for timestamp in range(1, 2 * model.MANY_WRITES)]
     b.apply(reversed(writes))
@@ -431,7 +422,7 @@ def test_few_and_many_new_writes_come_in_the_order_of_their_dots(new: int) -> No
     assert pull(a, b) == writes[-new:]
 
 
-def test_an_answer_stays_near_its_bound_and_is_never_empty_before_the_end(small_chunks: None) -> None:
+def test_chunk_size(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 30):
         b.put(b"%d" % timestamp, b"v" * (timestamp * 5), timestamp)
@@ -443,7 +434,7 @@ def test_an_answer_stays_near_its_bound_and_is_never_empty_before_the_end(small_
     assert a.writes() == b.writes()
 
 
-def test_a_value_larger_than_an_answer_goes_through(small_chunks: None) -> None:
+def test_value_larger_than_chunk(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in (1, 2, 3):
         b.put(b"%d" % timestamp, b"v" * 1000, timestamp)
@@ -451,14 +442,14 @@ def test_a_value_larger_than_an_answer_goes_through(small_chunks: None) -> None:
     assert a.writes() == b.writes()
 
 
-def test_no_write_is_sent_twice_in_a_pull_of_many_answers(small_chunks: None) -> None:
+def test_no_write_is_sent_twice(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 100):
         b.put(b"%d" % timestamp, b"v", timestamp)
     assert len(pull(a, b)) == 99
 
 
-def test_what_arrived_before_a_cut_is_not_sent_again(small_chunks: None) -> None:
+def test_interrupted_pull_resumes(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 41):
         b.put(b"%d" % timestamp, b"v", timestamp)
@@ -469,24 +460,24 @@ def test_what_arrived_before_a_cut_is_not_sent_again(small_chunks: None) -> None
     assert a.context == b.context
 
 
-def test_a_context_is_not_joined_before_everything_is_there(small_chunks: None) -> None:
+def test_context_is_merged_last(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 41):
         b.put(b"%d" % (timestamp % 20), b"v", timestamp)
-    going, sent = Pull(a), 0
+    pending, sent = Pull(a), 0
     for _ in range(11):  # two writes each; the last one brings the context
-        assert not going.done
+        assert not pending.done
         assert a.context.to_wire()[0] == [], "only the cloud grows"
-        sent += len(step(a, b, going))
+        sent += len(step(a, b, pending))
         assert len(a.writes()) == sent
-    assert going.done
+    assert pending.done
     assert sent == 20
-    assert a.context.to_wire() == [[[1, 1, 40]], []]
+    assert a.context.to_wire() == ([(1, 1, 40)], [])
 
 
 @pytest.mark.parametrize("server", [0, 1, 2, 9])
-def test_a_write_put_in_the_middle_of_a_pull_is_not_lost(small_chunks: None, server: int) -> None:
-    # The new writes come from an author before, at or behind the one that the cursor stands at.
+def test_write_during_pull(small_chunks: None, server: int) -> None:
+    # The new writes come from a replica that sorts before, at or after the cursor.
     a, b, author = replica(5), replica(1), replica(server, 2)
     for timestamp in range(1, 21):
         b.put(b"%d" % timestamp, b"v", timestamp)
@@ -500,7 +491,7 @@ def test_a_write_put_in_the_middle_of_a_pull_is_not_lost(small_chunks: None, ser
     assert a.context == b.context
 
 
-def test_a_server_that_lost_its_disk_gets_its_own_writes_back() -> None:
+def test_lost_disk_is_refilled() -> None:
     a, b = replica(0, 1), replica(1)
     a.put(b"k", b"v", 1)
     exchange(a, b)
@@ -513,16 +504,16 @@ def test_a_server_that_lost_its_disk_gets_its_own_writes_back() -> None:
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_after_a_storm_of_cut_pulls_full_ones_make_all_equal(small_chunks: None, seed: int) -> None:
-    chance = random.Random(seed)
+def test_convergence_after_interrupted_pulls(small_chunks: None, seed: int) -> None:
+    rng = random.Random(seed)
     models = [replica(server) for server in range(5)]
     newest: dict[bytes, bytes] = {}
     for timestamp in range(1, 300):
-        key, value = b"%d" % chance.randrange(40), b"%d" % timestamp
-        chance.choice(models).put(key, value, timestamp)
+        key, value = b"%d" % rng.randrange(40), b"%d" % timestamp
+        rng.choice(models).put(key, value, timestamp)
         newest[key] = value
-        receiver, sender = chance.sample(models, 2)
-        pull(receiver, sender, chance.randrange(4))
+        receiver, sender = rng.sample(models, 2)
+        pull(receiver, sender, rng.randrange(4))
     for near, far in (*pairwise(models), *pairwise(reversed(models))):  # along a chain, there and back
         pull(far, near)
     assert [store(m) for m in models] == [newest] * 5
@@ -538,11 +529,11 @@ class ReplicaMachine(RuleBasedStateMachine):
         super().__init__()
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(model, "CHUNK_BYTES", 120)
-        self.lives = dict.fromkeys(self.SERVERS, 1)
+        self.incarnations = dict.fromkeys(self.SERVERS, 1)
         self.models = {server: replica(server) for server in self.SERVERS}
         self.made: dict[Dot, Write] = {}
         self.pulls: dict[tuple[int, int], Pull] = {}
-        self.late: list[tuple[int, int, bytes]] = []  # answers on their way: receiver, its life, delta
+        self.late: list[tuple[int, int, bytes]] = []  # answers in flight: receiver, its incarnation, delta
         self.time = 0
 
     def teardown(self) -> None:
@@ -555,41 +546,43 @@ class ReplicaMachine(RuleBasedStateMachine):
         twice=st.none() | st.sampled_from(SERVERS),
     )
     def put(self, server: int, key: bytes, author: int, twice: int | None) -> None:
-        """A session that has read the key at *author* puts it, at a fail-over on two servers."""
+        """Read a key on *author* and write it on *server*; with *twice*, also on a second server, as in a fail-over."""
         self.time += 1
         read = self.models[author].get(key)
         seen = read.version if isinstance(read, Write) else None
-        for taker in {server, server if twice is None else twice}:
-            write = self.models[taker].put(key, b"%d" % self.time, self.time, seen)
-            assert dot_of(write.version) not in self.made
-            self.made[dot_of(write.version)] = write
+        for origin in {server, server if twice is None else twice}:
+            write = self.models[origin].put(key, b"%d" % self.time, self.time, seen)
+            assert write.dot not in self.made
+            self.made[write.dot] = write
 
     @rule(server=st.sampled_from(SERVERS))
     def refuse(self, server: int) -> None:
-        """A put that the disk refuses."""
+        """Attempt a put that the disk refuses."""
         self.models[server].decide([Operation(KEYS[0], b"refused", self.time, None)])
 
     @rule(
-        receiver=st.sampled_from(SERVERS), sender=st.sampled_from(SERVERS), fate=st.sampled_from(["ok", "ok", "late"])
+        receiver=st.sampled_from(SERVERS),
+        sender=st.sampled_from(SERVERS),
+        delivery=st.sampled_from(["ok", "ok", "late"]),
     )
-    def pull_one_answer(self, receiver: int, sender: int, fate: str) -> None:
+    def pull_one_answer(self, receiver: int, sender: int, delivery: str) -> None:
         if receiver == sender:
             return
-        going = self.pulls.setdefault((receiver, sender), Pull(self.models[receiver]))
-        request = wire(going.request())
+        pending = self.pulls.setdefault((receiver, sender), Pull(self.models[receiver]))
+        request = wire(pending.request())
         answer = wire(self.models[sender].answer(request))
-        writes, _ = unpack_delta(answer[0])
-        theirs = Context.from_wire(request[0])
-        assert not any(theirs.covers(dot_of(write.version)) for write in writes), "only what is missing is sent"
+        writes, _ = unpack_delta(answer.delta)
+        theirs = Context.from_wire(request.context)
+        assert not any(theirs.covers(write.dot) for write in writes), "only what is missing is sent"
         assert len(writes) <= 2, "two writes pass the mark"
-        if fate == "late":
-            self.late.append((receiver, self.lives[receiver], answer[0]))
+        if delivery == "late":
+            self.late.append((receiver, self.incarnations[receiver], answer.delta))
             del self.pulls[receiver, sender]
             return
-        delta = going.receive(answer)
+        delta = pending.receive(answer)
         self.models[receiver].apply(*unpack_delta(delta))
-        self.late.append((receiver, self.lives[receiver], delta))  # it may come a second time
-        if going.done:
+        self.late.append((receiver, self.incarnations[receiver], delta))  # it may come a second time
+        if pending.done:
             del self.pulls[receiver, sender]
 
     @rule(receiver=st.sampled_from(SERVERS), sender=st.sampled_from(SERVERS))
@@ -599,15 +592,15 @@ class ReplicaMachine(RuleBasedStateMachine):
     @rule(data=st.data())
     def deliver_late(self, data: st.DataObject) -> None:
         if self.late:
-            receiver, life, delta = self.late.pop(data.draw(st.integers(0, len(self.late) - 1)))
-            if life == self.lives[receiver]:
+            receiver, incarnation, delta = self.late.pop(data.draw(st.integers(0, len(self.late) - 1)))
+            if incarnation == self.incarnations[receiver]:
                 self.models[receiver].apply(*unpack_delta(delta))
 
     @rule(server=st.sampled_from(SERVERS))
     def lose_the_disk(self, server: int) -> None:
-        self.lives[server] += 1
-        self.models[server] = replica(server, self.lives[server])
-        self.pulls = {pair: going for pair, going in self.pulls.items() if pair[0] != server}
+        self.incarnations[server] += 1
+        self.models[server] = replica(server, self.incarnations[server])
+        self.pulls = {pair: pending for pair, pending in self.pulls.items() if pair[0] != server}
 
     @rule(one=st.sampled_from(SERVERS), other=st.sampled_from(SERVERS))
     def exchange_fully(self, one: int, other: int) -> None:
@@ -616,7 +609,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         assert self.models[one].context.to_wire() == self.models[other].context.to_wire()
 
     @invariant()
-    def who_covers_a_dot_holds_its_write_or_one_that_stands_over_it(self) -> None:
+    def covered_writes_are_held_or_superseded(self) -> None:
         for m in self.models.values():
             for dot, write in self.made.items():
                 if m.context.covers(dot):
@@ -625,11 +618,11 @@ class ReplicaMachine(RuleBasedStateMachine):
                     assert held.version >= write.version
 
     @invariant()
-    def what_is_held_was_made_and_is_covered(self) -> None:
+    def held_writes_are_covered(self) -> None:
         for m in self.models.values():
             for write in m.writes():
-                assert self.made[dot_of(write.version)] == write
-                assert m.context.covers(dot_of(write.version))
+                assert self.made[write.dot] == write
+                assert m.context.covers(write.dot)
                 assert m.largest_timestamp >= write.timestamp
 
     @invariant()
@@ -646,13 +639,11 @@ TestReplicaMachine.settings = settings(max_examples=150, stateful_step_count=50)
 
 
 def covers_all(m: Model, writes: Iterable[Write]) -> bool:
-    return all(m.context.covers(dot_of(write.version)) for write in writes)
+    return all(m.context.covers(write.dot) for write in writes)
 
 
 @given(some_writes(), some_writes(), st.integers(0, 12))
-def test_a_pull_between_any_two_stores_reaches_the_join_of_both(
-    mine: list[Write], theirs: list[Write], cut: int
-) -> None:
+def test_pull_merges_any_two_stores(mine: list[Write], theirs: list[Write], cut: int) -> None:
     theirs = [w._replace(server=7, incarnation=7, counter=i) for i, w in enumerate(theirs, 1)]
     a, b, both = replica(8), replica(9), replica(10)
     a.apply(mine)

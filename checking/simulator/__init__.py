@@ -1,1 +1,1 @@
-"""The deterministic simulator: a whole cluster in one process. simulation.py explains it; see scripts/simulate.py."""
+"""The deterministic simulator, which runs a whole cluster in one process. Start with simulation.py."""

@@ -1,8 +1,6 @@
-"""The master's calls for a group and for stabilize, as they go in the simulated cluster.
+"""The master's remote calls for batches and stabilize, simulated with injected faults.
 
-May live here: what the two protocols `protocol.batch.Calls` and `control.stabilize.Servers` ask for, and the mishaps
-that may happen in between. May not: what the master makes of it, which is decided by the real code of groups and
-stabilize.
+The real code in protocol/batch.py and control/stabilize.py decides how to react to them.
 """
 
 from __future__ import annotations
@@ -12,8 +10,10 @@ from typing import Any, NamedTuple
 import msgpack
 
 import router
-from checking.simulator.cluster import GOSSIP_INTERVAL, World
-from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer, Violation
+from checking.simulator.cluster import GOSSIP_INTERVAL
+from checking.simulator.ghost_state import Violation
+from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
+from checking.simulator.world import World
 from formats.messages import Operation, Write
 from formats.wal import StorageError
 from model import Decision
@@ -21,30 +21,30 @@ from protocol.batch import MemberAnswer, ServerBatch, SubBatch
 from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
-"""Mishaps of a client in a group, by the second number of the step `late`.
+"""Client faults in a batch, selected by the second argument of the `late` step.
 
-Its part comes too late; the client is lost before its part comes; the client is lost after it was answered; the client
-is lost, and its part comes after the client was killed.
+Its sub-batch arrives too late; it dies before sending; it dies after the reply; or its sub-batch arrives after it has
+been killed.
 """
-BEFORE, AFTER, HALF_HEARD = range(3)
-"""When a server falls silent in a group, by the second number of the step `freeze`.
+BEFORE, AFTER, AFTER_ONE_REPLY = range(3)
+"""When a server hangs in a batch, selected by the second argument of the `freeze` step.
 
-Before it carries the group out; afterwards, but before anybody hears the answers; when one client has heard.
+Before executing it; after executing it but before any reply; or after replying to one client.
 """
 
-MOST_PASSES = 10
-"""How often stabilize may compare contexts until something must be wrong."""
+MAX_PASSES = 10
+"""The number of passes after which stabilize is considered stuck."""
 
 
-class Interruptions:
-    """What goes on between the events of a group, as the bits of two numbers say: time goes by, messages arrive."""
+class Interleaving:
+    """Clock ticks and message deliveries between the events of a batch, chosen by the bits of two numbers."""
 
     def __init__(self, world: World, first: int, second: int) -> None:
         self._world = world
         self._bits = first ^ second << 3
 
     def next(self) -> None:
-        """Let happen what the next two bits say."""
+        """Run the tick and the deliveries that the next two bits select."""
         self._bits, ticks, delivers = self._bits >> 2, self._bits & 1, self._bits & 2
         if ticks:
             self._world.tick(GOSSIP_INTERVAL)
@@ -54,161 +54,162 @@ class Interruptions:
                 self._world.arrive(message)
 
 
-class Sent(NamedTuple):
-    """A part of a group, on its way to a client."""
+class SentSubBatch(NamedTuple):
+    """A sub-batch on its way to a client."""
 
     client: SimulatedClient
-    number: int
+    batch_id: int
     members: int
     keys: bytes
-    rest: bytes
+    payload: bytes
 
 
 class SimulatedBatchCalls:
-    """What happens to the parts of one group (`protocol.batch.Calls`), also between the master's questions."""
+    """The implementation of `protocol.batch.Calls` for one simulated batch."""
 
-    def __init__(self, world: World, interruptions: Interruptions) -> None:
+    def __init__(self, world: World, interleaving: Interleaving, server_of: dict[int, int]) -> None:
+        self._server_of = server_of
         self._world = world
-        self._interruptions = interruptions
-        self._sent: list[Sent] = []
-        self._parts: dict[int, SubBatch] = {}
+        self._interleaving = interleaving
+        self._sent: list[SentSubBatch] = []
+        self._sub_batches: dict[int, SubBatch] = {}
         self._answers: dict[int, MemberAnswer] = {}
-        self._groups: dict[int, ServerBatch] = {}
-        self.standing: dict[int, dict[bytes, Write]] = {}
-        """Server -> what stood there when it carried its parts out."""
+        self._batches: dict[int, ServerBatch] = {}
+        self.current: dict[int, dict[bytes, Write]] = {}
+        """Server -> its store just before it executed the batch."""
         self.lost: list[SimulatedClient] = []
         """Clients that have died."""
-        self._strays: dict[int, Sent] = {}  # client -> its part, which comes when it has been killed
-        self._silent: set[int] = set()  # servers
+        self._strays: dict[int, SentSubBatch] = {}  # client -> a sub-batch that arrives after its death
+        self._frozen: set[int] = set()  # servers
 
-    def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
-        self._sent.append(Sent(self._world.clients[client], number, members, keys, rest))
+    def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
+        self._sent.append(SentSubBatch(self._world.clients[client], batch_id, members, keys, payload))
 
     def wait(self, client: int) -> MemberAnswer | None:
-        """All parts are handed in when the first answer is waited for."""
+        """Return a client's reply. The first call delivers all sub-batches."""
         sent, self._sent = self._sent, []
         if sent:
-            self._hand_all_in(sent)
+            self._submit_all(sent)
         return self._answers.get(client)
 
-    def _hand_all_in(self, sent: list[Sent]) -> None:
+    def _submit_all(self, sent: list[SentSubBatch]) -> None:
         late = []
-        for part in sent:
-            self._interruptions.next()
-            mishap, part.client.late = part.client.late, None
-            if mishap == LATE:
-                late.append(part)
-            elif mishap in (LOST_BEFORE, STRAY):
-                self.lost.append(part.client)
-                if mishap == STRAY:
-                    self._strays[part.client.id] = part
+        for sub_batch in sent:
+            self._interleaving.next()
+            fault, sub_batch.client.late = sub_batch.client.late, None
+            if fault == LATE:
+                late.append(sub_batch)
+            elif fault in (LOST_BEFORE, STRAY):
+                self.lost.append(sub_batch.client)
+                if fault == STRAY:
+                    self._strays[sub_batch.client.id] = sub_batch
             else:
-                self._hand_in(part)
-                if mishap == LOST_AFTER:
-                    self.lost.append(part.client)
-        self._interruptions.next()
-        for client in [part.client for part in sent]:
-            if client not in self.lost and client.connections[0] in self._groups:
-                self._groups[client.connections[0]].give_up()  # it has waited there for half a timeout
-        for part in late:
-            self._hand_in(part)
-        for client in [part.client for part in sent]:
+                self._submit(sub_batch)
+                if fault == LOST_AFTER:
+                    self.lost.append(sub_batch.client)
+        self._interleaving.next()
+        for client in [sub_batch.client for sub_batch in sent]:
+            if client not in self.lost and self._server_of[client.id] in self._batches:
+                self._batches[self._server_of[client.id]].abort()  # its wait for the others times out
+        for sub_batch in late:
+            self._submit(sub_batch)
+        for client in [sub_batch.client for sub_batch in sent]:
             if client not in self.lost:
                 self._answers[client.id] = self._answer(client)
 
-    def _hand_in(self, sent: Sent) -> None:
-        """A client's part reaches its server, if that is still there."""
-        client, number, members, keys, rest = sent
-        part = self._parts[client.id] = SubBatch(client.session, keys, rest)
-        server = self._world.servers[client.connections[0]]
+    def _submit(self, sent: SentSubBatch) -> None:
+        """Deliver a sub-batch to its server, if that is still responsive."""
+        client, batch_id, members, keys, payload = sent
+        sub_batch = self._sub_batches[client.id] = SubBatch(client.session, keys, payload)
+        server = self._world.servers[self._server_of[client.id]]
         if server.freeze == BEFORE:
             self._freeze(server)
-        if not server.running or server.id in self._silent:
+        if not server.running or server.id in self._frozen:
             return
-        operations = part.columns.operations(client.id)
-        group = server.peer.groups.of(number, members)
-        if group is not None:
-            self._groups[server.id] = group
-            if group.add(client.id, operations):
-                self._carry_out(server, group)
+        operations = sub_batch.columns.operations(client.id)
+        batch = server.peer.batches.open(batch_id, members)
+        if batch is not None:
+            self._batches[server.id] = batch
+            if batch.add(client.id, operations):
+                self._execute(server, batch)
 
     def _freeze(self, server: SimulatedServer) -> None:
         server.freeze = None
-        self._silent.add(server.id)
+        self._frozen.add(server.id)
 
-    def _carry_out(self, server: SimulatedServer, group: ServerBatch) -> None:
-        timestamps = [operation.timestamp for part in group.parts.values() for operation in part]
-        self._world.promises.check_hidden(server, timestamps)
+    def _execute(self, server: SimulatedServer, batch: ServerBatch) -> None:
+        timestamps = [operation.timestamp for sub_batch in batch.sub_batches.values() for operation in sub_batch]
+        self._world.invariants.check_isolation(server, timestamps)
         self._world.touched.add(server)
-        self.standing[server.id] = server.store()
+        self.current[server.id] = server.store()
 
-        def execute(operations: list[Operation], number: int) -> Decision | None:
+        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
             try:
-                return server.peer.execute(operations, self._world.now, number)
+                return server.peer.execute(operations, self._world.now, batch_id)
             except StorageError:
                 return None
 
         try:
-            group.carry_out(server.peer.model, execute)
+            batch.execute(server.peer.model, execute)
         except CrashError:
             self._world.kill(server)
             return
-        if server.unsync:
-            server.unsync = False
+        if server.fsync_fails:
+            server.fsync_fails = False
             self._world.fail_to_sync(server)
         if server.freeze == AFTER:
             self._freeze(server)
 
     def _answer(self, client: SimulatedClient) -> MemberAnswer:
-        """What a client has heard from its server, as it answers the master."""
-        server = self._world.servers[client.connections[0]]
-        group = self._groups.get(server.id)
+        """Deliver the server's reply to a client, and return the client's reply to the master."""
+        server = self._world.servers[self._server_of[client.id]]
+        batch = self._batches.get(server.id)
         if not server.running:
             return MemberAnswer(None, "died")
-        if server.id in self._silent:
+        if server.id in self._frozen:
             return MemberAnswer(None, "silent")
-        answers = group.answers(client.id) if group is not None else None
-        if server.freeze == HALF_HEARD and answers is not None:
-            self._freeze(server)  # no other client will hear
+        answers = batch.answers(client.id) if batch is not None else None
+        if server.freeze == AFTER_ONE_REPLY and answers is not None:
+            self._freeze(server)  # no other client gets a reply
         if answers is None:
             return MemberAnswer(None, None)
         gets, seen = answers
-        self._parts[client.id].conclude(seen)
+        self._sub_batches[client.id].commit(seen)
         return MemberAnswer(msgpack.unpackb(gets), None)
 
     def kill_client(self, client: int) -> None:
         pass  # it is dead already: see `lost`
 
-    def answers_of(self, server: int, number: int, client: int) -> list[Any] | None:
+    def answers_of(self, server: int, batch_id: int, client: int) -> list[Any] | None:
         if not self.is_running(server):
             return None
-        if server in self._silent:
+        if server in self._frozen:
             self._world.kill(self._world.servers[server])
             return None
-        answers = self._world.servers[server].peer.groups.answers(number, client)
+        answers = self._world.servers[server].peer.batches.answers(batch_id, client)
         if client in self._strays:
-            self._hand_in(self._strays[client])
+            self._submit(self._strays[client])
         return None if answers is None else list(msgpack.unpackb(answers[0]))
 
     def is_running(self, server: int) -> bool:
         return self._world.servers[server].running
 
-    def roll_back(self, server: int, loss: str, number: int) -> None:
+    def roll_back(self, server: int, loss: str, batch_id: int) -> None:
         lost = self._world.servers[server]
         self._world.kill(lost)
-        cut_batch(lost.folder, number)
-        if lost.last_batch == number:
-            self._world.truth.roll_back(server, lost.last_writes, lost.held_before_batch)
+        cut_batch(lost.folder, batch_id)
+        if lost.last_batch == batch_id:
+            self._world.ghost.roll_back(server, lost.last_writes, lost.held_before_batch)
 
     def undo(self, client: int) -> None:
-        self._parts[client].undo()
+        self._sub_batches[client].undo()
 
 
-class Stabilizing:
-    """The running servers within one stabilize (`stabilize.Servers`)."""
+class SimulatedStabilize:
+    """The implementation of `stabilize.Servers` for one simulated stabilize."""
 
     def __init__(self, world: World, between: int) -> None:
-        """*between*: if it is odd, the message of gossip at that place arrives after each pull."""
+        """Prepare a stabilize. If *between* is odd, it selects a gossip message to deliver after each pull."""
         self._world = world
         self._between = between
         self._passes = 0
@@ -218,22 +219,22 @@ class Stabilizing:
 
     def contexts(self) -> dict[int, bytes]:
         self._passes += 1
-        if self._passes > MOST_PASSES:
-            raise Violation("stabilize does not come to an end")
+        if self._passes > MAX_PASSES:
+            raise Violation("stabilize does not terminate")
         return self._world.contexts()
 
     def pull(self, step: dict[int, list[int]]) -> bool:
-        """Raises StorageError."""
-        for ident, neighbours in step.items():
+        """Run the pulls of one step. Raises StorageError."""
+        for server_id, neighbours in step.items():
             for neighbour in neighbours:
-                if not self._pull(self._world.servers[ident], self._world.servers[neighbour]):
+                if not self._pull(self._world.servers[server_id], self._world.servers[neighbour]):
                     return False
                 if self._between % 2:
                     self._world.deliver(self._between)
         return True
 
     def _pull(self, server: SimulatedServer, neighbour: SimulatedServer) -> bool:
-        """One server pulls from one neighbour; whether that came to its end."""
+        """Make one server pull from one neighbour. Return False if either has died."""
         if not (server.running and neighbour.running):
             return False
         self._world.touched.add(server)

@@ -1,11 +1,8 @@
-"""Gossip in one simulated cluster, measured: what it costs, how stale servers are over slow links, how a write spreads.
+"""Measure and plot how gossip performs in a simulated cluster without server failures.
 
-May live here: topologies, what is measured, and the pictures of it. May not: failures of servers, which the simulator
-(cluster.py) brings about, and what a server does, which is protocol/peer.py's.
-
-Everything is counted in gossip intervals and comes out the same each time. `measure_gossip` and `measure_stabilize`
-say what it costs to bring writes to all servers (scripts/simulate.py --servers); `measure` says how long that takes
-over slow and lossy links (docs/staleness.svg); `table` and `picture` are for the lesson about rumours (docs/lessons/).
+All results are deterministic, and times are in gossip intervals. `measure_gossip` and `measure_stabilize` give the cost
+of replicating writes to all servers. `measure_staleness` gives the time that this takes on slow and lossy links.
+`table` and `picture` illustrate the lesson on gossip.
 """
 
 from __future__ import annotations
@@ -19,13 +16,13 @@ from collections.abc import Callable
 from functools import cache
 from html import escape
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import gather_and_scatter
 from formats.messages import Operation
-from protocol.peer import Exchange, GossipAnswer, GossipLoop, Peer, unpack_request
+from protocol.peer import Exchange, GossipAnswer, GossipLoop, GossipRequest, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from vector_clock import Context, Replica
 
@@ -65,8 +62,8 @@ def topology(name: str, servers: int) -> router.Graph:
     return graph
 
 
-class Figures(NamedTuple):
-    """The cost until all servers had the writes; of gossip, messages and bytes until all were silent again."""
+class ReplicationCost(NamedTuple):
+    """The cost of replicating writes to all servers. For gossip, traffic is counted until all are idle again."""
 
     rounds: float
     """Gossip intervals, or steps of stabilize."""
@@ -74,34 +71,34 @@ class Figures(NamedTuple):
     bytes: int
 
 
-class Gossip(SimulatedCluster):
-    """Servers that gossip; each message takes the same short time, unless the links have a shape.
+class TimedCluster(SimulatedCluster):
+    """A discrete-event simulation of gossip. Messages take `LATENCY` unless the links are shaped.
 
-    They know all links from the beginning, and share one copy of the book.
+    The servers share one membership table, so they know all links from the start.
     """
 
     def __init__(self, graph: router.Graph, shape: Shape = NO_SHAPE, seed: int = 0) -> None:
         super().__init__()
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._numbers = 0
-        self._planned: dict[int, float] = {}
+        self._scheduled: dict[int, float] = {}
         for server, neighbours in graph.items():
             peer = Peer(Replica(server, 1), GOSSIP_INTERVAL, shape=shape, seed=seed)
             peer.start(MemoryLog())
-            peer.router.links = self.links
+            peer.router.table = self.links
             self.peers[server], self.loops[server] = peer, GossipLoop(peer)
             self.links.start(server, "", {*self.links} - neighbours)
 
     def put(self, server: int, writes: int) -> Context:
-        """Put this many writes at one server; returns the context that covers them all."""
+        """Execute this many puts on one server, and return a context that covers them."""
         peer = self.peers[server]
         peer.execute([Operation(b"%d" % n, b"." * 16, n + 1, None) for n in range(writes)], self.now)
         return peer.model.context.copy()
 
     def run(self, until: Callable[[], bool] = lambda: False) -> None:
-        """Let gossip go on until all servers are silent, or *until* returns true."""
+        """Run gossip until all servers are idle or *until* returns true."""
         for server in self.peers:
-            self._plan(server)
+            self._schedule(server)
         while self._events and not until():
             self.now, _, event = heapq.heappop(self._events)
             event()
@@ -110,31 +107,31 @@ class Gossip(SimulatedCluster):
         self._numbers += 1
         heapq.heappush(self._events, (when, self._numbers, what))
 
-    def _plan(self, server: int) -> None:
-        """Plan that a server looks for a neighbour to ask when its gossip is due."""
+    def _schedule(self, server: int) -> None:
+        """Schedule a wake-up for when the server's gossip is due."""
         due = self.peers[server].due
-        if due is not None and not self.waits(server) and self._planned.get(server) != due:
-            self._planned[server] = due
-            self._at(max(due, self.now), lambda: self._look(server, due))
+        if due is not None and not self.waits(server) and self._scheduled.get(server) != due:
+            self._scheduled[server] = due
+            self._at(max(due, self.now), lambda: self._wake(server, due))
 
-    def _look(self, server: int, due: float) -> None:
-        if not self.waits(server) and self._planned.get(server) == due:
-            del self._planned[server]
+    def _wake(self, server: int, due: float) -> None:
+        if not self.waits(server) and self._scheduled.get(server) == due:
+            del self._scheduled[server]
             self.gossip(server)
 
     def gossip(self, server: int) -> None:
-        """Begin the exchanges that are due, and plan the next."""
+        """Start the exchanges that are due, and schedule the next wake-up."""
         super().gossip(server)
-        self._plan(server)
+        self._schedule(server)
 
     def ask(self, server: int, exchange: Exchange) -> None:
         """Send the next request of an exchange."""
-        lanes = exchange.link.lanes
+        channels = exchange.link.channels
 
         def asked(request: bytes) -> None:
-            answer = self.peers[exchange.neighbour].answer_pull(unpack_request(request), self.now)
-            self._send(answer, lanes.answers if lanes else None, answered, lost)
-            self._plan(exchange.neighbour)
+            answer = self.peers[exchange.neighbour].answer_pull(GossipRequest.from_bytes(request), self.now)
+            self._send(answer, channels.answers if channels else None, answered, lost)
+            self._schedule(exchange.neighbour)
 
         def answered(answer: bytes) -> None:
             self.answered(server, exchange, GossipAnswer.from_bytes(answer))
@@ -142,61 +139,58 @@ class Gossip(SimulatedCluster):
         def lost() -> None:
             self.failed(server, exchange)
 
-        self._send(exchange.request(), lanes.calls if lanes else None, asked, lost)
+        self._send(exchange.request(), channels.calls if channels else None, asked, lost)
 
     def _send(
         self,
-        message: list[Any] | None,
-        lane: LinkChannel | None,
+        message: GossipRequest | WireAnswer | None,
+        channel: LinkChannel | None,
         receive: Callable[[bytes], None],
         lose: Callable[[], None],
     ) -> None:
         packed = self.packed(message)
-        fate = Delivery(False, self.now + LATENCY) if lane is None else lane.send(self.now)
-        self._at(fate.due, lose if fate.lost else lambda: receive(packed))
+        delivery = Delivery(False, self.now + LATENCY) if channel is None else channel.send(self.now)
+        self._at(delivery.due, lose if delivery.lost else lambda: receive(packed))
 
 
-def measure_gossip(graph: router.Graph, writes: int) -> Figures:
-    """Measure how gossip brings *writes* of one server to all servers, which know all links already."""
+def measure_gossip(graph: router.Graph, writes: int) -> ReplicationCost:
+    """Measure the cost of replicating one server's *writes* by gossip."""
     return spread(graph, writes)[0]
 
 
-def spread(graph: router.Graph, writes: int) -> tuple[Figures, list[tuple[float, int]]]:
-    """What `measure_gossip` measures, and a curve: how many servers had the writes from when on.
-
-    Its points are (gossip intervals, servers), beginning with (0, 1).
-    """
-    gossip = Gossip(graph)
-    gossip.run()
-    gossip.messages = gossip.bytes = 0
-    begin = gossip.now
-    everything = gossip.put(min(graph), writes)
-    lacking = set(graph)
+def spread(graph: router.Graph, writes: int) -> tuple[ReplicationCost, list[tuple[float, int]]]:
+    """Measure gossip, and also return its progress as points (intervals, servers reached), starting at (0, 1)."""
+    cluster = TimedCluster(graph)
+    cluster.run()
+    cluster.messages = cluster.bytes = 0
+    begin = cluster.now
+    everything = cluster.put(min(graph), writes)
+    missing = set(graph)
     curve: list[tuple[float, int]] = []
 
     def reached_all() -> bool:
-        reached = {server for server in lacking if gossip.peers[server].model.context.includes(everything)}
+        reached = {server for server in missing if cluster.peers[server].model.context.includes(everything)}
         if reached:
-            lacking.difference_update(reached)
-            curve.append(((gossip.now - begin) / GOSSIP_INTERVAL, len(graph) - len(lacking)))
-        return not lacking
+            missing.difference_update(reached)
+            curve.append(((cluster.now - begin) / GOSSIP_INTERVAL, len(graph) - len(missing)))
+        return not missing
 
-    gossip.run(reached_all)
-    rounds = (gossip.now - begin) / GOSSIP_INTERVAL
-    gossip.run()
-    return Figures(rounds, gossip.messages, gossip.bytes), curve
+    cluster.run(reached_all)
+    rounds = (cluster.now - begin) / GOSSIP_INTERVAL
+    cluster.run()
+    return ReplicationCost(rounds, cluster.messages, cluster.bytes), curve
 
 
-def measure_stabilize(graph: router.Graph, writes: int) -> Figures:
-    """Measure how stabilize brings *writes* of one server to all servers."""
-    gossip = Gossip(graph)
-    gossip.run()
-    gossip.put(min(graph), writes)
-    gossip.messages = gossip.bytes = 0
-    steps = gather_and_scatter(graph, router.components(graph))
+def measure_stabilize(graph: router.Graph, writes: int) -> ReplicationCost:
+    """Measure the cost of replicating one server's *writes* by stabilize."""
+    cluster = TimedCluster(graph)
+    cluster.run()
+    cluster.put(min(graph), writes)
+    cluster.messages = cluster.bytes = 0
+    steps = gather_and_scatter(graph, router.find_partitions(graph))
     for step in steps:
-        gossip.pull(step)
-    return Figures(len(steps), gossip.messages, gossip.bytes)
+        cluster.pull(step)
+    return ReplicationCost(len(steps), cluster.messages, cluster.bytes)
 
 
 def plot(path: Path, largest: int) -> None:
@@ -207,12 +201,12 @@ def plot(path: Path, largest: int) -> None:
     sizes = [size for size in (10, 20, 50, 100, 200, 500, 1000, 2000) if size <= largest]
     for name in TOPOLOGIES:
         possible = [size for size in sizes if name != "mesh" or size <= 200]
-        found = [measure_gossip(topology(name, size), WRITES) for size in possible]
-        print(f"{name}: {found}", file=sys.stderr, flush=True)
+        results = [measure_gossip(topology(name, size), WRITES) for size in possible]
+        print(f"{name}: {results}", file=sys.stderr, flush=True)
         series = (
-            [figures.rounds for figures in found],
-            [figures.messages / size for figures, size in zip(found, possible, strict=True)],
-            [figures.bytes / size / 1024 for figures, size in zip(found, possible, strict=True)],
+            [cost.rounds for cost in results],
+            [cost.messages / size for cost, size in zip(results, possible, strict=True)],
+            [cost.bytes / size / 1024 for cost, size in zip(results, possible, strict=True)],
         )
         for panel, values in zip(panels, series, strict=True):
             panel.plot(possible, values, marker="o", markersize=3, label=name)
@@ -230,31 +224,31 @@ def plot(path: Path, largest: int) -> None:
 # -- how stale a server may be over slow and lossy links ----------------------------------------------------
 
 DELAYS = (0.0, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5)
-"""The delays that are compared, in gossip intervals, which are seconds unless --gossip-interval says otherwise."""
+"""The delays to compare, in gossip intervals (seconds, by default)."""
 LOSSES = (0.0, 0.1, 0.2, 0.4)
 
 SEEDS = 51
-"""From how many runs, each with other losses, a median comes."""
+"""The number of runs, each with different losses, behind each median."""
 
 STALE_SERVERS = 5
 
 
-def measure(name: str, shape: Shape, seed: int) -> float:
-    """Return how long a put at server 0 takes to reach all servers, in seconds, with gossip once a second.
+def measure_staleness(name: str, shape: Shape, seed: int) -> float:
+    """Return the seconds that a put on server 0 takes to reach all servers, with a gossip interval of one second.
 
-    *name*: the topology of the `STALE_SERVERS` servers. *shape*: that of all links. Equal seeds give equal times.
+    The cluster has `STALE_SERVERS` servers in the topology *name*, and all links have the given *shape*.
     """
-    gossip = Gossip(topology(name, STALE_SERVERS), shape, seed)
-    gossip.run()
-    begin = gossip.now
-    everything = gossip.put(0, 1)
-    gossip.run(lambda: all(peer.model.context.includes(everything) for peer in gossip.peers.values()))
-    return (gossip.now - begin) * GOSSIP_INTERVAL
+    cluster = TimedCluster(topology(name, STALE_SERVERS), shape, seed)
+    cluster.run()
+    begin = cluster.now
+    everything = cluster.put(0, 1)
+    cluster.run(lambda: all(peer.model.context.includes(everything) for peer in cluster.peers.values()))
+    return (cluster.now - begin) * GOSSIP_INTERVAL
 
 
-def typical(name: str, shape: Shape) -> float:
-    """Return the median of such times."""
-    return statistics.median(measure(name, shape, seed) for seed in range(SEEDS if shape.loss else 1))
+def median_staleness(name: str, shape: Shape) -> float:
+    """Return the median of `measure_staleness` over several seeds."""
+    return statistics.median(measure_staleness(name, shape, seed) for seed in range(SEEDS if shape.loss else 1))
 
 
 def plot_staleness(path: Path) -> None:
@@ -268,8 +262,8 @@ def plot_staleness(path: Path) -> None:
     figure, panels = pyplot.subplots(1, 2, figsize=(10, 4), layout="constrained", sharey=True)
     for panel, name in zip(panels, ("mesh", "chain"), strict=True):
         for loss in LOSSES:
-            found = [typical(name, Shape(delay, 0.0, loss)) for delay in DELAYS]
-            panel.plot([delay * 1e3 for delay in DELAYS], found, "o-", markersize=3, label=f"{loss:.0%} lost")
+            results = [median_staleness(name, Shape(delay, 0.0, loss)) for delay in DELAYS]
+            panel.plot([delay * 1e3 for delay in DELAYS], results, "o-", markersize=3, label=f"{loss:.0%} lost")
         links = "fully connected" if name == "mesh" else "a chain"
         panel.set(title=f"{STALE_SERVERS} servers, {links}", xlabel="delay in ms")
         panel.grid(alpha=0.3)
@@ -282,31 +276,30 @@ def plot_staleness(path: Path) -> None:
 
 RUMOUR_SERVERS = 100
 
-SHOWN = ("star", "random", "tree", "grid")
-"""The topologies. A full mesh of so many servers would take longer than these, and a chain a hundred intervals."""
+LESSON_TOPOLOGIES = ("star", "random", "tree", "grid")
+"""The topologies shown. A full mesh of this size is slow to simulate, and a chain would need 100 intervals."""
 
 COLOURS = ("#1b6ca8", "#b3541e", "#2e7d32", "#7b3fa0")
 WIDTH, HEIGHT, LEFT, BOTTOM, TOP, RIGHT = 760, 340, 56, 44, 16, 92
 
 EXPLAINED = (
-    "This is no run of processes but a simulation of the same code that each server runs. Its time is counted in "
-    "gossip intervals, and it comes out the same each time. One server takes a write, and the curves show how many "
-    "servers have it. A server waits for one interval before it tells its neighbours. In a star, the one that takes "
-    "the write is the middle, so all others hear it at once. In a tree or a grid, each hop takes an interval more; in "
-    "a chain it would take a hundred. A message is a question to a neighbour, or an answer; those that come after "
-    "everybody has heard are counted as well."
+    "This chart comes from a deterministic simulation of the real server code, with time counted in gossip intervals. "
+    "One server accepts a write, and each curve shows how many servers have it. A server waits one interval before "
+    "it forwards an update. In the star, the write starts at the hub, so all other servers get it at once. In a tree "
+    "or a grid, each hop adds an interval; a chain would need a hundred. Every request and every answer counts as a "
+    "message, including those sent after the last server has the write."
 )
 
 
 @cache
-def _spread() -> dict[str, tuple[Figures, list[tuple[float, int]]]]:
-    return {name: spread(topology(name, RUMOUR_SERVERS), 1) for name in SHOWN}
+def _spread() -> dict[str, tuple[ReplicationCost, list[tuple[float, int]]]]:
+    return {name: spread(topology(name, RUMOUR_SERVERS), 1) for name in LESSON_TOPOLOGIES}
 
 
 def table() -> str:
-    """How long it takes, and how much is said, for each topology."""
+    """Return a Markdown table of the time and the messages needed in each topology."""
     rows = [
-        "| topology | links | intervals until all have heard | messages | for each server |",
+        "| topology | links | intervals to reach all servers | messages | messages per server |",
         "|---|---|---|---|---|",
     ]
     for name, ((rounds, messages, _), _) in _spread().items():
@@ -316,7 +309,7 @@ def table() -> str:
 
 
 def picture() -> str:
-    """The curves, as SVG."""
+    """Return an SVG chart of the number of servers reached over time."""
     curves = {name: curve for name, (_, curve) in _spread().items()}
     end = max(time for curve in curves.values() for time, _ in curve) * 1.05
     across, down = WIDTH - LEFT - RIGHT, HEIGHT - TOP - BOTTOM
@@ -338,10 +331,10 @@ def picture() -> str:
         parts.append(f'<text x="{LEFT - 8}" y="{y(count) + 4:.1f}" text-anchor="end">{count}</text>')
     for time in range(int(end) + 1):
         parts.append(f'<text x="{x(time):.1f}" y="{HEIGHT - BOTTOM + 18}" text-anchor="middle">{time}</text>')
-    for name, colour in zip(SHOWN, COLOURS, strict=True):
+    for name, colour in zip(LESSON_TOPOLOGIES, COLOURS, strict=True):
         path = "".join(f"H{x(time):.1f}V{y(count):.1f}" for time, count in curves[name][1:])
         parts.append(f'<path d="M{x(0):.1f} {y(1):.1f}{path}" fill="none" stroke="{colour}" stroke-width="2"/>')
-    for place, (name, colour) in enumerate(zip(SHOWN, COLOURS, strict=True)):
+    for place, (name, colour) in enumerate(zip(LESSON_TOPOLOGIES, COLOURS, strict=True)):
         at, row = WIDTH - RIGHT + 12, TOP + 12 + 18 * place
         parts.append(f'<path d="M{at} {row - 4}h16" stroke="{colour}" stroke-width="2"/>')
         parts.append(f'<text x="{at + 22}" y="{row}">{escape(name)}</text>')

@@ -1,8 +1,4 @@
-"""Makes random schedules for the simulator from seeds, and shrinks one that fails.
-
-May live here: how often each step comes; hypothesis. May not: what a schedule means, and what must hold, which are
-explained in checking/simulator/simulation.py.
-"""
+"""Generate seeded random schedules for the simulator, and shrink failing ones with Hypothesis."""
 
 from __future__ import annotations
 
@@ -49,16 +45,13 @@ WEIGHTS = {
     "stabilize": 8,
     "shape": 4,
 }
-"""How often each step comes in a random schedule, out of 256; the rest are steps that do nothing."""
+"""The frequency of each step in a random schedule, out of 256. The remainder are no-ops."""
 
 _WORDS = [word for word, weight in WEIGHTS.items() for _ in range(weight)]
 
 
 def decode(noise: bytes) -> list[Step]:
-    """Make a schedule from random bytes, three for each step.
-
-    Smaller bytes make simpler schedules; zeros make none.
-    """
+    """Build a schedule from random bytes, three per step. Smaller bytes give simpler steps, and zeros give none."""
     return [
         Step(_WORDS[word - 1], first, second)
         for word, first, second in zip(noise[0::3], noise[1::3], noise[2::3], strict=True)
@@ -66,21 +59,21 @@ def decode(noise: bytes) -> list[Step]:
     ]
 
 
-class Failure(NamedTuple):
+class ScheduleFailure(NamedTuple):
     """A schedule that fails, and the reason."""
 
     seed: int
     schedule: list[Step]
-    why: str
+    reason: str
 
     def __str__(self) -> str:
         steps = "".join(f"    {step}\n" for step in self.schedule)
-        return f"seed {self.seed}: {self.why}\n{steps}to run it again: scripts/simulate.py --seed {self.seed}"
+        return f"seed {self.seed}: {self.reason}\n{steps}to run it again: scripts/simulate.py --seed {self.seed}"
 
 
-def check_seed(seed: int, shrink: bool = True) -> Failure | None:
-    """Run the random schedules of one seed; returns the smallest schedule that fails, or None."""
-    failure: Failure | None = None
+def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
+    """Run one seed's random schedules. Return the smallest failing schedule, or None."""
+    failure: ScheduleFailure | None = None
     generate, shrinking = hypothesis.Phase.generate, hypothesis.Phase.shrink
 
     @hypothesis.seed(seed)
@@ -101,7 +94,7 @@ def check_seed(seed: int, shrink: bool = True) -> Failure | None:
         try:
             run_in_memory(schedule)
         except Exception as error:
-            failure = Failure(seed, schedule, f"{type(error).__name__}: {error}")
+            failure = ScheduleFailure(seed, schedule, f"{type(error).__name__}: {error}")
             raise
 
     try:
@@ -112,7 +105,7 @@ def check_seed(seed: int, shrink: bool = True) -> Failure | None:
 
 
 def run_in_memory(schedule: list[Step], observe: Callable[[Step], None] = lambda _: None) -> None:
-    """Run a schedule on a disk in memory, if there is one. Raises what `run` raises."""
+    """Run a schedule with its files on a RAM disk, if there is one. Raises Violation."""
     memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder:
         run(schedule, Path(folder, "disks"), observe)
@@ -120,12 +113,12 @@ def run_in_memory(schedule: list[Step], observe: Callable[[Step], None] = lambda
 
 def check_seeds(
     seeds: range, jobs: int, shrink: bool = True, progress: Callable[[int], None] = lambda _: None
-) -> Failure | None:
+) -> ScheduleFailure | None:
     """Run the schedules of many seeds, *jobs* at a time, and return the first failure.
 
     *progress* is called with the number of schedules that are done.
     """
-    # Ctrl-C is meant for this process alone, which ends the others: they inherit the set of blocked signals.
+    # Only this process should handle Ctrl-C. The workers inherit the blocked signal.
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     with multiprocessing.Pool(jobs) as pool:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])

@@ -1,51 +1,43 @@
-"""Simulation: what each step of a schedule does to the simulated cluster, and the end, when everything must converge.
+"""Deterministic simulation: run a schedule of commands and faults, and check the invariants after each step.
 
-May live here: steps, how they are written down, and the commands of clients. May not: a second copy of what the parts
-do. `Peer`, `Model`, `Router`, `Session`, `Batch` with its sides at server and client, `GossipLoop`, `stabilize`,
-`HybridClock` and `Storage` are the ones that run in real processes; the storage writes real files. Nothing here sleeps,
-forks or asks for the time. (The idea: FoundationDB's simulator, and TigerBeetle's VOPR.)
+The peers, sessions, batches, clock, storage and stabilize are the real ones, and the storage writes real files. Nothing
+sleeps, forks or reads the system clock. The approach follows FoundationDB's simulator and TigerBeetle's VOPR.
 
 Theory of operation
 -------------------
-A *schedule* is a list of steps, each a word and two small numbers. A schedule decides everything: whenever it is run,
-the same happens. In the beginning servers 0 to 2 run, all linked; clients 100 and 103 are connected to server 0, client
-101 to server 1 and client 102 to server 2. A number that is too large for its meaning wraps around, so that every
-schedule means something, also when steps are left out. That is what makes schedules shrink well.
+A *schedule* is a list of steps, each a word and two small numbers. It determines the run completely. Initially servers
+0 to 2 are running and fully linked. Clients 100 and 103 are connected to server 0, client 101 to server 1, and client
+102 to server 2. Arguments that are out of range wrap around, so a schedule stays valid when steps are removed, and
+failures shrink well.
 
-| step            | what it does                                                                                |
+| step            | effect                                                                                      |
 |-----------------|---------------------------------------------------------------------------------------------|
 | join S          | joinServer                                                                                  |
-| kill S WHERE    | killServer; a snapshot that is being written ends behind one of its records                 |
-| fuse S WHERE    | the server will die in its next write to the log: before it, at some byte of it, or after   |
-|                 | it                                                                                          |
-| wipe S          | the server dies, and its folder is lost                                                     |
-| damage S WHERE  | the server dies, and a byte of its files is flipped                                         |
-| full S          | the server's disk is full, until this step comes again                                      |
-| restart BACK    | the master ends, with all servers and clients; another starts, whose time of day is BACK ms |
-|                 | earlier                                                                                     |
-| connect C S     | createConnection of a client and a server                                                   |
-| disconnect C S  | breakConnection of a client and a server                                                    |
-| link S T        | createConnection of two servers                                                             |
-| cut S T         | breakConnection of two servers                                                              |
-| put C K         | client C puts key K, with a value that is put only once                                     |
+| kill S WHERE    | killServer; a snapshot in progress stops after one of its records                           |
+| fuse S WHERE    | the server will crash before, during or after its next append to the log                    |
+| wipe S          | the server crashes and loses its directory                                                  |
+| damage S WHERE  | the server crashes and one byte of its files is corrupted                                   |
+| full S          | toggle whether the server's disk is full                                                    |
+| restart BACK    | restart the whole run with the wall clock set back by BACK ms                               |
+| connect C S     | createConnection between a client and a server                                              |
+| disconnect C S  | breakConnection between a client and a server                                               |
+| link S T        | createConnection between two servers                                                        |
+| cut S T         | breakConnection between two servers                                                         |
+| put C K         | client C puts a unique value under key K                                                    |
 | get C K         | client C gets key K                                                                         |
-| group K N       | some puts and gets of all clients that may take part, as one group; the bits of K and N say |
-|                 | where time goes by and messages of gossip arrive in between                                 |
-| late C WHEN     | in its next group, the client's part comes too late; or the client is lost before its part  |
-|                 | comes; or it is lost after it was answered; or its part comes after the client was killed   |
-| freeze S WHEN   | in its next group, the server falls silent before it carries the group out; or afterwards,  |
-|                 | before any client hears the answers, or when one client has heard                           |
-| unsync S WHEN   | a sync of the server's log fails: now, or in its next group                                 |
-| tick N          | time goes by; snapshots are written, and each server whose gossip is due begins an exchange |
-| shape S T       | shapeConnection of two servers; T also says which of the shapes in cluster.py     |
-| deliver N       | a message that is under way arrives: mostly the oldest, another if N is large               |
-| double N        | a message arrives, and will arrive once more                                                |
-| lose N          | a message is lost; whoever waits for it gives up later                                      |
-| stabilize N     | stabilize; if N is odd, messages of gossip arrive in between                                |
+| group K N       | a batch of puts and gets by all clients; the bits of K and N interleave ticks and gossip    |
+| late C WHEN     | in its next batch the client is too slow or dies (see master_calls.py)                      |
+| freeze S WHEN   | in its next batch the server hangs (see master_calls.py)                                    |
+| unsync S WHEN   | an fsync of the server's log fails, now or in its next batch                                |
+| tick N          | time passes: snapshots are written, and gossip that is due starts                           |
+| shape S T       | shapeConnection between two servers; T also selects one of the shapes in world.py           |
+| deliver N       | deliver a message in flight: the oldest, or another if N is large                           |
+| double N        | deliver a message and keep a duplicate in flight                                            |
+| lose N          | drop a message; its exchange later times out                                                |
+| stabilize N     | stabilize, interleaved with gossip if N is odd                                              |
 
-After every step, and at the end, `Promises` (invariants.py) checks what docs/reliability.md promises, against `Truth`
-(nodes.py), a record of what has happened. `World` (cluster.py) is the state in between, made of
-the parts in nodes.py; master_calls.py is how groups and stabilize go in it.
+world.py holds the state of the cluster. After every step, invariants.py compares it with the record in ghost_state.py.
+At the end, gossip alone must make every partition converge.
 """
 
 from __future__ import annotations
@@ -60,16 +52,17 @@ from typing import Any, NamedTuple
 import model
 import router
 import storage
-from checking.simulator.cluster import CLIENTS, FIRST_CLIENT, GOSSIP_INTERVAL, SERVERS, SHAPES, World
-from checking.simulator.master_calls import Interruptions, SimulatedBatchCalls, Stabilizing
-from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer, Violation
+from checking.simulator.cluster import GOSSIP_INTERVAL
+from checking.simulator.ghost_state import Violation
+from checking.simulator.master_calls import Interleaving, SimulatedBatchCalls, SimulatedStabilize
+from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
+from checking.simulator.world import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
 from control.stabilize import stabilize
-from formats.messages import Command, Operation, Stored, pack_columns
+from formats.messages import Command, Operation, Stored, pack_operation, unpack_operation
 from formats.wal import StorageError
-from protocol.batch import Batch, Undone, answer_to_one, can_batch, pack_answers
-from protocol.peer import HeldError
-from protocol.session import RefusedError, ServerLostError, Session
-from vector_clock import Version
+from protocol.batch import Batch, Undone
+from protocol.peer import ExchangesPausedError
+from protocol.session import RefusedError, ServerLostError, Session, Token
 
 # -- schedules ----------------------------------------------------------------------------------------------
 
@@ -86,7 +79,7 @@ class Step(NamedTuple):
 
     @classmethod
     def parse(cls, line: str) -> Step:
-        """The inverse of `str`. Raises ValueError."""
+        """Parse a line of a schedule. Raises ValueError."""
         match = re.fullmatch(r"\s*(\S+)\s+([0-9]+)\s+([0-9]+)\s*", line)
         if match is None:
             raise ValueError(f"a step is a word and two whole numbers, like put 0 1; not {line.strip()[:40]!r}")
@@ -96,26 +89,26 @@ class Step(NamedTuple):
         return cls(match[1], int(match[2]), int(match[3]))
 
 
-# -- carrying them out --------------------------------------------------------------------------------------
+# -- running a schedule -------------------------------------------------------------------------------------
 
 KEYS = (b"a", b"b", b"c")
-FILLINGS = (b"", b"", b"", b"." * 40, b"." * 200)
-"""What makes values longer."""
+PADDINGS = (b"", b"", b"", b"." * 40, b"." * 200)
+"""Suffixes that vary the size of values."""
 
-MOST_TICKS = 200
-"""How many gossip intervals may go by until gossip must have come to rest."""
+MAX_TICKS = 200
+"""The number of intervals within which gossip must stop."""
 
 
 class Simulation(World):
-    """Runs steps. `step` carries out one of them and checks; `finish` brings the cluster to rest and checks."""
+    """The interpreter of schedules. Call `step` for each step, then `finish`."""
 
     def __init__(self, folder: Path) -> None:
-        """*folder* is for the servers' disks, and empty."""
+        """Start the initial cluster, with its disks in the empty directory *folder*."""
         super().__init__(folder)
         self._values = 0
 
     def step(self, step: Step) -> None:
-        """Carry out a step. Raises Violation."""
+        """Run one step and check the invariants. Raises Violation."""
         getattr(self, f"_step_{step.word}")(step.first, step.second)
         self.check_touched()
 
@@ -136,13 +129,13 @@ class Simulation(World):
 
     def _step_fuse(self, server: int, where: int) -> None:
         if self._server(server).running:
-            self._server(server).fuse = where
+            self._server(server).crash_point = where
 
     def _step_wipe(self, number: int, _: int) -> None:
         server = self._server(number)
         self.kill(server)
         shutil.rmtree(server.folder, ignore_errors=True)
-        self.truth.forget_disk(server.id)
+        self.ghost.forget_disk(server.id)
 
     def _step_damage(self, number: int, where: int) -> None:
         server = self._server(number)
@@ -154,8 +147,8 @@ class Simulation(World):
             if data:
                 data[-1 - where * 7 % len(data)] ^= 0xFF
                 path.write_bytes(data)
-                self.truth.forget_disk(server.id)
-                self.damaged.add(server.id)
+                self.ghost.forget_disk(server.id)
+                self.corrupted.add(server.id)
 
     def _step_full(self, number: int, _: int) -> None:
         self._server(number).full = not self._server(number).full
@@ -167,7 +160,7 @@ class Simulation(World):
     def _step_unsync(self, number: int, when: int) -> None:
         server = self._server(number)
         if server.running and when % 2:
-            server.unsync = True
+            server.fsync_fails = True
         elif server.running:
             self.fail_to_sync(server)
 
@@ -181,10 +174,10 @@ class Simulation(World):
             self.connect(self._client(client), self._server(server).id)
 
     def _step_disconnect(self, number: int, server: int) -> None:
-        client, ident = self._client(number), self._server(server).id
-        client.session.disconnect(ident)
-        if ident in client.connections:
-            client.connections.remove(ident)
+        client, server_id = self._client(number), self._server(server).id
+        client.session.disconnect(server_id)
+        if server_id in client.connections:
+            client.connections.remove(server_id)
 
     def _step_link(self, first: int, second: int) -> None:
         one, other = first % SERVERS, second % SERVERS
@@ -217,14 +210,14 @@ class Simulation(World):
             self.network.pop(self.position(which))
 
     def _step_stabilize(self, between: int, _: int) -> None:
-        """Afterwards stores must be equal. stabilize fails where a disk is full."""
-        before = self.standing()
+        """Run stabilize and check convergence, unless a full disk makes it fail."""
+        before = self.current_versions()
         try:
-            stabilize(Stabilizing(self, between))
+            stabilize(SimulatedStabilize(self, between))
         except StorageError:
             return
-        except HeldError as error:
-            raise Violation("a server still holds exchanges, though its group is over") from error
+        except ExchangesPausedError as error:
+            raise Violation("exchanges are still paused after the batch") from error
         self.check_convergence(before)
 
     # -- puts and gets -------------------------------------------------------------------------------------
@@ -237,37 +230,36 @@ class Simulation(World):
 
     def _new_value(self, key: int) -> bytes:
         self._values += 1
-        return b"%d" % self._values + FILLINGS[key // len(KEYS) % len(FILLINGS)]
+        return b"%d" % self._values + PADDINGS[key // len(KEYS) % len(PADDINGS)]
 
     def _issue(self, value: bytes | None) -> int:
-        """A timestamp for a put of this value, or for a get."""
+        """Issue the timestamp for a put of *value*, or for a get."""
         timestamp = self.next_timestamp()
         if value is not None:
-            self.truth.issued.setdefault(value, timestamp)
+            self.ghost.issued.setdefault(value, timestamp)
         return timestamp
 
     def _issue_all(self, commands: list[Command]) -> list[int]:
-        """The timestamps of a group, which follow each other."""
+        """Issue consecutive timestamps for a batch."""
         first = self.next_timestamp(max(1, len(commands)))
         timestamps = list(range(first, first + len(commands)))
         for command, timestamp in zip(commands, timestamps, strict=True):
             if command.value:
-                self.truth.issued.setdefault(command.value, timestamp)
+                self.ghost.issued.setdefault(command.value, timestamp)
         return timestamps or [first]
 
     def _operate(self, client: SimulatedClient, key: bytes, value: bytes | None, timestamp: int | None = None) -> None:
-        """Carry out a put, or a get where there is no value, and check what comes of it.
-
-        *timestamp*: that of a command of a group, which has one already.
-        """
-        asked = [self.servers[ident] for ident in client.connections if self.servers[ident].running]
-        due = self.promises.due_answer(client, key, {server.id: server.store().get(key) for server in asked})
+        """Execute and check a put, or a get if *value* is None. A retried command passes its original *timestamp*."""
+        asked = [self.servers[server_id] for server_id in client.connections if self.servers[server_id].running]
+        expected = self.invariants.expected_answer(
+            client, key, {server.id: server.store().get(key) for server in asked}
+        )
         timestamp = timestamp or self._issue(value)
-        took: list[int] = []
+        accepted_by: list[int] = []
 
-        def ask(ident: int, operation: Operation) -> tuple[Any, Version | None]:
-            (operation,) = pack_columns([operation]).operations()
-            server = self.servers[ident]
+        def ask(server_id: int, operation: Operation) -> tuple[Any, Token]:
+            operation = unpack_operation(pack_operation(operation))
+            server = self.servers[server_id]
             self.touched.add(server)
             try:
                 decision = server.peer.execute([operation], self.now)
@@ -276,60 +268,79 @@ class Simulation(World):
                 raise ServerLostError(cut_short=True) from crash
             except StorageError as error:
                 raise RefusedError(str(error)) from error
-            took.append(ident)
-            return answer_to_one(pack_answers([operation], decision)[0])
+            accepted_by.append(server_id)
+            return decision.single_reply()
 
         outcome = client.session.execute(key, value, timestamp, ask)
         if value is None:
-            self.promises.check_get(client, key, outcome, due)
+            self.invariants.check_get(client, key, outcome, expected)
         elif isinstance(outcome, Stored):
-            self.truth.acknowledge(client.id, took[-1], key, timestamp)
+            self.ghost.acknowledge(client.id, accepted_by[-1], key, timestamp)
         else:
-            self.promises.check_failed_put(client, asked, outcome)
+            self.invariants.check_failed_put(client, asked, outcome)
 
-    # -- groups --------------------------------------------------------------------------------------------
+    # -- batches -------------------------------------------------------------------------------------------
 
     def _step_late(self, client: int, when: int) -> None:
         self._client(client).late = when % 4
 
     def _step_group(self, key: int, count: int) -> None:
-        """Puts and gets of several clients as a group, and then the death of the clients that were lost in it."""
-        interruptions = Interruptions(self, key, count)
-        clients = [client for client in self.clients.values() if self._may_take_part(client)]
-        commands = self._batch_commands(clients, key, 2 + count % 6)
-        group = Batch()
-        for command in commands:
-            group.add(command.ids[0], command.key, command.value or None)
+        """Run a batch, retry the commands that it left, and replace the clients that died in it."""
+        interleaving = Interleaving(self, key, count)
+        servers = {client.id: self._running_servers(client) for client in self.clients.values()}
+        server_of = {client: running[0] for client, running in servers.items() if running}
+        batch = Batch(servers.__getitem__)
+        commands = []
+        for command in self._batch_commands([self.clients[client] for client in server_of], key, 2 + count % 6):
+            if batch.accepts(command.ids[0], command.name == "get"):
+                batch.add(command.ids[0], command.key, command.value or None)
+                commands.append(command)
         timestamps = self._issue_all(commands)
-        server_of = {client.id: client.connections[0] for client in clients}
-        calls = SimulatedBatchCalls(self, interruptions)
-        group.start(calls, self.next_timestamp(), timestamps[0], server_of)
-        outcomes = group.outcomes(group.finish(calls))
+        calls = SimulatedBatchCalls(self, interleaving, server_of)
+        batch.start(calls, self.next_timestamp(), timestamps[0], server_of)
+        outcomes = batch.outcomes(batch.finish(calls))
         undone = []
         for command, outcome in zip(commands, outcomes, strict=True):
             client = self.clients[command.ids[0]]
             if isinstance(outcome, Undone):
                 undone.append((client, command, outcome.timestamp))
             else:
-                self.promises.check_member(client, command, outcome, calls.standing[server_of[client.id]])
+                server = server_of[client.id]
+                if command.name == "get":
+                    self._check_batched_get(client, servers, [earlier for earlier, _, _ in undone])
+                self.invariants.check_batch_command(client, server, command, outcome, calls.current[server])
         for client, command, timestamp in undone:
-            interruptions.next()
+            interleaving.next()
             if client in calls.lost:
-                self.truth.fail(timestamp)
+                self.ghost.fail(timestamp)
             else:
-                self.promises.check_hidden(self.servers[server_of[client.id]], timestamps)
+                self.invariants.check_isolation(self.servers[server_of[client.id]], timestamps)
                 self._operate(client, command.key, command.value or None, timestamp)
-        for ident in group.members:
-            if self.servers[ident].running:
-                self.servers[ident].peer.release_batch()
+        for server_id in batch.members:
+            if self.servers[server_id].running:
+                self.servers[server_id].peer.release_batch()
         for client in calls.lost:
             self._replace(client)
 
-    def _may_take_part(self, client: SimulatedClient) -> bool:
-        return can_batch(client.connections, lambda server: self.servers[server].running)
+    def _running_servers(self, client: SimulatedClient) -> list[int]:
+        return [server for server in client.connections if self.servers[server].running]
+
+    def _check_batched_get(
+        self, reader: SimulatedClient, servers: dict[int, list[int]], retrying: list[SimulatedClient]
+    ) -> None:
+        """Check that a batched get did not overtake an earlier command, whose client is *retrying* on its server.
+
+        *servers* are each client's running servers at the start of the batch.
+        """
+        server, *alternatives = servers[reader.id]
+        if alternatives:
+            raise Violation(f"a get of {reader.id} was batched, so it could not fail over to {alternatives}")
+        for client in retrying:
+            if self._running_servers(client)[:1] == [server]:
+                raise Violation(f"a get of {reader.id} ran before an earlier command of {client.id} that fails over")
 
     def _batch_commands(self, clients: list[SimulatedClient], first_key: int, count: int) -> list[Command]:
-        """Some puts and gets of these clients, in turn; none where there are no clients."""
+        """Generate *count* puts and gets, by these clients in turn."""
         commands = []
         for number in range(count if clients else 0):
             client = clients[number % len(clients)]
@@ -339,80 +350,76 @@ class Simulation(World):
         return commands
 
     def _replace(self, client: SimulatedClient) -> None:
-        """A client has died; joinClient starts another one, with a new session, at the same servers."""
-        self.truth.forget_session(client.id)
+        """Restart a dead client with a new session and the same servers."""
+        self.ghost.forget_session(client.id)
         client.session = Session()
         client.late = None
-        client.connections = [ident for ident in client.connections if self.servers[ident].running]
-        for ident in client.connections:
-            client.session.connect(ident)
+        client.connections = self._running_servers(client)
+        for server_id in client.connections:
+            client.session.connect(server_id)
 
     # -- the end -------------------------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Let gossip come to rest, first as things are, then with all servers running and linked. Raises Violation.
-
-        Each time it must have brought every write to all servers of each component; and then stabilize must have
-        nothing left to do.
-        """
+        """Check that gossip converges: first with the current partitions, then with all servers running and linked."""
         for server in self.servers.values():
-            server.full, server.fuse = False, None
-        self._rest()
+            server.full, server.crash_point = False, None
+        self._gossip_until_idle()
         for server in self.servers.values():
             if not server.running:
                 self.join(server)
         for one in self.servers.values():
             for other in self.servers.values():
                 self._step_link(one.id, other.id)
-        self._rest()
+        self._gossip_until_idle()
         self._step_stabilize(0, 0)
         self.check_touched()
 
-    def _rest(self) -> None:
-        """Let gossip go on, without any more trouble, until all servers are silent."""
-        before = self.standing()
-        for _ in range(MOST_TICKS):
+    def _gossip_until_idle(self) -> None:
+        """Run gossip without further faults until all servers are idle, and check that they have converged."""
+        before = self.current_versions()
+        for _ in range(MAX_TICKS):
             while ready := [message for message in self.network if not self.has_to_wait(message)]:
                 self.network.remove(ready[0])
                 self.arrive(ready[0])
-            if not self.network and all(map(self._is_silent, self.peers)):
+            if not self.network and all(map(self._is_idle, self.peers)):
                 break
             self.tick(GOSSIP_INTERVAL)
         else:
-            raise Violation("gossip does not come to rest")
+            raise Violation("gossip does not stop")
         contexts = self.contexts()
-        for component in router.components(self.links):
-            if len({contexts[ident] for ident in component}) > 1:
-                raise Violation(f"gossip has come to rest, but servers {sorted(component)} know of different writes")
-            for ident in component:
-                peer = self.servers[ident].peer
-                if peer.model.largest_timestamp and not peer.router.reachable() >= component:
-                    raise Violation(f"server {ident} does not know that it can reach all of {sorted(component)}")
+        for partition in router.find_partitions(self.links):
+            if len({contexts[server_id] for server_id in partition}) > 1:
+                raise Violation(f"gossip has stopped, but servers {sorted(partition)} know of different writes")
+            for server_id in partition:
+                peer = self.servers[server_id].peer
+                if peer.model.largest_timestamp and not peer.router.reachable() >= partition:
+                    raise Violation(f"server {server_id} does not know that it can reach all of {sorted(partition)}")
         self.check_convergence(before)
 
-    def _is_silent(self, server: int) -> bool:
-        return self.peers[server].due is None and not self.loops[server].under_way
+    def _is_idle(self, server: int) -> bool:
+        return self.peers[server].due is None and not self.loops[server].in_flight
 
 
 @contextmanager
 def small_limits() -> Iterator[None]:
-    """Within this block, exchanges come in several parts and logs are compacted after a few writes."""
+    """Lower the size limits within this block, so that a few writes trigger chunked answers and compaction."""
     limits: dict[Any, dict[str, int]] = {
         model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "MANY_WRITES": 2},
         storage: {"SLACK_BYTES": 700},
     }
-    usual = {room: {name: getattr(room, name) for name in names} for room, names in limits.items()}
+    original = {module: {name: getattr(module, name) for name in names} for module, names in limits.items()}
     try:
-        for room, names in limits.items():
-            vars(room).update(names)
+        for module, names in limits.items():
+            vars(module).update(names)
         yield
     finally:
-        for room, names in usual.items():
-            vars(room).update(names)
+        for module, names in original.items():
+            vars(module).update(names)
 
 
 def run(schedule: list[Step], folder: Path, observe: Callable[[Step], None] = lambda _: None) -> None:
-    """Run a schedule on a new cluster, whose disks are in *folder*, which is removed. Raises Violation.
+    """Run a schedule on a new cluster, with disks in the temporary directory *folder*. Raises Violation.
 
     *observe* is called before each step.
     """

@@ -21,14 +21,14 @@ from collections.abc import Callable
 def fail(*_):
     raise RuntimeError("on purpose")
 
-def only_server(ident, broken, good):
+def only_server(node_id, broken, good):
     def method(self, *args):
-        return (broken if self._server._options.server == ident else good)(self, *args)
+        return (broken if self._server._options.server == node_id else good)(self, *args)
     return method
 
-def only_client(ident, broken, good):
+def only_client(node_id, broken, good):
     def method(self, *args):
-        return (broken if self._ident == ident else good)(self, *args)
+        return (broken if self._id == node_id else good)(self, *args)
     return method
 
 def replace(owner, name, by):
@@ -40,13 +40,13 @@ exec(sys.argv.pop(1))
 import master
 sys.exit(master.main())
 """
-"""A run with a part of one of its processes replaced."""
+"""A program that runs the master with a fault injected into one method."""
 
 
 def run_replaced(replacement: str, script: str, *options: str, pipeline: bool = False) -> Result:
-    ways = () if pipeline else ("--no-pipeline",)
+    mode = () if pipeline else ("--no-pipeline",)
     done = subprocess.run(
-        [sys.executable, "-c", REPLACED, replacement, "--gossip-interval", "0", *ways, *options],
+        [sys.executable, "-c", REPLACED, replacement, "--gossip-interval", "0", *mode, *options],
         input=script.encode(),
         capture_output=True,
         timeout=LIMIT_SECONDS,
@@ -112,14 +112,14 @@ CLIENT = "client 5 failed, and was killed: "
         ("W.exposed_kill = fail", "joinServer 0\nkillServer 0\njoinServer 0\nkillServer 0", []),
     ],
 )
-def test_a_failure_is_one_clear_error(replacement: str, script: str, errors: list[str]) -> None:
+def test_failure_is_one_clear_error(replacement: str, script: str, errors: list[str]) -> None:
     result = run_replaced(replacement, script)
     assert [error.split(": ", 2)[2] for error in result.errors] == errors
     assert all(error.startswith("error: line ") for error in result.errors)
     assert result.status == (1 if errors else 0)
 
 
-GROUP = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\nput 6 k w\nget 5 k\nget 6 k\n"
+BATCH = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\nput 6 k w\nget 5 k\nget 6 k\n"
 
 NO_SERVER = [f"{name}: client 5 has only server 0" for name in ("put", "get")]
 
@@ -139,17 +139,17 @@ NO_CLIENT = [f"{name}: client 5 is not running" for name in ("put", "get")]
         ),
     ],
 )
-def test_a_failure_in_a_group_is_reported_as_well(replacement: str, errors: list[str]) -> None:
+def test_failure_in_batch_is_reported(replacement: str, errors: list[str]) -> None:
     """Clients of other servers are answered."""
-    result = run_replaced(replacement, GROUP, pipeline=True)
-    told = [error.split(": ", 2)[2].partition(", which")[0] for error in result.errors]
-    assert (result.stdout, told, result.status) == (b"k:w\n", errors, 1)
+    result = run_replaced(replacement, BATCH, pipeline=True)
+    reported = [error.split(": ", 2)[2].partition(", which")[0] for error in result.errors]
+    assert (result.stdout, reported, result.status) == (b"k:w\n", errors, 1)
 
 
 @pytest.mark.parametrize(
-    ("options", "told"), [(("--fsync", "interval"), True), (("--gossip-interval", "1"), True), ((), False)]
+    ("options", "released"), [(("--fsync", "interval"), True), (("--gossip-interval", "1"), True), ((), False)]
 )
-def test_servers_that_wait_for_a_release_are_called(options: tuple[str, ...], told: bool) -> None:
-    """Exchanges wait for it, and a log that is to be written anew; a server that has neither saves the call."""
-    result = run_replaced("replace(S, 'exposed_release_batch', fail)", GROUP, *options, pipeline=True)
-    assert (FAILED in result.stderr) is told
+def test_release_is_sent_only_if_needed(options: tuple[str, ...], released: bool) -> None:
+    """Only gossip and interval fsync wait for a release."""
+    result = run_replaced("replace(S, 'exposed_release_batch', fail)", BATCH, *options, pipeline=True)
+    assert (FAILED in result.stderr) is released

@@ -1,4 +1,4 @@
-"""What travels: outcomes come back as they were, and columns that are none are refused whole."""
+"""Messages survive a round trip, and malformed ones are rejected as a whole."""
 
 from __future__ import annotations
 
@@ -39,10 +39,10 @@ OF_BOTH: list[tuple[OperationOutcome, list[object]]] = [
 ]
 
 
-@pytest.mark.parametrize(("outcome", "flat"), OF_PUTS + OF_GETS + OF_BOTH)
-def test_an_outcome_comes_back_of_the_same_type(outcome: OperationOutcome, flat: list[object]) -> None:
+@pytest.mark.parametrize(("outcome", "wire"), OF_PUTS + OF_GETS + OF_BOTH)
+def test_outcome_round_trip(outcome: OperationOutcome, wire: list[object]) -> None:
     travelled = msgpack.unpackb(msgpack.packb(outcome_to_wire(outcome)))
-    assert travelled == flat
+    assert travelled == wire
     back = outcome_from_wire(travelled)
     assert (type(back), back) == (type(outcome), outcome)
 
@@ -54,7 +54,7 @@ def columns(keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS
     return Columns(msgpack.packb(keys), msgpack.packb([values, timestamps]), msgpack.packb(seen))
 
 
-def test_columns_are_read_row_by_row() -> None:
+def test_columns_to_operations() -> None:
     assert columns().operations(session=5) == [
         Operation(b"k", b"v", 7, None, 5),
         Operation(b"l", None, 8, (1, 2, 3, 4, (2, 3, 4, 5, 6, 7)), 5),
@@ -62,8 +62,8 @@ def test_columns_are_read_row_by_row() -> None:
 
 
 @pytest.mark.parametrize("number", [-1, 1 << 63, 1.0, True, None, "1", b"1", [1]])
-def test_a_number_that_is_none_spoils_all(number: Any) -> None:
-    """In each place that has one: nothing else may get into a store, or into a log."""
+def test_invalid_numbers(number: Any) -> None:
+    """Every numeric field is checked, so nothing else can reach a store or a log."""
     version = [1, 2, 3, 4]
     with pytest.raises((ValueError, TypeError)):
         columns(timestamps=[7, number]).operations()
@@ -120,7 +120,7 @@ def test_a_number_that_is_none_spoils_all(number: Any) -> None:
     ],
     ids=lambda wrong: str(wrong)[:50],
 )
-def test_columns_that_are_none_are_refused_whole(wrong: dict[str, Any]) -> None:
+def test_invalid_columns(wrong: dict[str, Any]) -> None:
     with pytest.raises((ValueError, TypeError)):
         columns(**wrong).operations()
 
@@ -129,7 +129,7 @@ def test_columns_that_are_none_are_refused_whole(wrong: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     "junk", [b"", b"\xc1", b"\x92", msgpack.packb([]) + b"\x00", msgpack.packb(5), msgpack.packb([[]])]
 )
-def test_bytes_that_hold_no_column_are_refused(place: int, junk: bytes) -> None:
+def test_undecodable_columns(place: int, junk: bytes) -> None:
     packed = columns()
     with pytest.raises((ValueError, TypeError)):
         Columns(*packed[:place], junk, *packed[place + 1 :]).operations()

@@ -7,6 +7,7 @@ from typing import Any, Literal
 import pytest
 
 from formats import validation
+from vector_clock import Replica
 
 
 @pytest.mark.parametrize(
@@ -21,16 +22,18 @@ from formats import validation
         (dict[int, tuple[int, int]], [{}, {1: (2, 3)}], [{"a": (1, 2)}, {1: 2}, [], None]),
         (tuple[()], [(), []], [(1,), None]),
         (Literal["a", "b"], ["a", "b"], ["c", "", b"a", None, ["a"]]),
+        (list[Replica], [[(1, 2)], [[1, 2]]], [[(1,)], [(1, "a")], (1, 2)]),
+        (Replica | None, [None, (1, 2)], [(), (1, -1)]),
         (None, [None], [0, "", ()]),
     ],
     ids=str,
 )
-def test_hints_are_checked(hint: Any, good: list[Any], bad: list[Any]) -> None:
+def test_type_hints(hint: Any, good: list[Any], bad: list[Any]) -> None:
     check = validation.checker(hint)
     assert [value for value in good if not check(value)] == []
     assert [value for value in bad if check(value)] == []
 
 
-def test_an_unknown_type_hint_is_refused() -> None:
+def test_unsupported_hint() -> None:
     with pytest.raises(TypeError):
         validation.checker(set[int])

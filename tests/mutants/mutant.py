@@ -8,12 +8,12 @@ SIMULATOR = ("scripts/simulate.py", "--schedules", "4000", "--no-shrink")
 
 
 def pytest_run(*arguments: str) -> tuple[str, ...]:
-    """Return the arguments that run some tests."""
+    """Return the interpreter arguments that run these tests."""
     return ("-m", "pytest", "-x", "--tb=line", "--hypothesis-profile=unshrunk", *arguments)
 
 
-def given_up(which: str, seeds: int) -> tuple[str, ...]:
-    """Return the arguments that run random scripts with aborted batches."""
+def aborted_batches(which: str, seeds: int) -> tuple[str, ...]:
+    """Return the interpreter arguments that run random scripts with aborted batches."""
     return pytest_run(
         "tests/master/test_aborted_batches.py", "-k", f"random_scripts and {which}", "--seeds", str(seeds)
     )
@@ -27,7 +27,7 @@ OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "tiny_sc
 
 
 class Mutant(NamedTuple):
-    """A deliberate bug: *right* in *file* becomes *wrong*."""
+    """A deliberate bug: the text *right* in *file* is replaced by *wrong*. The *catcher* command must then fail."""
 
     name: str
     file: str
@@ -35,4 +35,4 @@ class Mutant(NamedTuple):
     wrong: str
     catcher: tuple[str, ...] = SIMULATOR
     differential: tuple[str, ...] = ()
-    """A second catcher: random scripts that real processes run in several ways."""
+    """A second catcher, which compares runs of random scripts with and without batching."""

@@ -1,4 +1,4 @@
-"""A group in one process: what its gets print is what has come of them."""
+"""Batches within one process: which commands they accept, and their outcomes and output."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from vector_clock import Replica
 
 SERVER_OF = {10: 0, 11: 0, 12: 1}
 """Client -> its server."""
-KEYS = [b"a", b"b"]
+KEYS = [b"", b"a\n"]
 COMMANDS = st.lists(
     st.tuples(st.sampled_from(sorted(SERVER_OF)), st.sampled_from(KEYS), st.none() | st.binary(max_size=2)),
     min_size=1,
@@ -24,38 +24,38 @@ COMMANDS = st.lists(
 )
 
 
-class Near:
-    """Servers and clients that are functions away; the servers in *full* refuse all writes."""
+class LocalCalls:
+    """Servers and clients connected by function calls. The servers in *full* refuse all writes."""
 
     def __init__(self, full: frozenset[int] = frozenset()) -> None:
         self.models = {server: Model(Replica(server, 1)) for server in set(SERVER_OF.values())}
         self.sessions = {client: Session() for client in SERVER_OF}
-        self._groups = {server: ServerBatches(holds=False) for server in self.models}
-        self._parts: dict[int, SubBatch] = {}
+        self._batches = {server: ServerBatches(holds=False) for server in self.models}
+        self._sub_batches: dict[int, SubBatch] = {}
         self._full = full
 
-    def send(self, client: int, number: int, members: int, keys: bytes, rest: bytes) -> None:
+    def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
         server = SERVER_OF[client]
-        part = self._parts[client] = SubBatch(self.sessions[client], keys, rest)
-        group = self._groups[server].of(number, members)
-        assert group is not None
+        sub_batch = self._sub_batches[client] = SubBatch(self.sessions[client], keys, payload)
+        batch = self._batches[server].open(batch_id, members)
+        assert batch is not None
 
-        def execute(operations: list[Operation], number: int) -> Decision | None:
+        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
             if server in self._full:
                 return None
             decision = self.models[server].decide(operations)
-            self.models[server].take(decision)
+            self.models[server].commit(decision)
             return decision
 
-        if group.add(client, part.columns.operations(client)):
-            group.carry_out(self.models[server], execute)
+        if batch.add(client, sub_batch.columns.operations(client)):
+            batch.execute(self.models[server], execute)
 
     def wait(self, client: int) -> MemberAnswer | None:
-        answers: Answers | None = self._groups[SERVER_OF[client]].answers(1, client)
+        answers: Answers | None = self._batches[SERVER_OF[client]].answers(1, client)
         if answers is None:
             return MemberAnswer(None, None)
         gets, seen = answers
-        self._parts[client].conclude(seen)
+        self._sub_batches[client].commit(seen)
         return MemberAnswer(msgpack.unpackb(gets), None)
 
     def never(self, *_: Any) -> Any:
@@ -64,15 +64,15 @@ class Near:
     kill_client = answers_of = is_running = roll_back = undo = never
 
 
-def group_of(commands: list[tuple[int, bytes, bytes | None]]) -> Batch:
-    group = Batch()
+def batch_of(commands: list[tuple[int, bytes, bytes | None]]) -> Batch:
+    batch = Batch()
     for client, key, value in commands:
-        group.add(client, key, value)
-    return group
+        batch.add(client, key, value)
+    return batch
 
 
 def line_of(key: bytes, outcome: object) -> bytes:
-    """What a get prints, by its outcome."""
+    """Return the line that a get with this outcome prints."""
     if isinstance(outcome, Value):
         return key + b":" + outcome.value + b"\n"
     assert isinstance(outcome, NoValue | Unsatisfied)
@@ -80,18 +80,18 @@ def line_of(key: bytes, outcome: object) -> bytes:
 
 
 @given(COMMANDS, st.sets(st.tuples(st.sampled_from(sorted(SERVER_OF)), st.sampled_from(KEYS))))
-def test_what_the_gets_print_is_what_has_come_of_them(
+def test_matches_serial_execution(
     commands: list[tuple[int, bytes, bytes | None]], ahead: set[tuple[int, bytes]]
 ) -> None:
-    """*ahead*: who has seen a write to a key that its server lacks."""
-    near, group = Near(), group_of(commands)
+    """*ahead* lists the (client, key) pairs whose session has seen a write that its server is missing."""
+    calls, batch = LocalCalls(), batch_of(commands)
     for client, key in ahead:
-        near.sessions[client].saw([key], [(99, 7, 1, 1, ())])
-    group.start(near, 1, 100, SERVER_OF)
-    answered = group.finish(near)
-    outcomes = group.outcomes(answered)
+        calls.sessions[client].remember([key], [(99, 7, 1, 1, ())])
+    batch.start(calls, 1, 100, SERVER_OF)
+    answered = batch.finish(calls)
+    outcomes = batch.outcomes(answered)
     gets = [(key, outcome) for (_, key, value), outcome in zip(commands, outcomes, strict=True) if value is None]
-    assert b"".join(group.printed(answered)) == b"".join(line_of(key, outcome) for key, outcome in gets)
+    assert b"".join(batch.printed(answered)) == b"".join(line_of(key, outcome) for key, outcome in gets)
 
     stored: dict[tuple[int, bytes], Value] = {}  # what each server holds, as the script goes on
     for timestamp, ((client, key, value), outcome) in enumerate(zip(commands, outcomes, strict=True), 100):
@@ -106,20 +106,30 @@ def test_what_the_gets_print_is_what_has_come_of_them(
 
 
 @given(COMMANDS)
-def test_what_a_server_has_given_up_is_undone_with_its_timestamps(
+def test_aborted_commands_keep_timestamps(
     commands: list[tuple[int, bytes, bytes | None]],
 ) -> None:
-    near, group = Near(full=frozenset({1})), group_of(commands)
-    group.start(near, 1, 100, SERVER_OF)
-    answered = group.finish(near)
+    calls, batch = LocalCalls(full=frozenset({1})), batch_of(commands)
+    batch.start(calls, 1, 100, SERVER_OF)
+    answered = batch.finish(calls)
     assert set(answered) == {client for client, _, _ in commands if SERVER_OF[client] == 0}
-    for timestamp, ((client, _, _), outcome) in enumerate(zip(commands, group.outcomes(answered), strict=True), 100):
+    for timestamp, ((client, _, _), outcome) in enumerate(zip(commands, batch.outcomes(answered), strict=True), 100):
         assert isinstance(outcome, Undone) == (SERVER_OF[client] == 1)
         if isinstance(outcome, Undone):
             assert outcome.timestamp == timestamp
 
 
-def test_a_group_counts_its_commands_and_their_bytes() -> None:
-    group = group_of([(10, b"key", b"value"), (12, b"k", None), (10, b"k", b"")])
-    assert (group.size, group.bytes) == (3, 10)
-    assert sorted(group.parts) == [10, 12]
+def test_no_get_can_observe_fail_over() -> None:
+    servers: dict[int, list[int]] = {10: [0], 11: [1, 0], 12: []}
+    batch = Batch(servers.__getitem__)
+    assert [batch.accepts(client, is_get=False) for client in servers] == [True, True, False]
+    assert [batch.accepts(client, is_get=True) for client in servers] == [True, False, False]
+    batch.add(11, b"k", b"v")
+    assert batch.accepts(10, is_get=False)
+    assert not batch.accepts(10, is_get=True)
+
+
+def test_size_and_bytes() -> None:
+    batch = batch_of([(10, b"key", b"value"), (12, b"k", None), (10, b"k", b"")])
+    assert (batch.size, batch.bytes) == (3, 10)
+    assert sorted(batch.sub_batches) == [10, 12]

@@ -1,4 +1,4 @@
-"""Sessions: the order of connections, and the two guarantees, judged by timestamps only."""
+"""Sessions: connection order, fail-over, and the two guarantees, checked against timestamps alone."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from support.versions import version_of
 
 from formats.messages import Missing, Operation, Refusal, UncertainPut, Unusable, Write, pack_columns
 from model import Decision, Model, Pull, seen_after, unpack_delta
-from protocol.batch import SubBatch, answer_to_one, pack_answers
+from protocol.batch import SubBatch, pack_answers
 from protocol.session import RefusedError, ServerLostError, Session
 from vector_clock import Dot, Replica, VectorClock, Version, clock_of
 
@@ -25,21 +25,21 @@ VERSIONS = st.builds(version_of, st.integers(1, 9), DOTS, st.lists(DOTS, max_siz
 # -- connections -------------------------------------------------------------------------------------------
 
 
-def test_connections_are_in_the_order_in_which_they_were_made() -> None:
+def test_connection_order() -> None:
     session = Session()
     for server in (3, 1, 2):
         session.connect(server)
     assert session.connections == session.usable == (3, 1, 2)
 
 
-def test_a_connection_that_exists_keeps_its_place() -> None:
+def test_duplicate_connect_keeps_position() -> None:
     session = Session()
     for server in (3, 1, 3):
         session.connect(server)
     assert list(session.connections) == [3, 1]
 
 
-def test_a_connection_that_is_broken_and_made_again_goes_to_the_end() -> None:
+def test_reconnect_moves_to_end() -> None:
     session = Session()
     for server in (3, 1, 2):
         session.connect(server)
@@ -49,7 +49,7 @@ def test_a_connection_that_is_broken_and_made_again_goes_to_the_end() -> None:
     assert list(session.connections) == [1, 2, 3]
 
 
-def test_a_killed_server_keeps_its_place_and_is_not_used() -> None:
+def test_dead_server_keeps_position() -> None:
     session = Session()
     for server in (3, 1, 2):
         session.connect(server)
@@ -60,7 +60,7 @@ def test_a_killed_server_keeps_its_place_and_is_not_used() -> None:
     assert list(session.usable) == [3, 1, 2]
 
 
-def test_connecting_again_makes_a_server_usable_in_its_old_place() -> None:
+def test_connect_marks_server_up() -> None:
     session = Session()
     session.connect(3)
     session.connect(1)
@@ -69,14 +69,14 @@ def test_connecting_again_makes_a_server_usable_in_its_old_place() -> None:
     assert list(session.usable) == [3, 1]
 
 
-def test_a_server_without_a_connection_is_ignored() -> None:
+def test_unknown_server_is_ignored() -> None:
     session = Session()
     session.mark(3, up=True)
     session.disconnect(3)
     assert session.connections == session.usable == ()
 
 
-def test_a_server_cut_off_while_it_is_down_is_forgotten() -> None:
+def test_disconnect_while_down() -> None:
     session = Session()
     session.connect(3)
     session.mark(3, up=False)
@@ -85,14 +85,14 @@ def test_a_server_cut_off_while_it_is_down_is_forgotten() -> None:
     assert list(session.connections) == []
 
 
-def test_what_a_failed_batch_read_and_wrote_can_be_forgotten_again() -> None:
+def test_undo_sub_batch() -> None:
     session = Session()
-    session.saw([b"k"], [(1, 1, 1, 1, ())])
+    session.remember([b"k"], [(1, 1, 1, 1, ())])
     before = {key: session.seen(key) for key in (b"k", b"new")}
-    part = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
-    part.conclude(msgpack.packb([(2, 1, 1, 2, ()), (3, 1, 1, 3, ()), (2, 1, 1, 2, ())]))
+    sub_batch = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
+    sub_batch.commit(msgpack.packb([(2, 1, 1, 2, ()), (3, 1, 1, 3, ()), (2, 1, 1, 2, ())]))
     assert [session.seen(key) for key in before] == [(2, 1, 1, 2, ()), (3, 1, 1, 3, ())]
-    part.undo()
+    sub_batch.undo()
     assert {key: session.seen(key) for key in before} == before
     assert session.seen(b"new") is None
 
@@ -143,26 +143,26 @@ TestConnectionMachine.settings = settings(max_examples=40, stateful_step_count=2
 # -- memory ------------------------------------------------------------------------------------------------
 
 
-def test_a_new_session_has_seen_nothing() -> None:
+def test_new_session_is_empty() -> None:
     assert Session().seen(b"k") is None
 
 
-def test_what_was_seen_of_one_key_does_not_affect_another() -> None:
+def test_keys_are_independent() -> None:
     session = Session()
-    session.saw([b"k"], [(1, 0, 1, 1, ())])
+    session.remember([b"k"], [(1, 0, 1, 1, ())])
     assert session.seen(b"other") is None
 
 
-def test_breaking_a_connection_forgets_nothing() -> None:
+def test_disconnect_keeps_versions() -> None:
     session = Session()
     session.connect(1)
-    session.saw([b"k"], [(1, 1, 1, 1, ())])
+    session.remember([b"k"], [(1, 1, 1, 1, ())])
     session.disconnect(1)
     assert session.seen(b"k") == (1, 1, 1, 1, ())
 
 
 @given(st.lists(VERSIONS, min_size=1))
-def test_what_was_seen_is_the_largest_version_and_all_clocks(versions: list[Version]) -> None:
+def test_seen_merges_clocks(versions: list[Version]) -> None:
     seen = reduce(seen_after, versions, None)
     merged = VectorClock()
     for version in versions:
@@ -173,12 +173,12 @@ def test_what_was_seen_is_the_largest_version_and_all_clocks(versions: list[Vers
 
 
 @given(VERSIONS, VERSIONS)
-def test_the_order_in_which_versions_are_seen_makes_no_difference(one: Version, other: Version) -> None:
+def test_seen_is_commutative(one: Version, other: Version) -> None:
     assert seen_after(one, other) == seen_after(other, one)
 
 
 @given(st.lists(VERSIONS, min_size=1, max_size=3))
-def test_what_was_seen_can_be_packed_and_unpacked(versions: list[Version]) -> None:
+def test_seen_round_trip(versions: list[Version]) -> None:
     seen = reduce(seen_after, versions, None)
     (operation,) = pack_columns([Operation(b"k", None, 1, seen)]).operations()
     assert operation.seen == seen
@@ -187,8 +187,8 @@ def test_what_was_seen_can_be_packed_and_unpacked(versions: list[Version]) -> No
 # -- guarantees --------------------------------------------------------------------------------------------
 
 
-class Judge:
-    """Judges answers by the timestamps of puts only, without vector clocks, dots or contexts."""
+class TimestampOracle:
+    """A checker of answers that uses only timestamps, and no clocks, dots or contexts."""
 
     def __init__(self) -> None:
         self.floor: dict[tuple[int, bytes], int] = {}
@@ -199,7 +199,7 @@ class Judge:
         self.floor[client, key] = timestamp
 
     def read(self, client: int, key: bytes, answer: Write | Missing, held: int) -> None:
-        """*held*: the timestamp of the value that the answering server holds for the key; 0 if it holds none."""
+        """Check a get. *held* is the timestamp of the answering server's value, or 0 if it has none."""
         floor = self.floor.get((client, key), 0)
         if isinstance(answer, Write):
             timestamp = answer.timestamp
@@ -222,51 +222,51 @@ class SessionMachine(RuleBasedStateMachine):
         super().__init__()
         self.models = {server: Model(Replica(server, 1)) for server in self.SERVERS}
         self.sessions = {client: Session() for client in self.CLIENTS}
-        self.judge = Judge()
+        self.oracle = TimestampOracle()
         self.time = 0
 
     def run(self, client: int, server: int, operations: list[tuple[bytes, bytes | None]]) -> None:
-        """One batch, as a client sends it: each operation with what was seen before the batch."""
+        """Run one batch as a client sends it, with the tokens from before the batch."""
         first, self.time = self.time + 1, self.time + len(operations)
         timestamps = list(range(first, self.time + 1))
         keys, values = [key for key, _ in operations], [value for _, value in operations]
-        part = SubBatch(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
-        asked = part.columns.operations()
-        decision = self.carry_out(client, server, asked)
+        sub_batch = SubBatch(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
+        asked = sub_batch.columns.operations()
+        decision = self.execute(client, server, asked)
         if asked:
             _, seen = pack_answers(asked, decision)[0]
-            part.conclude(seen)
+            sub_batch.commit(seen)
 
     def run_alone(self, client: int, server: int, key: bytes, value: bytes | None) -> None:
-        """A put or a get that goes to its server alone."""
+        """Run a single put or get."""
 
         def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
-            return answer_to_one(pack_answers([operation], self.carry_out(client, server, [operation]))[0])
+            return self.execute(client, server, [operation]).single_reply()
 
         self.time += 1
         self.sessions[client].connect(server)
         self.sessions[client].execute(key, value, self.time, ask)
         self.sessions[client].disconnect(server)
 
-    def carry_out(self, client: int, server: int, asked: list[Operation]) -> Decision:
-        """What the server does; all answers are judged."""
+    def execute(self, client: int, server: int, asked: list[Operation]) -> Decision:
+        """Execute operations on a server, and check every answer."""
         m = self.models[server]
         held = {key: self.held(m, key) for key in KEYS}
         decision = m.decide(asked)
         for operation, answer in zip(asked, decision.answers, strict=True):
             if operation.value is not None:
                 assert isinstance(answer, Write)
-                self.judge.put(client, operation.key, operation.value, operation.timestamp)
+                self.oracle.put(client, operation.key, operation.value, operation.timestamp)
                 held[operation.key] = operation.timestamp
             else:
-                self.judge.read(client, operation.key, answer, held[operation.key])
-        m.take(decision)
+                self.oracle.read(client, operation.key, answer, held[operation.key])
+        m.commit(decision)
         return decision
 
     @staticmethod
     def held(m: Model, key: bytes) -> int:
-        standing = m.get(key)
-        return standing.timestamp if isinstance(standing, Write) else 0
+        current = m.get(key)
+        return current.timestamp if isinstance(current, Write) else 0
 
     @rule(client=st.sampled_from(CLIENTS), server=st.sampled_from(SERVERS), key=st.sampled_from(KEYS))
     def put(self, client: int, server: int, key: bytes) -> None:
@@ -288,10 +288,10 @@ class SessionMachine(RuleBasedStateMachine):
 
     @rule(receiver=st.sampled_from(SERVERS), sender=st.sampled_from(SERVERS))
     def gossip(self, receiver: int, sender: int) -> None:
-        going = Pull(self.models[receiver])
-        delta = going.receive(self.models[sender].answer(going.request()))
+        pending = Pull(self.models[receiver])
+        delta = pending.receive(self.models[sender].answer(pending.request()))
         self.models[receiver].apply(*unpack_delta(delta))
-        assert going.done, "so little fits into one answer"
+        assert pending.done, "so little fits into one answer"
 
     @rule(server=st.sampled_from(SERVERS))
     def lose_the_disk(self, server: int) -> None:
@@ -299,7 +299,7 @@ class SessionMachine(RuleBasedStateMachine):
 
     @rule()
     def stabilize(self) -> None:
-        """Afterwards every client reads the last put of each key that any server still holds."""
+        """Exchange updates until all stores are equal."""
         for _ in self.SERVERS:
             for receiver in self.SERVERS:
                 for sender in self.SERVERS:
@@ -311,23 +311,23 @@ TestSessionMachine = SessionMachine.TestCase
 TestSessionMachine.settings = settings(max_examples=100, stateful_step_count=40)
 
 
-def test_a_session_that_moves_to_a_server_behind_is_refused_until_that_has_caught_up() -> None:
+def test_stale_server_refuses_until_updated() -> None:
     ahead, behind, session = Model(Replica(0, 1)), Model(Replica(1, 1)), Session()
-    session.saw([b"k"], [ahead.put(b"k", b"v", 1).version])
+    session.remember([b"k"], [ahead.put(b"k", b"v", 1).version])
     assert behind.get(b"k", session.seen(b"k")) is Missing.DEPENDENCY
     behind.apply(ahead.writes())
     assert behind.get(b"k", session.seen(b"k")) == ahead.get(b"k")
 
 
-def test_a_put_after_a_read_elsewhere_happens_after_it() -> None:
+def test_put_follows_earlier_read() -> None:
     one, other, session = Model(Replica(0, 1)), Model(Replica(1, 1)), Session()
-    session.saw([b"k"], [one.put(b"k", b"v", 1).version])
+    session.remember([b"k"], [one.put(b"k", b"v", 1).version])
     write = other.put(b"k", b"w", 2, session.seen(b"k"))
     assert clock_of(write.version).covers(Dot(Replica(0, 1), 1))
 
 
-def test_a_put_that_was_cut_short_and_then_refused_is_uncertain() -> None:
-    """It may stand on the server that was lost. "Refused" would mean that it stands on none."""
+def test_put_cut_short_is_uncertain() -> None:
+    """The failed server may have stored it, whereas a refusal would mean that no server has."""
 
     def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
         raise ServerLostError(cut_short=True) if server == 0 else RefusedError("the disk is full")

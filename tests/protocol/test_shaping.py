@@ -1,4 +1,4 @@
-"""Shapes are written and read; the fates of messages follow from them and from the seed, and keep their order."""
+"""Parsing of link shapes, and the seeded delays and losses that they produce."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.shaping import (
-    MOST_LOSSES,
+    MAX_LOSSES,
     NO_SHAPE,
     RETRANSMISSION_SECONDS,
     LinkChannel,
@@ -21,7 +21,7 @@ MICROSECONDS = st.integers(0, 60_000_000)
 
 
 @given(delay=MICROSECONDS, jitter=MICROSECONDS, loss=st.integers(0, 9000))
-def test_a_shape_that_is_written_is_read_again(delay: int, jitter: int, loss: int) -> None:
+def test_shape_round_trip(delay: int, jitter: int, loss: int) -> None:
     if jitter > delay:
         delay, jitter = jitter, delay
     shape = Shape.parse(f"{delay}us {jitter}us {loss / 100}%")
@@ -42,7 +42,7 @@ def test_a_shape_that_is_written_is_read_again(delay: int, jitter: int, loss: in
         ("300us", Shape(0.0003), "300us"),
     ],
 )
-def test_what_shapes_look_like(text: str, shape: Shape, written: str) -> None:
+def test_shape_syntax(text: str, shape: Shape, written: str) -> None:
     assert Shape.parse(text) == pytest.approx(shape)
     assert str(Shape.parse(text)) == written
 
@@ -54,12 +54,12 @@ def test_what_shapes_look_like(text: str, shape: Shape, written: str) -> None:
         *("5ms 1ms 1ms", "5ms 1% 1ms", "1ms 1% 1%", "nans", "٣ms", "5ms\t1ms", "5ms\n", ".5ms", "5.ms", "0x5ms"),
     ],
 )
-def test_anything_else_is_no_shape(text: str) -> None:
+def test_invalid_shapes(text: str) -> None:
     with pytest.raises(ValueError, match=r"not a time|not a loss|a shape is|the jitter"):
         Shape.parse(text)
 
 
-def test_times_and_losses_have_limits() -> None:
+def test_limits() -> None:
     assert (time_of("60s"), loss_of("90%")) == (60.0, 0.9)
     with pytest.raises(ValueError, match="from 0s to 60s"):
         time_of("61s")
@@ -73,74 +73,72 @@ def test_times_and_losses_have_limits() -> None:
     part=st.floats(0, 1),
     pauses=st.lists(st.floats(0, 10), min_size=1, max_size=50),
 )
-def test_messages_arrive_within_the_jitter_and_in_their_order(
-    seed: int, delay: float, part: float, pauses: list[float]
-) -> None:
-    lane = LinkChannel(Shape(delay, delay * part, 0.0), str(seed))
+def test_delivery_is_ordered_within_jitter(seed: int, delay: float, part: float, pauses: list[float]) -> None:
+    channel = LinkChannel(Shape(delay, delay * part, 0.0), str(seed))
     now, last = 0.0, 0.0
     for pause in pauses:
         now += pause
-        fate = lane.send(now)
-        assert not fate.lost
-        assert fate.due >= last
+        delivery = channel.send(now)
+        assert not delivery.lost
+        assert delivery.due >= last
         earliest, latest = now + delay - delay * part, now + delay + delay * part
-        assert fate.due == last or earliest - 1e-9 <= fate.due <= latest + 1e-9
-        last = fate.due
+        assert delivery.due == last or earliest - 1e-9 <= delivery.due <= latest + 1e-9
+        last = delivery.due
 
 
-def test_the_jitter_is_spread_evenly_around_the_delay() -> None:
-    lane = LinkChannel(Shape(1.0, 0.5), "any")
-    delays = [lane.send(10.0 * number).due - 10.0 * number for number in range(4000)]
+def test_jitter_is_uniform() -> None:
+    channel = LinkChannel(Shape(1.0, 0.5), "any")
+    delays = [channel.send(10.0 * number).due - 10.0 * number for number in range(4000)]
     assert sum(delays) / len(delays) == pytest.approx(1.0, abs=0.02)
     assert (min(delays), max(delays)) == pytest.approx((0.5, 1.5), abs=0.01)
     assert sum(delay < 0.75 for delay in delays) / len(delays) == pytest.approx(0.25, abs=0.03)
 
 
-def test_as_many_messages_are_lost_as_the_shape_says() -> None:
-    lane = LinkChannel(Shape(0.0, 0.0, 0.3), "any")
-    fates = [lane.send(5.0) for _ in range(4000)]
-    assert sum(fate.lost for fate in fates) / len(fates) == pytest.approx(0.3, abs=0.03)
-    assert {fate.due for fate in fates if fate.lost} == {5.0 + RETRANSMISSION_SECONDS}
+def test_loss_rate() -> None:
+    channel = LinkChannel(Shape(0.0, 0.0, 0.3), "any")
+    deliveries = [channel.send(5.0) for _ in range(4000)]
+    assert sum(delivery.lost for delivery in deliveries) / len(deliveries) == pytest.approx(0.3, abs=0.03)
+    assert {delivery.due for delivery in deliveries if delivery.lost} == {5.0 + RETRANSMISSION_SECONDS}
 
 
-def test_a_message_arrives_at_last_and_no_later_than_the_shape_says() -> None:
+def test_max_latency() -> None:
     shape = Shape(0.2, 0.1, 0.9)
     for seed in range(200):
-        lane, now, losses = LinkChannel(shape, str(seed)), 0.0, 0
-        while (fate := lane.send(now, losses)).lost:
-            now, losses = fate.due, losses + 1
-        assert losses <= MOST_LOSSES
-        assert fate.due <= shape.longest + 1e-9
-    assert Shape(0.2, 0.1).longest == pytest.approx(0.3)
+        channel, now, losses = LinkChannel(shape, str(seed)), 0.0, 0
+        while (delivery := channel.send(now, losses)).lost:
+            now, losses = delivery.due, losses + 1
+        assert losses <= MAX_LOSSES
+        assert delivery.due <= shape.max_latency + 1e-9
+    assert Shape(0.2, 0.1).max_latency == pytest.approx(0.3)
 
 
-def test_a_message_that_was_lost_often_enough_is_not_lost_again() -> None:
-    lane = LinkChannel(Shape(0.0, 0.0, 0.9), "any")
-    assert not any(lane.send(0.0, MOST_LOSSES).lost for _ in range(100))
+def test_max_losses() -> None:
+    channel = LinkChannel(Shape(0.0, 0.0, 0.9), "any")
+    assert not any(channel.send(0.0, MAX_LOSSES).lost for _ in range(100))
 
 
-def test_equal_seeds_give_equal_fates() -> None:
-    def fates(seed: int, caller: int, called: int) -> list[tuple[object, object]]:
-        lanes = LinkChannels(Shape(0.2, 0.1, 0.3), seed, caller, called)
-        return [(lanes.calls.send(0.0), lanes.answers.send(0.0)) for _ in range(50)]
+def test_same_seed_same_deliveries() -> None:
+    def deliveries(seed: int, caller: int, called: int) -> list[tuple[object, object]]:
+        channels = LinkChannels(Shape(0.2, 0.1, 0.3), seed, caller, called)
+        return [(channels.calls.send(0.0), channels.answers.send(0.0)) for _ in range(50)]
 
-    assert fates(1, 0, 1) == fates(1, 0, 1)
-    assert len({tuple(fates(*ends)) for ends in ((1, 0, 1), (2, 0, 1), (1, 1, 0), (1, 0, 2))}) == 4
-    assert all(fates(1, 0, 1)[number][0] != fates(1, 0, 1)[number][1] for number in (0, 1))
-
-
-def test_nothing_waits_behind_a_message_of_a_link_that_was_broken() -> None:
-    lanes = LinkChannels(Shape(10.0), 1, 0, 1)
-    for lane in (lanes.calls, lanes.answers):
-        assert lane.send(1000.0).due == 1010.0
-        lanes.clear()
-        assert lane.send(0.0).due == 10.0
+    assert deliveries(1, 0, 1) == deliveries(1, 0, 1)
+    assert len({tuple(deliveries(*ends)) for ends in ((1, 0, 1), (2, 0, 1), (1, 1, 0), (1, 0, 2))}) == 4
+    assert all(deliveries(1, 0, 1)[number][0] != deliveries(1, 0, 1)[number][1] for number in (0, 1))
 
 
-def test_a_shape_that_is_given_again_changes_nothing() -> None:
+def test_clear_empties_queue() -> None:
+    channels = LinkChannels(Shape(10.0), 1, 0, 1)
+    for channel in (channels.calls, channels.answers):
+        assert channel.send(1000.0).due == 1010.0
+        channels.clear()
+        assert channel.send(0.0).due == 10.0
+
+
+def test_unchanged_shape_keeps_channels() -> None:
     shape = Shape(0.2)
-    lanes = LinkChannels.changed(None, shape, 1, 0, 1)
-    assert lanes is not None
-    assert LinkChannels.changed(lanes, shape, 1, 0, 1) is lanes
-    assert LinkChannels.changed(lanes, Shape(0.3), 1, 0, 1) not in (None, lanes)
-    assert LinkChannels.changed(lanes, NO_SHAPE, 1, 0, 1) is None
+    channels = LinkChannels.for_shape(None, shape, 1, 0, 1)
+    assert channels is not None
+    assert LinkChannels.for_shape(channels, shape, 1, 0, 1) is channels
+    assert LinkChannels.for_shape(channels, Shape(0.3), 1, 0, 1) not in (None, channels)
+    assert LinkChannels.for_shape(channels, NO_SHAPE, 1, 0, 1) is None

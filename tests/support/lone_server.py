@@ -16,24 +16,21 @@ from typing import Any
 import msgpack
 import pytest
 
-from formats.messages import Operation, pack_columns
-from router import Links
+from formats.messages import Operation, pack_operation
+from router import MembershipTable
 from rpc import transport
 from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 MIB = 1 << 20
 
 
-def packed(*operations: Operation) -> tuple[bytes, ...]:
-    """Puts and gets, as a client sends them."""
-    return tuple(pack_columns(operations))
+packed = pack_operation  # ALIAS
 
-
-GET = packed(Operation(b"first", None, 3, None))
+GET = pack_operation(Operation(b"first", None, 3, None))
 
 
 def used(pid: int) -> tuple[int, int]:
-    """How many threads and descriptors a process has."""
+    """Return the number of threads and of file descriptors in a process."""
     return len(os.listdir(f"/proc/{pid}/task")), len(os.listdir(f"/proc/{pid}/fd"))
 
 
@@ -41,7 +38,7 @@ def connect(path: str) -> socket.socket:
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", int(LIMIT_SECONDS), 0))
     try:
-        sock.connect(path)  # waits while as many as may are waiting already
+        sock.connect(path)  # blocks while the listen queue is full
     except OSError:
         sock.close()
         raise
@@ -59,17 +56,17 @@ server.main(transport.listen(address), socket.socket(fileno=0), server.Options(3
 
 
 class Host:
-    """A server without a watchdog or a master, whose clients we are."""
+    """A server process for which the test acts as master, watchdog and client."""
 
     def __init__(self, folder: Path, stall_seconds: float) -> None:
-        self.links = Links()
-        """The book of links that the server is told."""
+        self.links = MembershipTable()
+        """The membership table to send to the server."""
         self.address = transport.new_address(str(folder), "host")
         self.path = self.address.removeprefix("unix:")
         Path(self.path).unlink(missing_ok=True)
         arguments = [sys.executable, "-c", HOST, self.address, str(folder / "store"), str(stall_seconds)]
         ours, theirs = socket.socketpair()
-        self._tether = ours
+        self._watchdog_socket = ours
         self.process = subprocess.Popen(arguments, stdin=theirs.fileno(), stderr=subprocess.PIPE, cwd=ROOT)
         theirs.close()
         self.pid = self.process.pid
@@ -84,7 +81,7 @@ class Host:
         wait_until(is_up, "the server")
         with self.caller() as caller:
             assert caller.call("state", 5.0)[0] == "ready"
-        # One that accepts, one that gossips, and the main thread.
+        # The accept thread, the gossip thread and the main thread.
         wait_until(lambda: used(self.pid)[0] == 3, "the end of the threads that start it")
         self.at_rest = used(self.pid)
 
@@ -105,21 +102,21 @@ class Host:
             return caller.call(name, *args)
 
     def tell(self, name: str, *args: Any) -> None:
-        """Call a method by which the server learns of links."""
+        """Call a method that takes the membership table as its last argument."""
         self.call(name, *args, msgpack.packb(self.links.since(0)))
 
     def put(self, key: bytes, value: bytes, timestamp: int) -> None:
-        answers = self.call("execute", packed(Operation(key, value, timestamp, None)))
-        to_gets, ((stored, server, *_),) = map(msgpack.unpackb, answers)
-        assert (to_gets, stored, server) == ([], timestamp, 3)
+        reply = self.call("execute", pack_operation(Operation(key, value, timestamp, None)))
+        answer, (stored, server, *_) = msgpack.unpackb(reply)
+        assert (answer, stored, server) == (None, timestamp, 3)
 
     def contents(self) -> tuple[bytes, bytes]:
         return self.call("print_store"), self.call("context", b"")
 
     def end(self) -> None:
-        self._tether.close()
-        _, told = self.process.communicate(timeout=LIMIT_SECONDS)
-        assert told == b"", told.decode()
+        self._watchdog_socket.close()
+        _, stderr = self.process.communicate(timeout=LIMIT_SECONDS)
+        assert stderr == b"", stderr.decode()
 
 
 @contextmanager
@@ -135,8 +132,7 @@ def hosted(folder: Path, stall_seconds: float = 10.0) -> Iterator[Host]:
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
-    """A server; at the end it must still work, have the same store when it is started again, and have complained of
-    nothing: not of a thread that ended by an exception either."""
+    """Yield a server. Afterwards it must still work, recover the same store, and have written nothing to stderr."""
     with hosted(tmp_path) as host:
         host.put(b"first", b"1", 1)
         yield host
@@ -149,7 +145,7 @@ def host(tmp_path: Path) -> Iterator[Host]:
 
 @contextmanager
 def served(service: transport.Service) -> Iterator[transport.Remote]:
-    """A caller of a service that a thread of this process carries out."""
+    """Serve *service* on a thread of this process, and yield a connection to it."""
     ours, theirs = socket.socketpair()
     thread = threading.Thread(target=transport.serve, args=(theirs, service))
     thread.start()

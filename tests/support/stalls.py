@@ -1,7 +1,7 @@
-"""Runs a script while processes of the run are stopped for a while.
+"""Run a script while its processes are briefly paused.
 
-Who is stopped for more than half a time-out makes its server give up a group in which it has a part. Nobody may be
-stopped for a whole time-out: that is silence, and no longer without consequences.
+Pausing a client for more than half the timeout makes its server abort the batch. No pause lasts a whole timeout,
+because the process would then be killed as unresponsive.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from random import Random
 
 from tools.dev.driver import LIMIT_SECONDS, Result, command, processes, run_directory
 
-STOPPED = 0.75
-"""For which part of a time-out clients are stopped: long enough for their server, and not too long for the master."""
+CLIENT_PAUSE = 0.75
+"""As a fraction of the timeout: too long for the client's server, but not for the master."""
 
-STOPPED_SERVER = 0.3
-"""For which part of a time-out servers are stopped. More processes wait for a server, one after another."""
+SERVER_PAUSE = 0.3
+"""As a fraction of the timeout. It is shorter because several processes wait for a server in turn."""
 
-SILENCE = re.compile("made no progress|could not be started|uncertain")
+TIMEOUT_ERRORS = re.compile("made no progress|could not be started|uncertain")
 """The errors about processes that did not answer in time."""
 
 TIMEOUTS_SECONDS = (0.4, 1.5, 5.0)
@@ -32,19 +32,18 @@ TIMEOUTS_SECONDS = (0.4, 1.5, 5.0)
 
 
 def run_file(script: Path, *options: str) -> Result:
-    """Run a script from a file as standard input, so that groups are as large as possible, and the same in each run."""
+    """Run a script with stdin from a file, so that batches are as large as possible and reproducible."""
     return _run(script, options, Random(), 0, None)
 
 
 def run_stalling(script: Path, *options: str, random: Random, stops: int) -> Result:
-    """Run a script while clients and servers are stopped, one after another, *stops* times at most.
+    """Run a script while pausing up to *stops* processes in turn. Retry with a longer timeout if one is killed.
 
-    Of many only those are stopped whose ids are in the hundreds of the largest one, so that a script can say whom it
-    still uses. With the shortest time-out in which nobody counted as silent.
+    Only ids in the same hundred as the largest id are paused, so that a script can retire processes.
     """
     for timeout in TIMEOUTS_SECONDS if stops else (None,):
         done = _run(script, options, random, stops, timeout)
-        if not SILENCE.search(done.stderr):
+        if not TIMEOUT_ERRORS.search(done.stderr):
             break
     return done
 
@@ -66,7 +65,7 @@ def _run(script: Path, options: tuple[str, ...], random: Random, stops: int, tim
 
 def _stall(master: subprocess.Popen[bytes], random: Random, stops: int, timeout: float) -> None:
     directory = None
-    while stops and _goes_on(master, random.expovariate(50)):
+    while stops and _still_runs_after(master, random.expovariate(50)):
         directory = directory or run_directory(master.pid)
         found = _latest(processes(directory)) if directory else {}
         clients = [name for name in found if name.startswith("client")]
@@ -75,17 +74,17 @@ def _stall(master: subprocess.Popen[bytes], random: Random, stops: int, timeout:
             stops -= 1
             name = random.choice(servers if servers and random.random() < 0.2 else clients)
             with stopped(found[name]):
-                _goes_on(master, timeout * (STOPPED if name in clients else STOPPED_SERVER))
+                _still_runs_after(master, timeout * (CLIENT_PAUSE if name in clients else SERVER_PAUSE))
 
 
 def _latest(found: dict[str, int]) -> dict[str, int]:
-    """The clients and servers whose ids are in the same hundred as the largest id of all."""
+    """Select the clients and servers whose ids are in the same hundred as the largest id."""
     hundreds = {name: int(name.split()[1]) // 100 for name in found if name.startswith(("client", "server"))}
     return {name: found[name] for name, hundred in hundreds.items() if hundred == max(hundreds.values())}
 
 
-def _goes_on(master: subprocess.Popen[bytes], seconds: float) -> bool:
-    """Whether the master is still running after this time."""
+def _still_runs_after(master: subprocess.Popen[bytes], seconds: float) -> bool:
+    """Wait up to *seconds* for the master to exit, and return whether it is still running."""
     try:
         master.wait(seconds)
     except subprocess.TimeoutExpired:
@@ -95,7 +94,7 @@ def _goes_on(master: subprocess.Popen[bytes], seconds: float) -> bool:
 
 @contextmanager
 def stopped(pid: int) -> Iterator[None]:
-    """Within this block a process is stopped. It may end before or meanwhile."""
+    """Pause a process within this block. It may exit before or during the block."""
     _signal(pid, signal.SIGSTOP)
     try:
         yield
@@ -111,7 +110,7 @@ def _signal(pid: int, signum: int) -> None:
 
 
 def slept(pid: int) -> int:
-    """How often a process has gone to sleep, which it does once for each message that it waits for."""
+    """Return how many times a process has blocked, which it does once per message that it waits for."""
     found = re.search(r"^voluntary_ctxt_switches:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
     assert found is not None
     return int(found[1])

@@ -1,4 +1,4 @@
-"""Versions of writes, for tests that make some of their own."""
+"""Build versions for tests."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ from vector_clock import Dot, VectorClock, Version
 
 
 def version_of(timestamp: int, dot: Dot, past: Iterable[Dot] = ()) -> Version:
-    """The version of a write with this dot, whose author had seen these others."""
+    """Return the version of a write with this dot, by a session that had seen the dots in *past*."""
     clock = VectorClock(past).with_dot(dot)
     return Version(timestamp, *dot.replica, dot.counter, () if clock.entries == (dot,) else clock.to_wire())

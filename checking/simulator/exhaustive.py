@@ -1,0 +1,160 @@
+"""An exhaustive check that gossip alone converges, whatever has happened to the topology.
+
+Random schedules rarely produce the stale membership tables that could stall gossip. This breadth-first search tries
+every sequence of joinServer, killServer, breakConnection and createConnection on four real peers, merging equivalent
+states. In each state it lets gossip finish, and then checks that a put on any one server reaches its whole partition.
+Each put gets its own copy of the cluster, because the gossip caused by one put could hide the stall of another.
+
+Exchanges are atomic and never fail here. simulation.py covers lost and interleaved messages.
+"""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import combinations
+
+from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
+from checking.simulator.ghost_state import Violation
+from formats.messages import Command, Operation
+from protocol.peer import Exchange, Peer
+from router import find_partitions
+from vector_clock import Replica
+
+SERVERS = range(4)
+
+MAX_ROUNDS = 50
+"""The number of intervals within which gossip must stop."""
+
+
+class SearchState(SimulatedCluster):
+    """A cluster with instant message delivery, and the commands that produced it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.script: list[str] = []
+        self._logs = {server: MemoryLog() for server in SERVERS}
+
+    def copy(self) -> SearchState:
+        """Return an independent copy. Pickling is several times faster than `copy.deepcopy`."""
+        clone: SearchState = pickle.loads(pickle.dumps(self))
+        return clone
+
+    def commands(self) -> Iterator[Command]:
+        """Yield every command that would change the topology."""
+        for server in SERVERS:
+            yield Command("killServer" if server in self.peers else "joinServer", (server,))
+        for ends in combinations(sorted(self.peers), 2):
+            yield Command("breakConnection" if self.links.are_linked(*ends) else "createConnection", ends)
+
+    def execute(self, command: Command) -> None:
+        """Execute one of `commands`."""
+        self.script.append(command.line.decode())
+        match command.name:
+            case "joinServer":
+                self._join(*command.ids)
+            case "killServer":
+                self.stop(*command.ids)
+            case "breakConnection":
+                self.unlink(*command.ids)
+            case "createConnection":
+                self.link(*command.ids)
+
+    def _join(self, server: int) -> None:
+        peer = Peer(Replica(server, incarnation=len(self.script)), GOSSIP_INTERVAL)
+        peer.recover(self._logs[server].deltas, damaged=False)
+        self.start(peer, self._logs[server])
+
+    def put(self, server: int) -> None:
+        """Write a new key on a server."""
+        self.script.append(f"a put on server {server}")
+        timestamp = len(self.script)
+        self.peers[server].execute([Operation(b"%d" % timestamp, b"value", timestamp, None)], self.now)
+
+    def ask(self, server: int, exchange: Exchange) -> None:
+        self.answered(server, exchange, self.answer(exchange))
+
+    def converge(self) -> None:
+        """Gossip until all servers are idle. Raises Violation unless the stores in each partition are then equal."""
+        for _ in range(MAX_ROUNDS):
+            if all(peer.due is None for peer in self.peers.values()):
+                break
+            self.now += GOSSIP_INTERVAL
+            for server in sorted(self.peers):
+                self.gossip(server)
+        else:
+            raise Violation(f"gossip does not stop after: {', '.join(self.script)}")
+        for partition in find_partitions(self.links):
+            if len({tuple(self.peers[server].model.writes()) for server in partition}) > 1:
+                raise Violation(f"servers {sorted(partition)} do not converge after: {', '.join(self.script)}")
+
+    def fingerprint(self) -> Hashable:
+        """Summarize everything that can affect future gossip, in a cluster with at most one write.
+
+        The protocol only compares epochs, so their ranks replace their values.
+        """
+        epochs = sorted({peer.router.table.epoch for peer in self.peers.values()})
+        peers = tuple(self._peer_fingerprint(self.peers[server], epochs) for server in sorted(self.peers))
+        return peers, tuple(self.commands()), tuple(bool(log.deltas) for log in self._logs.values())
+
+    def _peer_fingerprint(self, peer: Peer, epochs: list[int]) -> Hashable:
+        table = peer.router.table
+        view = tuple(
+            (
+                server,
+                tuple(sorted(table[server])),
+                table.joined_at(server) == self.links.joined_at(server),
+                peer.is_up_to_date(server),
+            )
+            for server in sorted(table)
+        )
+        return epochs.index(table.epoch), view, tuple(sorted(peer.first_contacts)), peer.due is None
+
+
+def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterable[Command] = ()) -> int:
+    """Check every sequence of up to *depth* commands after *prefix*, and return the number of distinct states.
+
+    *with_data* adds a write after the first join. *gossip_between* lets gossip finish after every command. Raises
+    Violation with a shortest failing sequence.
+    """
+
+    def successor(state: SearchState, command: Command) -> SearchState:
+        state = state.copy()
+        state.execute(command)
+        if with_data and len(state.script) == 1:
+            state.put(*command.ids)
+        if gossip_between:
+            state.converge()
+        return state
+
+    start = SearchState()
+    for command in prefix:
+        start = successor(start, command)
+    visited: set[Hashable] = set()
+    checked: set[Hashable] = set()
+    frontier = [start]
+    for remaining in reversed(range(depth)):
+        parents, frontier = frontier, []
+        for state in (successor(parent, command) for parent in parents for command in parent.commands()):
+            if _is_new(state, visited):
+                _check(state.copy(), checked)
+                if remaining:
+                    frontier.append(state)
+    return len(visited)
+
+
+def _check(state: SearchState, checked: set[Hashable]) -> None:
+    """Let gossip finish, then try a put on each server unless an equivalent idle state has been *checked*."""
+    state.converge()
+    if _is_new(state, checked):
+        for server in state.peers:
+            trial = state.copy()
+            trial.put(server)
+            trial.converge()
+
+
+def _is_new(state: SearchState, seen: set[Hashable]) -> bool:
+    """Add a state's fingerprint to *seen*, and return whether it was missing."""
+    count = len(seen)
+    seen.add(state.fingerprint())
+    return len(seen) > count

@@ -1,0 +1,91 @@
+"""The simulator's ghost state: a record of what has really happened, kept only for checking.
+
+It is maintained outside the store and shares none of its logic, so that it cannot share its bugs.
+"""
+
+from __future__ import annotations
+
+from formats.messages import Write
+from vector_clock import Dot, Replica, Version, clock_of
+
+
+class Violation(AssertionError):
+    """An invariant does not hold."""
+
+
+class GhostState:
+    """Every write that has been logged, and what each server and session must remember."""
+
+    def __init__(self) -> None:
+        self.writes: dict[Dot, Write] = {}
+        self.held: dict[int, dict[bytes, Version]] = {}
+        """Server -> key -> the largest version logged by any of its incarnations since it last lost its disk."""
+        self.acknowledged: dict[int, dict[bytes, int]] = {}
+        """Server -> key -> the timestamp of the last put that it has acknowledged since its disk was lost."""
+        self.seen: dict[tuple[int, bytes], int] = {}
+        """(Client, key) -> the largest timestamp that the client's session has read or written."""
+        self.issued: dict[bytes, int] = {}
+        """Value -> the timestamp that its put was issued with. (No two puts have the same value.)"""
+        self._executed: set[tuple[int, int]] = set()  # (server, timestamp) of each executed put
+        self._failed: set[int] = set()  # timestamps of puts that definitely failed
+
+    def write_of(self, value: bytes) -> Write | None:
+        """Return the logged write with this value, if any."""
+        return next((write for write in self.writes.values() if write.value == value), None)
+
+    def logged(self, replica: Replica, writes: list[Write]) -> None:
+        """Record and check writes that a replica has logged."""
+        held = self.held.setdefault(replica.server, {})
+        for write in writes:
+            dot = write.dot
+            known = self.writes.setdefault(dot, write)
+            if known != write:
+                raise Violation(f"{dot} names both {known} and {write}")
+            if known is write:
+                self._check_new(replica, write)
+            held[write.key] = max(held.get(write.key, write.version), write.version)
+
+    def _check_new(self, replica: Replica, write: Write) -> None:
+        """Check that a write logged for the first time is a put that this replica has just executed."""
+        server, timestamp = replica.server, write.timestamp
+        if write.dot.replica != replica:
+            raise Violation(f"server {server} has received {write}, which no server created")
+        if timestamp != self.issued[write.value]:
+            raise Violation(f"{write} was issued with the timestamp {self.issued[write.value]}")
+        if (server, timestamp) in self._executed:
+            raise Violation(f"server {server} has executed the put of {write} twice")
+        if timestamp in self._failed:
+            raise Violation(f"server {server} has executed {write}, whose put has failed")
+        clock = clock_of(write.version)
+        for dot, other in self.writes.items():
+            if other.timestamp > timestamp and clock.covers(dot):
+                raise Violation(f"the vector clock of {write} covers {other}, which has a later timestamp")
+        self._executed.add((server, timestamp))
+
+    def acknowledge(self, client: int, server: int, key: bytes, timestamp: int) -> None:
+        """Record that a server has acknowledged a client's put."""
+        self.seen[client, key] = timestamp
+        self.acknowledged.setdefault(server, {})[key] = timestamp
+
+    def fail(self, timestamp: int) -> None:
+        """Record that a put was reported as failed. It must not be stored anywhere, now or later."""
+        for write in self.writes.values():
+            if write.timestamp == timestamp:
+                raise Violation(f"{write} is stored although its put failed")
+        self._failed.add(timestamp)
+
+    def roll_back(self, server: int, writes: list[Write], held: dict[bytes, Version]) -> None:
+        """Erase a server's latest writes. *held* is its state before them."""
+        for dot in [dot for dot, write in self.writes.items() if write in writes]:
+            del self.writes[dot]
+        self._executed -= {(server, write.timestamp) for write in writes}
+        self.held[server] = held
+
+    def forget_disk(self, server: int) -> None:
+        """Waive durability for a server that has lost all or part of its disk."""
+        self.held.pop(server, None)
+        self.acknowledged.pop(server, None)
+
+    def forget_session(self, client: int) -> None:
+        """Forget a dead client's session. The next client with its id starts a new one."""
+        self.seen = {(owner, key): timestamp for (owner, key), timestamp in self.seen.items() if owner != client}
