@@ -432,7 +432,7 @@ class _Service(transport.Service):
         """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
         return next(messages.timestamped_chunks(self._server.writes(key)), b"")
 
-    def exposed_changes_since(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes]:
+    def exposed_news(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes]:
         """Return the server's context and the first chunk of writes not in *context*. `print_more` returns the rest."""
         known, writes = self._server.changes_since(context)
         self._chunks = messages.brief_chunks(writes, max_value_bytes)

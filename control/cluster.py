@@ -433,7 +433,7 @@ class Cluster:
 
         For each server that answers, return its new context and the rows of `messages.brief_chunks`.
         """
-        calls = {server_id: ("changes_since", context, max_value_bytes) for server_id, context in known.items()}
+        calls = {server_id: ("news", context, max_value_bytes) for server_id, context in known.items()}
         (answers,) = self._supervisor.ask_without_killing(calls)
         found: dict[int, tuple[bytes, list[Any]]] = {}
         for server_id, (context, chunk) in answers.items():

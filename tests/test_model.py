@@ -362,7 +362,7 @@ def test_snapshot_ignores_later_writes(writes: list[Write], later: list[Write]) 
     m, back = replica(9), replica(10)
     m.apply(writes)
     before, deltas = state(m), m.snapshot()
-    m.apply(later)
+    m.apply(write._replace(incarnation=2) for write in later)  # dots must be unique
     for delta in deltas:
         back.apply(*unpack_delta(delta))
     assert state(back)[:2] == before[:2]

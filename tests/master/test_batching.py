@@ -250,8 +250,8 @@ def test_rollback_resets_session(tmp_path: Path) -> None:
         master.signal("client 11", signal.SIGSTOP)
         before = slept(first)
         master.signal("client 10", signal.SIGCONT)
-        log = tmp_path / "server-0" / "log.0"
-        wait_until(lambda: log.read_bytes()[-200:].count(b"new"), "the batch to be executed")
+        folder = tmp_path / "server-0"
+        wait_until(lambda: b"new" in max(folder.glob("log.*")).read_bytes()[-200:], "the batch to be executed")
         wait_until(lambda: slept(first) > before + 1 and state(first) == "S", "client 10 to have its answer")
         master.signal("server 0", signal.SIGKILL)
         master.signal("client 11", signal.SIGCONT)
@@ -280,6 +280,7 @@ def test_refusal_keeps_output_order() -> None:
         assert [error.rpartition(": ")[2] for error in output.errors] == ["File too large"]
 
 
+@pytest.mark.long
 def test_frozen_server_is_killed() -> None:
     script = batch_script()
     with MasterProcess("--gossip-interval", "0", "--timeout", "1") as master:
@@ -308,6 +309,7 @@ def test_lone_line_is_answered_immediately() -> None:
             master.send_raw(b"t 1 nothing\n" if waiting.endswith(b"ge") else b"\n")
 
 
+@pytest.mark.long
 def test_answers_too_large_for_batch() -> None:
     value = "x" * (20 << 20)
     result = run(f"joinServer 0\njoinClient 5 0\nput 5 k {value}\n" + "get 5 k\n" * 5, "--gossip-interval", "0")

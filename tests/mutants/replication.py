@@ -139,13 +139,14 @@ MUTANTS = [
         "model.py",
         "_deltas(list(self._store.values()), self.context.copy())",
         "_deltas(list(self._store.values()), self.context)",
-        pytest_run("tests/storage/test_compaction.py", "-k", "does_not_speak_of_writes"),
+        pytest_run("tests/storage/test_compaction.py", "-k", "snapshot_context"),
     ),
     Mutant(
         "membership is updated from a refused answer",
         "protocol/peer.py",
         "        if answer.pull is not None and self.model.would_change(",
-        "        self.router.table.update(answer.entries)\n        if answer.pull is not None and self.model.would_change(",
+        "        self.router.table.update(answer.entries)\n"
+        "        if answer.pull is not None and self.model.would_change(",
         pytest_run("tests/protocol/test_peer.py"),
     ),
     Mutant(

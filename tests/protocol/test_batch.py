@@ -30,7 +30,7 @@ class LocalCalls:
     def __init__(self, full: frozenset[int] = frozenset()) -> None:
         self.models = {server: Model(Replica(server, 1)) for server in set(SERVER_OF.values())}
         self.sessions = {client: Session() for client in SERVER_OF}
-        self._batches = {server: ServerBatches(holds=False) for server in self.models}
+        self._batches = {server: ServerBatches(pauses_exchanges=False) for server in self.models}
         self._sub_batches: dict[int, SubBatch] = {}
         self._full = full
 

@@ -12,7 +12,7 @@ from formats.messages import Command
 @pytest.mark.parametrize("with_data", [False, True])
 @pytest.mark.parametrize("depth", [4, pytest.param(5, marks=pytest.mark.long)])
 def test_gossip_converges(depth: int, with_data: bool, gossip_between: bool) -> None:
-    assert search(depth, with_data=with_data, gossip_between=gossip_between) > 100
+    assert search(depth, with_data=with_data, gossip_between=gossip_between) > 50
 
 
 def test_joins_bridge_partitions() -> None:

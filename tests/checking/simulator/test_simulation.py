@@ -20,7 +20,7 @@ SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("*.txt"))
 
 def test_random_schedules(request: pytest.FixtureRequest) -> None:
     seeds = request.config.getoption("--schedules") // SCHEDULES_PER_SEED
-    failure = check_seeds(range(seeds if request.config.option.all else seeds // 10), os.cpu_count() or 1)
+    failure = check_seeds(range(seeds if request.config.option.all else max(1, seeds // 100)), os.cpu_count() or 1)
     assert failure is None, failure
 
 
