@@ -5,6 +5,8 @@ from __future__ import annotations
 import html
 import re
 import shlex
+from collections.abc import Iterable
+from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import Any
 
@@ -14,17 +16,12 @@ from tools.report.timeline import RunTimeline
 
 ASSETS = Path(__file__).resolve().parent / "page"
 
-MODULES = (
-    *("elements", "unpack-and-index", "details-and-tooltips", "diagram-layout-and-zoom", "diagram-arrows-and-bars"),
-    *("diagram", "verdict-charts-legend", "player-minimap-stores", "toolbar-and-bookmarks", "script-and-quiz"),
-    "page-and-comparison",
-)
-"""The JavaScript modules, each listed after the modules that it imports."""
+ENTRY_MODULE = "main"
 
-STYLES = ("base.css", "layout-and-toolbar.css", "panels.css", "print.css")
+STYLES = ("base.css", "layout.css", "toolbar.css", "panels.css", "print.css")
 """The style sheets for everything but the diagram, in cascade order."""
 
-IMPORT = re.compile(r"^import [^;]*;\n", re.MULTILINE)
+IMPORT = re.compile(r'^import [^;]* from "\./(\w+)\.js";\n', re.MULTILINE)
 EXPORT = re.compile(r"^export (?=(?:async )?(?:function\*?|class|const) (\w+))", re.MULTILINE)
 
 
@@ -51,9 +48,21 @@ def _page(title: str, runs: list[str], timeline: RunTimeline) -> str:
         "{{page-style}}": "".join(map(_asset, STYLES)),
         "{{data}}": "\n".join(f'<script type="text/plain" class="run">{run}</script>' for run in runs),
         "{{d3}}": _asset("d3.v7.9.0.min.js"),
-        "{{script}}": "\n".join(['"use strict";', *map(_module, MODULES)]),
+        "{{script}}": "\n".join(['"use strict";', *map(_module, _module_order())]),
     }
     return re.sub(r"{{[a-z0-9-]+}}", lambda match: substitutions[match[0]], template)
+
+
+def _module_order() -> Iterable[str]:
+    """List the JavaScript modules so that each comes after the modules that it imports."""
+    imports: dict[str, list[str]] = {}
+    pending = [ENTRY_MODULE]
+    while pending:
+        name = pending.pop()
+        if name not in imports:
+            imports[name] = IMPORT.findall(_asset(f"{name}.js"))
+            pending += imports[name]
+    return TopologicalSorter(imports).static_order()
 
 
 def _module(name: str) -> str:

@@ -1,23 +1,17 @@
-// The space-time diagram (Lamport, 1978): a line for each process, with time downwards, and an arrow for each message.
+// The space-time diagram: a vertical line per process, time running downwards, and an arrow per message.
 //
-// Only what is in sight is drawn, and what falls on the same pixels is drawn once. So the work depends on the size of
-// the window, and not on that of the run. Where everything is stands in diagram-layout-and-zoom.js.
+// Only the visible part is drawn, and elements that fall on the same pixels are drawn once. The cost therefore depends
+// on the size of the window, not of the run. layout.js computes the positions.
 
-import { sayEvent } from "./details-and-tooltips.js";
-import {
-  drawArrows,
-  drawBars,
-  drawFollowed,
-  drawLosses,
-  drawMissing,
-  drawSummary,
-  isCrowded,
-} from "./diagram-arrows-and-bars.js";
-import { HEAD, headings, Layout, LINE, NEARER, placeLabels, ROW, scrolled, TIMES } from "./diagram-layout-and-zoom.js";
-import { duration, lettering, PLAIN, pixels, plate } from "./elements.js";
+import { drawAggregates, isCrowded } from "./aggregates.js";
+import { drawArrows, drawFollowed, drawLosses, drawMissing } from "./arrows.js";
+import { drawBars } from "./bars.js";
+import { duration, PLAIN, pixels, plate, writeLabels } from "./elements.js";
+import { HEAD, headings, Layout, LINE, placeLabels, ROW, scrolled, TIMES, ZOOM_IN_STEP } from "./layout.js";
+import { describeEvent } from "./tooltip.js";
 
 const EDGE = 5; // pixels: the edge of a band
-const NEXT = 44; // pixels between two times at the left edge
+const TIME_LABEL_GAP = 44; // pixels between two times at the left edge
 
 /** The colours of partitions. */
 export const COLOURS = d3.schemeTableau10;
@@ -33,8 +27,8 @@ const SHAPES = {
 };
 
 /** Returns the outline of a mark. */
-export function shapeOf(look) {
-  const [shape, size] = SHAPES[look] ?? [d3.symbolCircle, 78];
+export function shapeOf(markStyle) {
+  const [shape, size] = SHAPES[markStyle] ?? [d3.symbolCircle, 78];
   return d3.symbol(shape, size)();
 }
 
@@ -44,17 +38,17 @@ export class Diagram {
     this.scroller = scroller;
     this.heads = d3.select(heads);
     this.canvas = d3.select(canvas);
-    const draw = (place) => place.append("svg").attr("class", "diagram").attr("aria-hidden", "true");
+    const draw = (container) => container.append("svg").attr("class", "diagram").attr("aria-hidden", "true");
     this.clock = draw(this.canvas.append("div").attr("class", "clock"));
     this.svg = draw(this.canvas);
     this.layout = new Layout(run);
     this.selected = null; // an event
     this.followed = new Set(); // writes
-    this.limit = Infinity; // the last event that may be seen
-    this.hiddenFrom = Infinity; // the operation from which on answers may not be seen
+    this.limit = Infinity; // the last event that the quiz reveals
+    this.hiddenFrom = Infinity; // the first operation whose answer the quiz hides
     this.onselect = () => {};
     this.onhover = () => {};
-    this.onsight = () => {};
+    this.ondraw = () => {};
     this.onlayout = () => {};
     scroller.addEventListener("scroll", () => this.drawSoon(), { passive: true });
     new ResizeObserver(() => {
@@ -62,7 +56,7 @@ export class Diagram {
     }).observe(scroller);
   }
 
-  /** Give everything its place again. To be called when the filters, the axis, the zoom or the window have changed. */
+  /** Recomputes the layout and redraws. Call this after a change of filters, axis, zoom or window size. */
   layOut() {
     const { layout } = this;
     this.measured = this.size();
@@ -77,19 +71,19 @@ export class Diagram {
     return `${this.scroller.clientWidth} ${this.scroller.clientHeight}`;
   }
 
-  /** Whether an event may be seen. */
-  isSeen({ number, operation, kind }) {
+  /** Returns false for an event that the quiz still hides. */
+  isRevealed({ number, operation, kind }) {
     return number <= this.limit && (kind === "command" || (operation ?? -1) < this.hiddenFrom);
   }
 
-  /** Returns the height of what can be seen of the diagram. */
-  get room() {
+  /** The height of the viewport below the headings. */
+  get viewportHeight() {
     return this.scroller.clientHeight - HEAD;
   }
 
-  // -- looking around -------------------------------------------------------------------------------------
+  // -- zooming and scrolling ----------------------------------------------------------------------------
 
-  /** Zoom about a height of the window, below the heads. */
+  /** Zooms by a factor, keeping the point at viewport offset *at* fixed. */
   zoomBy(factor, at = this.middle()) {
     const { layout } = this;
     const [before, y] = [layout.zoom, this.scroller.scrollTop + at];
@@ -100,7 +94,7 @@ export class Diagram {
     this.draw();
   }
 
-  /** Zoom so far that the events around one can be told apart. */
+  /** Zooms in until the events around this one are drawn individually. */
   zoomInto(number) {
     const { layout } = this;
     layout.fitting = false;
@@ -109,28 +103,28 @@ export class Diagram {
       zoom = layout.zoom;
       this.layOut();
       this.goTo(number);
-      if (this.crowded) layout.zoom *= NEARER;
+      if (this.crowded) layout.zoom *= ZOOM_IN_STEP;
     }
   }
 
-  /** Returns the height to zoom about: of the chosen event, if it is in sight, or of the one nearest to the middle. */
+  /** Returns the zoom anchor: the offset of the selected event if it is visible, or of the most central one. */
   middle() {
-    const { layout, room } = this;
+    const { layout, viewportHeight } = this;
     const top = this.scroller.scrollTop;
-    const chosen = layout.y[this.selected] - top;
-    if (chosen >= 0 && chosen <= room) return chosen;
-    const nearest = d3.least(layout.marks, (number) => Math.abs(layout.y[number] - top - room / 2));
-    return nearest === undefined ? room / 2 : layout.y[nearest] - top;
+    const isSelected = layout.y[this.selected] - top;
+    if (isSelected >= 0 && isSelected <= viewportHeight) return isSelected;
+    const nearest = d3.least(layout.marks, (number) => Math.abs(layout.y[number] - top - viewportHeight / 2));
+    return nearest === undefined ? viewportHeight / 2 : layout.y[nearest] - top;
   }
 
-  /** Show all of it at once. */
+  /** Fits the whole run into the viewport. */
   fit() {
     this.layout.fitting = true;
     this.layOut();
     this.scroller.scrollTop = 0;
   }
 
-  /** Show the events in their order, or at their times. */
+  /** Switches between the "order" and "time" axes. */
   showAxis(axis) {
     Object.assign(this.layout, { axis, zoom: 1, fitting: false });
     this.layOut();
@@ -143,7 +137,7 @@ export class Diagram {
     if (this.selected !== null) this.goTo(this.selected);
   }
 
-  /** Scroll so that the event is in sight, and, if it belongs to an operation, all of that and the servers asked. */
+  /** Scrolls to an event and, if they fit, to the rest of its operation and the servers involved. */
   goTo(number) {
     const { run, layout, scroller } = this;
     const { process, operation } = run.events[number];
@@ -151,17 +145,19 @@ export class Diagram {
     const asked = every.filter(({ server }) => layout.x.has(server));
     const others = [command, ...asked.map(({ event }) => event), answer].filter((event) => event !== null);
     const ys = others.map((event) => layout.y[event]);
-    scroller.scrollTop = scrolled(scroller.scrollTop, this.room, layout.y[number], ys, 40, 60);
+    scroller.scrollTop = scrolled(scroller.scrollTop, this.viewportHeight, layout.y[number], ys, 40, 60);
     const x = layout.x.get(process);
     const xs = asked.map(({ server }) => layout.x.get(server));
     if (x !== undefined) scroller.scrollLeft = scrolled(scroller.scrollLeft, scroller.clientWidth, x, xs, TIMES, 0);
     this.draw();
   }
 
-  /** Returns the last event that is drawn down to the end of what is in sight; if there is none, the first event. */
-  lastInSight() {
+  /** Returns the last drawn event above the bottom of the viewport, or else the first one. */
+  lastVisible() {
     const { marks, y } = this.layout;
-    return marks[Math.max(0, d3.bisector((number) => y[number]).right(marks, this.scroller.scrollTop + this.room) - 1)];
+    return marks[
+      Math.max(0, d3.bisector((number) => y[number]).right(marks, this.scroller.scrollTop + this.viewportHeight) - 1)
+    ];
   }
 
   // -- drawing --------------------------------------------------------------------------------------------
@@ -189,7 +185,7 @@ export class Diagram {
         .attr("viewBox", `0 ${top} ${wide} ${Math.max(1, bottom - top)}`);
     }
     this.drawInto(this.svg, top, bottom);
-    this.onsight();
+    this.ondraw();
   }
 
   drawHeads(svg) {
@@ -206,15 +202,15 @@ export class Diagram {
       .call((drawn) => this.listen(drawn, ({ name }) => [name]));
   }
 
-  /** Have what is drawn say something in the tip (*say* returns its lines) and, after a click, *act*. */
-  listen(drawn, say, act) {
+  /** Gives a D3 selection a tooltip (*describe* returns its lines) and an optional click handler *act*. */
+  listen(drawn, describe, act) {
     drawn
-      .on("pointermove", (pointer, one) => this.onhover(pointer, say(one)))
+      .on("pointermove", (pointer, one) => this.onhover(pointer, describe(one)))
       .on("pointerleave", () => this.onhover(null));
     if (act) drawn.on("click", (_, one) => act(one));
   }
 
-  /** Draw what lies between two heights. *whole*: each event by itself, however many there are. */
+  /** Draws everything between two y coordinates. With *whole*, events are never aggregated. */
   drawInto(svg, top, bottom, whole = false) {
     const { layout } = this;
     const { y, view } = layout;
@@ -236,7 +232,7 @@ export class Diagram {
     this.drawLanes(layer("lanes"), top, bottom);
     this.drawTimes(layer("times"), from, to, whole ? [top, bottom] : [0, Infinity]);
     if (this.crowded) {
-      drawSummary(this, layer("sums"), top, bottom, from, to);
+      drawAggregates(this, layer("sums"), top, bottom, from, to);
     } else if (view === "bars") {
       drawBars(this, layer("bars"), top, bottom);
       this.drawMarks(layer("marks"), from, to, { isWanted: ({ operation }) => operation === null });
@@ -251,21 +247,21 @@ export class Diagram {
     this.drawRing(svg);
   }
 
-  /** Draw a band behind each server while there are several partitions. */
+  /** Draws a band behind each server while the cluster is partitioned. */
   drawPartitions(layer, top, bottom) {
     const { run, layout } = this;
     const bands = [];
     const { half } = layout;
-    run.partitions.forEach(([event, components], index) => {
+    run.partitions.forEach(([event, partitions], index) => {
       const next = run.partitions[index + 1];
       const [begin, end] = [layout.y[event], next && next[0] <= this.limit ? layout.y[next[0]] : layout.height];
-      if (components.length < 2 || end < top || begin > bottom || event > this.limit) return;
-      components.forEach((component, number) => {
-        const names = component.map((one) => run.processes[one]).join(", ");
-        const together = `partition ${number + 1} of ${components.length}: ${names}`;
+      if (partitions.length < 2 || end < top || begin > bottom || event > this.limit) return;
+      partitions.forEach((partition, number) => {
+        const names = partition.map((one) => run.processes[one]).join(", ");
+        const caption = `partition ${number + 1} of ${partitions.length}: ${names}`;
         const colour = COLOURS[run.colours[index][number] % COLOURS.length];
-        for (const server of component.filter((one) => layout.x.has(one))) {
-          bands.push({ x: layout.x.get(server) - half, begin, end, together, colour });
+        for (const server of partition.filter((one) => layout.x.has(one))) {
+          bands.push({ x: layout.x.get(server) - half, begin, end, caption, colour });
         }
       });
     });
@@ -280,34 +276,34 @@ export class Diagram {
         .attr("y", ({ begin }) => begin)
         .attr("height", ({ begin, end }) => Math.max(1, end - begin))
         .attr("fill", ({ colour }) => colour)
-        .call((drawn) => this.listen(drawn, ({ together }) => [together]));
+        .call((drawn) => this.listen(drawn, ({ caption }) => [caption]));
     draw("partition", 2 * half);
     draw("edge", half > 2 * EDGE ? EDGE : 0);
   }
 
   drawLanes(layer, top, bottom) {
     const { run, layout } = this;
-    const pieces = [];
+    const segments = [];
     for (const [lane, x] of layout.x) {
-      const lives = run.uptimes.filter(({ process }) => process === lane);
-      if (!lives.length) pieces.push({ x, begin: 0, end: layout.height, dead: false });
+      const uptimes = run.uptimes.filter(({ process }) => process === lane);
+      if (!uptimes.length) segments.push({ x, begin: 0, end: layout.height, dead: false });
       let end = null;
-      for (const life of lives) {
-        if (end !== null) pieces.push({ x, begin: end, end: layout.y[life.began], dead: true });
-        end = life.ended === null ? layout.height : layout.y[life.ended];
-        pieces.push({ x, begin: layout.y[life.began], end, dead: false });
+      for (const uptime of uptimes) {
+        if (end !== null) segments.push({ x, begin: end, end: layout.y[uptime.began], dead: true });
+        end = uptime.ended === null ? layout.height : layout.y[uptime.ended];
+        segments.push({ x, begin: layout.y[uptime.began], end, dead: false });
       }
     }
     layer
       .selectAll("line")
-      .data(pieces.filter(({ begin, end }) => begin <= bottom && end >= top))
+      .data(segments.filter(({ begin, end }) => begin <= bottom && end >= top))
       .join("line")
       .attr("class", ({ dead }) => (dead ? "lane dead" : "lane"))
       .attr("x1", ({ x }) => x)
       .attr("x2", ({ x }) => x)
       .attr("y1", ({ begin }) => Math.max(begin, top))
       .attr("y2", ({ end }) => Math.min(end, bottom));
-    const isSeen = ({ process, ended }) =>
+    const isRevealed = ({ process, ended }) =>
       ended !== null &&
       ended <= this.limit &&
       layout.x.has(process) &&
@@ -315,7 +311,7 @@ export class Diagram {
       layout.y[ended] <= bottom;
     layer
       .selectAll("path")
-      .data(run.uptimes.filter(isSeen))
+      .data(run.uptimes.filter(isRevealed))
       .join("path")
       .attr("class", "mark killed")
       .attr("d", d3.symbol(d3.symbolTimes, this.crowded ? 30 : 110)())
@@ -323,14 +319,14 @@ export class Diagram {
       .on("click", (_, { ended }) => this.onselect(ended));
   }
 
-  /** Draw times at the left edge, and a line across for the end of each stabilize. */
+  /** Draws the time labels, and a horizontal line at the end of each stabilize. */
   drawTimes(layer, from, to, [top, bottom]) {
     const { run, layout } = this;
     const times = [];
     let last = -Infinity;
     for (let number = from; number < to; number++) {
       const y = layout.y[number];
-      if (y - last < NEXT || y < top + LINE || y > bottom - LINE || number > this.limit) continue;
+      if (y - last < TIME_LABEL_GAP || y < top + LINE || y > bottom - LINE || number > this.limit) continue;
       last = y;
       times.push(number);
     }
@@ -342,7 +338,7 @@ export class Diagram {
       .attr("x", 8)
       .attr("y", (number) => layout.y[number] + 4)
       .text((number) => duration(run.events[number].time));
-    const isStable = (number) => run.events[number].kind === "stable" && this.isSeen(run.events[number]);
+    const isStable = (number) => run.events[number].kind === "stable" && this.isRevealed(run.events[number]);
     const stable = this.crowded ? [] : d3.range(from, to).filter(isStable);
     const [left, right] = d3.extent([...layout.x.values()]);
     layer
@@ -363,37 +359,46 @@ export class Diagram {
     return followed.has(run.operations[operation]?.write) || writes.some((one) => followed.has(one));
   }
 
-  /** Draw the events between two, or some of them, as marks with labels. *dense*: only what matters gets a label. */
+  /** Draws a range of events as labelled marks. With *dense*, only important marks are labelled. */
   drawMarks(layer, from, to, { dense = false, isWanted = () => true }) {
     const { run, layout } = this;
     const last = new Map(); // lane -> the height of its last mark
     const marks = [];
     for (const number of layout.marksBetween(from, to)) {
       const event = run.events[number];
-      if (!this.isSeen(event) || !layout.x.has(event.process) || !isWanted(event)) continue;
-      const look = run.lookOf(event);
+      if (!this.isRevealed(event) || !layout.x.has(event.process) || !isWanted(event)) continue;
+      const markStyle = run.styleOf(event);
       const y = layout.y[number];
-      const chosen = number === this.selected;
-      const matters = chosen || ["dependency", "error", "warning", "killed"].includes(look);
-      if (y - last.get(event.process) < 3 && !matters) continue;
-      const telling = !dense || matters || (event.kind === "command" && event.operation === null);
+      const isSelected = number === this.selected;
+      const isImportant = isSelected || ["dependency", "error", "warning", "killed"].includes(markStyle);
+      if (y - last.get(event.process) < 3 && !isImportant) continue;
+      const wantsLabel = !dense || isImportant || (event.kind === "command" && event.operation === null);
       last.set(event.process, y);
-      const rank = chosen ? 2 : matters ? 1 : 0;
-      marks.push({ number, event, look, x: layout.x.get(event.process), y, on: this.isOn(number), rank, telling });
+      const rank = isSelected ? 2 : isImportant ? 1 : 0;
+      marks.push({
+        number,
+        event,
+        markStyle,
+        x: layout.x.get(event.process),
+        y,
+        on: this.isOn(number),
+        rank,
+        wantsLabel,
+      });
     }
     placeLabels(layout, marks);
     const listening = (drawn) =>
       this.listen(
         drawn,
-        ({ number }) => sayEvent(run, number),
+        ({ number }) => describeEvent(run, number),
         ({ number }) => this.onselect(number),
       );
     layer
       .selectAll("path")
       .data(marks, ({ number }) => number)
       .join("path")
-      .attr("class", ({ look, on }) => `mark ${look}${on ? " on" : ""}`)
-      .attr("d", ({ look }) => shapeOf(look))
+      .attr("class", ({ markStyle, on }) => `mark ${markStyle}${on ? " on" : ""}`)
+      .attr("d", ({ markStyle }) => shapeOf(markStyle))
       .attr("transform", ({ x, y }) => `translate(${x},${y})`)
       .attr("data-event", ({ number }) => number)
       .call(listening);
@@ -403,7 +408,7 @@ export class Diagram {
       .selectAll("text")
       .data(labelled, ({ number }) => number)
       .join("text")
-      .attr("class", ({ look, on }) => `label ${look}${on ? " on" : ""}`)
+      .attr("class", ({ markStyle, on }) => `label ${markStyle}${on ? " on" : ""}`)
       .attr("x", ({ from }) => from)
       .attr("y", ({ y }) => y + 4)
       .text(({ label }) => label)
@@ -429,18 +434,18 @@ export class Diagram {
 
 const NAME = 16; // pixels for a row of names
 
-/** Says of each partition which servers are in it: above its band, or, if that is out of sight, above the others. */
+/** Labels each partition with its servers, above its band or, once that has scrolled away, pinned to the top. */
 function drawNames(diagram, layer, top, bottom) {
   const { run, layout } = diagram;
-  const names = run.partitions.flatMap(([event, components], index) => {
+  const names = run.partitions.flatMap(([event, partitions], index) => {
     const next = run.partitions[index + 1];
     const end = next && next[0] <= diagram.limit ? layout.y[next[0]] : layout.height;
     const begin = layout.y[event];
-    if (components.length < 2 || event > diagram.limit || begin > bottom || end < top + 3 * NAME) return [];
-    const stays = begin < top + 2 * NAME;
+    if (partitions.length < 2 || event > diagram.limit || begin > bottom || end < top + 3 * NAME) return [];
+    const isPinned = begin < top + 2 * NAME;
     const rows = []; // where the last name of each row ends
-    const inSight = components.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
-    return inSight.flatMap(([servers, number]) => {
+    const visible = partitions.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
+    return visible.flatMap(([servers, number]) => {
       if (!servers.length) return [];
       const ids = servers.map((one) => run.processes[one].split(" ")[1]);
       const which = ids.length > 4 ? `${ids.length} servers` : `server${ids.length > 1 ? "s" : ""} ${ids.join(", ")}`;
@@ -452,12 +457,12 @@ function drawNames(diagram, layer, top, bottom) {
       const row = free < 0 ? rows.length : free;
       if (row > 2) return [];
       rows[row] = to;
-      const y = stays ? top + 9 + NAME * row : begin - 15 - NAME * row;
-      return [{ text, from, to, y, stays, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
+      const y = isPinned ? top + 9 + NAME * row : begin - 15 - NAME * row;
+      return [{ text, from, to, y, isPinned, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
     });
   });
   const low = d3.max(
-    names.filter(({ stays }) => stays),
+    names.filter(({ isPinned }) => isPinned),
     ({ y }) => y,
   );
   layer
@@ -480,5 +485,5 @@ function drawNames(diagram, layer, top, bottom) {
     .attr("y", ({ y }) => y - 6)
     .attr("height", 12)
     .attr("fill", ({ colour }) => colour);
-  layer.selectAll("text").data(names).join("text").attr("class", "name").call(lettering);
+  layer.selectAll("text").data(names).join("text").attr("class", "name").call(writeLabels);
 }

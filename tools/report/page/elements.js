@@ -1,30 +1,30 @@
-// What every part of the page needs: elements, numbers as people write them, and labels that fit.
+// Helpers for building DOM elements, formatting numbers and fitting labels.
 
 export const byId = (id) => document.getElementById(id);
 
-/** Makes an element with attributes, listeners ("onclick") and children, which are nodes or texts. */
+/** Creates an element with attributes, listeners ("onclick") and children (nodes or strings). */
 export function element(name, attributes = {}, ...children) {
-  const made = document.createElement(name);
+  const node = document.createElement(name);
   for (const [attribute, value] of Object.entries(attributes)) {
-    if (attribute.startsWith("on")) made.addEventListener(attribute.slice(2), value);
-    else if (value !== null && value !== undefined && value !== false) made.setAttribute(attribute, value);
+    if (attribute.startsWith("on")) node.addEventListener(attribute.slice(2), value);
+    else if (value !== null && value !== undefined && value !== false) node.setAttribute(attribute, value);
   }
-  made.append(...children.flat(2).filter((child) => child !== null && child !== undefined));
-  return made;
+  node.append(...children.flat(2).filter((child) => child !== null && child !== undefined));
+  return node;
 }
 
-/** Returns nodes with a separator between any two. */
+/** Returns the nodes with a separator between neighbours. */
 export function joined(nodes, separator) {
   return nodes.flatMap((node, index) => (index ? [separator, node] : [node]));
 }
 
-/** Returns a duration, given in microseconds, as people write it. */
+/** Formats a duration, given in microseconds, with a suitable unit. */
 export function duration(us) {
   if (us >= 1e6) return `${d3.format(",.3~f")(us / 1e6)} s`;
   return us >= 1e3 ? `${d3.format(".4~g")(us / 1e3)} ms` : `${d3.format(".4~g")(us)} µs`;
 }
 
-/** Returns a number with the name of what it counts. */
+/** Formats a number with a singular or plural noun. */
 export function count(number, what, many = `${what}s`) {
   return `${number.toLocaleString("en")} ${number === 1 ? what : many}`;
 }
@@ -37,28 +37,28 @@ export function lineOf(where) {
 
 // -- texts --------------------------------------------------------------------------------------------------
 
-const pen = document.createElement("canvas").getContext("2d");
+const context = document.createElement("canvas").getContext("2d");
 export const PLAIN = "12px system-ui, 'Helvetica Neue', Arial, sans-serif"; // as in diagram.css
 export const COMMAND = "11.5px ui-monospace, Menlo, Consolas, monospace";
 export const HEADING = `650 ${PLAIN}`;
 const OUTCOME = /(→ |: )?(ERR_DEP|ERR_KEY|refused|uncertain|unusable|undone|lost)$/;
 
-/** Returns how many pixels a text takes. */
+/** Returns the width of a text in pixels. */
 export function pixels(text, font) {
-  pen.font = font;
-  return pen.measureText(text).width;
+  context.font = font;
+  return context.measureText(text).width;
 }
 
-/** Returns a label that fits: keys and values lose their middle, the outcome is never shortened. "" if none fits. */
-export function fitted(text, room, font) {
-  const fits = (line) => pixels(line, font) <= room;
+/** Shortens a label to a width by eliding the middle of keys and values, but never the outcome. May return "". */
+export function fitLabel(text, space, font) {
+  const fits = (line) => pixels(line, font) <= space;
   let line = shorten(text, 400);
   if (fits(line)) return line;
-  line = line.replace(/^receives /, ""); // the shape of its mark says that
+  line = line.replace(/^receives /, ""); // the shape of the mark already shows this
   const [outcome = ""] = line.match(OUTCOME) ?? [];
   const rest = line.slice(0, line.length - outcome.length).trim();
   const words = rest
-    .match(/^(\S+ )?(\S+ )?(\S+ )?(.*)$/)
+    .match(/^(\S+ )?(\S+ )?(\S+ )?(.*)$/s)
     .slice(1)
     .filter((word) => word)
     .map((word) => word.trim());
@@ -67,20 +67,20 @@ export function fitted(text, room, font) {
     const index = d3.maxIndex(words, (word) => word.length);
     const { length } = words[index] ?? "";
     if (length < 4) return [outcome.replace(/^\W+/, "")].find(fits) ?? "";
-    const excess = Math.ceil(((pixels(label(), font) - room) / pixels(words[index], font)) * length);
+    const excess = Math.ceil(((pixels(label(), font) - space) / pixels(words[index], font)) * length);
     words[index] = withoutMiddle(words[index], Math.max(3, length - excess));
   }
   return label();
 }
 
-/** Returns a text of at most this many characters: an ellipsis stands for what is left out. */
-function withoutMiddle(text, most) {
-  if (text.length <= most) return text;
-  const end = Math.floor((most - 1) / 2);
-  return `${text.slice(0, most - 1 - end).replace("…", "")}…${text.slice(text.length - end).replace("…", "")}`;
+/** Shortens a text to *limit* characters by replacing its middle with an ellipsis. */
+function withoutMiddle(text, limit) {
+  if (text.length <= limit) return text;
+  const end = Math.floor((limit - 1) / 2);
+  return `${text.slice(0, limit - 1 - end).replace("…", "")}…${text.slice(text.length - end).replace("…", "")}`;
 }
 
-/** Lay paper below labels, so that no line runs through them. */
+/** Positions opaque rectangles behind labels, so that no line runs through the text. */
 export function plate(drawn) {
   drawn
     .attr("class", "plate")
@@ -90,13 +90,13 @@ export function plate(drawn) {
     .attr("height", 15);
 }
 
-export function shorten(text, most) {
+export function shorten(text, limit) {
   const line = text.replaceAll("\n", "⏎");
-  return line.length > most ? `${line.slice(0, Math.max(1, most - 1))}…` : line;
+  return line.length > limit ? `${line.slice(0, Math.max(1, limit - 1))}…` : line;
 }
 
-/** Write labels, {from, y, text}, into these text elements. */
-export function lettering(drawn) {
+/** Fills SVG text elements from their data, {from, y, text}. */
+export function writeLabels(drawn) {
   drawn
     .attr("x", ({ from }) => from)
     .attr("y", ({ y }) => y + 4)

@@ -1,19 +1,15 @@
-// The story of a run: how it is unpacked, and what is looked up in it often. Nothing here draws.
-//
-// tools/report/builder.py has told it; tools/report/html_page.py has packed it, where the format stands.
-
-// -- unpacking ----------------------------------------------------------------------------------------------
+// Decodes a timeline (tools/report/packing.py has the format) and indexes it for lookups. Nothing here draws.
 
 const EMPTY = Object.freeze([]);
 
 const COLUMNS = {
-  numbers: (values) => summed(values),
-  times: (values) => summed(values).map((value) => value / 10),
+  numbers: (values) => decodeDeltas(values),
+  times: (values) => decodeDeltas(values).map((value) => value / 10),
   texts: (values) => values,
   names: (names, numbers) => numbers.map((number) => names[number]),
   flags: (values) => values.map(Boolean),
   lists: (sizes, values) => {
-    const numbers = summed(values);
+    const numbers = decodeDeltas(values);
     let end = 0;
     return sizes.map((size) => {
       if (!size) return EMPTY;
@@ -23,31 +19,31 @@ const COLUMNS = {
   },
 };
 
-/** Returns the story that a text stands for. Its records have their lists again: an operation has *asked* and *why*. */
+/** Decodes an embedded timeline into records, with nested lists such as an operation's *asked* and *why*. */
 export async function unpack(text) {
   const stream = new Blob([decoded(text)]).stream().pipeThrough(new DecompressionStream("deflate"));
-  const story = JSON.parse(await new Response(stream).text());
-  for (const [name, table] of Object.entries(story.tables)) story[name] = records(table);
-  delete story.tables;
-  gather(story.asked, story.operations, "asked");
-  gather(story.reasons, story.operations, "why", ({ text: reason }) => reason);
-  gather(story.arrivals, story.writes, "arrivals");
-  return story;
+  const timeline = JSON.parse(await new Response(stream).text());
+  for (const [name, table] of Object.entries(timeline.tables)) timeline[name] = records(table);
+  delete timeline.tables;
+  gather(timeline.asked, timeline.operations, "asked");
+  gather(timeline.reasons, timeline.operations, "why", ({ text: reason }) => reason);
+  gather(timeline.arrivals, timeline.writes, "arrivals");
+  return timeline;
 }
 
 function decoded(text) {
   if (Uint8Array.fromBase64) return Uint8Array.fromBase64(text);
-  const letters = atob(text.trim());
-  const bytes = new Uint8Array(letters.length);
-  for (let index = 0; index < letters.length; index++) bytes[index] = letters.charCodeAt(index);
+  const binary = atob(text.trim());
+  const bytes = new Uint8Array(binary.length);
+  for (let index = 0; index < binary.length; index++) bytes[index] = binary.charCodeAt(index);
   return bytes;
 }
 
-function summed(differences) {
+function decodeDeltas(deltas) {
   let sum = 0;
-  return differences.map((difference) => {
-    if (difference === null) return null;
-    sum += difference;
+  return deltas.map((delta) => {
+    if (delta === null) return null;
+    sum += delta;
     return sum;
   });
 }
@@ -63,29 +59,27 @@ function records(table) {
   return rows;
 }
 
-/** Give each owner the list of what belongs to it. */
+/** Attaches nested records to their parents, as the list *name*. */
 function gather(owned, owners, name, get = (one) => one) {
   for (const owner of owners) owner[name] = [];
   for (const one of owned) owners[one.owner][name].push(get(one));
 }
 
-// -- the run ------------------------------------------------------------------------------------------------
-
-/** What can be shown: its name, whether it is shown at first, and its explanation. */
+/** The event and message filters: [label, enabled by default, tooltip]. */
 export const KINDS = {
-  operations: ["puts and gets", true, "what clients ask and servers answer"],
-  exchanges: ["exchanges", true, "messages that bring writes from one server to another"],
-  links: ["links", true, "servers are linked, or cut from each other"],
-  empty: ["empty exchanges", false, "messages between servers that bring nothing new"],
-  calls: ["other calls", false, "calls from the master to servers and clients, and their answers"],
+  operations: ["puts and gets", true, "client requests and their replies"],
+  exchanges: ["exchanges", true, "messages that replicate writes from one server to another"],
+  links: ["links", true, "links between servers being made or broken"],
+  empty: ["empty exchanges", false, "messages between servers that carry no new writes"],
+  calls: ["other calls", false, "calls from the master to servers and clients, and their replies"],
 };
 
 const ERRORS = ["refused", "uncertain", "unusable", "undone", "lost"];
-const OWN_LOOK = ["command", "error", "warning", "learnt", "started", "killed"];
+const OWN_STYLE = ["command", "error", "warning", "learnt", "started", "killed"];
 
 export class Run {
-  constructor(story) {
-    Object.assign(this, story);
+  constructor(timeline) {
+    Object.assign(this, timeline);
     this.kindOf = this.processes.map((name) => name.split(" ")[0]);
     this.servers = d3.range(this.processes.length).filter((process) => this.kindOf[process] === "server");
     this.byProcess = this.processes.map(() => []);
@@ -95,7 +89,7 @@ export class Run {
     });
     this.keys = [...new Set([...this.operations, ...this.writes].map(({ key }) => key))].sort();
     // The events at which a get ended in ERR_DEP.
-    this.missed = this.operations
+    this.errDeps = this.operations
       .filter(({ outcome, event }) => outcome === "ERR_DEP" && event !== null)
       .map(({ event }) => event)
       .sort(d3.ascending);
@@ -107,7 +101,7 @@ export class Run {
     this.ran = this.lines.filter(({ text }) => !text.startsWith("#"));
   }
 
-  /** If an exchange has moved anything, both of its messages are shown. */
+  /** Flags both the request and the reply of each exchange that replicated writes. */
   pairExchanges() {
     const asked = new Map();
     this.messages.forEach((message, number) => {
@@ -121,24 +115,24 @@ export class Run {
     });
   }
 
-  /** Returns the processes that a message goes from and to. */
+  /** Returns the sender and the receiver of a message. */
   endsOf({ sent, received }) {
     return [this.events[sent].process, this.events[received].process];
   }
 
-  /** Returns which of KINDS a message is. */
+  /** Returns the filter in KINDS that a message belongs to. */
   kindOfMessage(message) {
     if (message.name === "execute" || message.name === "execute_batch") return "operations";
     if (message.name === "pull") return message.moves ? "exchanges" : "empty";
     return "calls";
   }
 
-  /** Returns which of KINDS a lost message is: that of those that arrive, though none moved anything. */
+  /** Returns the filter for a lost message. A lost pull counts as an exchange, although it delivered nothing. */
   kindOfLoss({ name }) {
     return name === "pull" ? "exchanges" : this.kindOfMessage({ name });
   }
 
-  /** Returns the whole vector clock of an event, as pairs of the number of a process and its count. */
+  /** Returns the tracing clock of an event, as pairs of process index and event count. */
   clockAt(number) {
     const clock = new Map();
     for (const earlier of this.byProcess[this.events[number].process]) {
@@ -155,7 +149,7 @@ export class Run {
     return [...about.map((one) => this.operations[one].key), ...(writes ?? []).map((one) => this.writes[one].key)];
   }
 
-  /** Returns what all servers hold once this event has happened: server -> key -> write. */
+  /** Returns all stores after an event, as nested Maps: server -> key -> write. */
   storesAt(number) {
     const stores = this.stores;
     if (number < stores.last || stores.last < 0) {
@@ -171,7 +165,7 @@ export class Run {
     return stores.held;
   }
 
-  /** Returns the servers that run once this event has happened. */
+  /** Returns the servers that are running after an event. */
   runningAt(number) {
     return new Set(
       this.uptimes
@@ -180,8 +174,8 @@ export class Run {
     );
   }
 
-  /** Returns the class of the mark of an event, which decides how it looks. */
-  lookOf(event) {
+  /** Returns the CSS class of an event's mark. */
+  styleOf(event) {
     const { kind, operation, number } = event;
     if (kind === "operated" || kind === "executed") {
       const { put, outcome, asked } = this.operations[operation] ?? { put: event.writes.length > 0, asked: [] };
@@ -191,10 +185,10 @@ export class Run {
       if (ERRORS.includes(outcome) && kind === "operated") return "error";
       return put ? "put" : "get";
     }
-    return OWN_LOOK.includes(kind) ? kind : "other";
+    return OWN_STYLE.includes(kind) ? kind : "other";
   }
 
-  /** Returns the last line of the script that had begun when an event happened, or the line that the event is about. */
+  /** Returns the script line of an event's operation, or else the last line that had started. */
   lineAt(number) {
     const { operation } = this.events[number];
     const command = operation === null ? null : this.operations[operation].command;
@@ -203,7 +197,7 @@ export class Run {
     return this.ran[index] ?? null;
   }
 
-  /** Returns the event that shows best what came of a line: the answer of its operation, or else the command. */
+  /** Returns the event to select for a line: its operation's answer, or else the command. */
   eventOf(line) {
     const { operation } = this.events[line.event];
     return (operation === null ? null : this.operations[operation].event) ?? line.event;

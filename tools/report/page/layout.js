@@ -1,28 +1,27 @@
-// Where everything in the diagram is: which events get a mark, the x of each process, the y of each event, the room
-// of each label; and the steps and limits of the zoom.
+// Computes the geometry of the diagram: which events get a mark, the positions of lanes, events and labels, and zoom.
 //
-// Nothing here draws. All heights are those of the whole diagram, which may be millions of pixels high.
+// Nothing here draws. All y coordinates refer to the whole diagram, which may be millions of pixels tall.
 
-import { COMMAND, count, fitted, HEADING, lineOf, PLAIN, pixels } from "./elements.js";
-import { KINDS } from "./unpack-and-index.js";
+import { COMMAND, count, fitLabel, HEADING, lineOf, PLAIN, pixels } from "./elements.js";
+import { KINDS } from "./run.js";
 
-export const ROW = 24; // pixels between two events, in order
+export const ROW = 24; // pixels between two events on the "order" axis
 export const HEAD = 46;
-const NARROW = 6; // columns are not narrower than this, so that a hundred are in sight; one scrolls to the others
-const LEFT = 84; // where the lane of the master is, beside the times
-const WIDE = 260;
-const NUMBER = 60; // pixels for the master, whose labels are the numbers of lines, as in the script beside it
-const SLIM = 20; // the bands of a partition have no room between them in columns that are not so wide
+const MIN_COLUMN = 6; // lets a hundred columns fit; any more scroll
+const LEFT = 84; // the x of the master's lane, to the right of the time labels
+const MAX_COLUMN = 260;
+const NUMBER_COLUMN = 60; // the width of the master's column when its labels are only line numbers
+const SLIM_COLUMN = 20; // in narrower columns, partition bands have no gap between them
 const BAND = 44; // half of the widest band of a partition
-const ROOMY = 170; // a column so wide leaves room for whole commands
-const ARROW_END = 0.45; // rows that an event takes which is only the end of an arrow
-const LAST = 1.4; // columns: the labels of the last lane have no room beyond it
+const COMMAND_COLUMN = 170; // a column this wide fits whole commands
+const ARROW_END = 0.45; // the height, in rows, of an event that is only the end of an arrow
+const LAST_COLUMN = 1.4; // the last column is wider by this factor, because its labels cannot overflow
 
-export const ZOOM_STEP = 1.6; // times, for a click on + or −
-export const ZOOM_WHEEL = 400; // pixels that the wheel turns to zoom e times
-export const NEARER = 4; // times, until events can be told apart
-const NEAR = 4; // rows between two events at the largest zoom; in real time, between half of them
-const TALLEST = 8e6; // pixels, which is what browsers can bear
+export const ZOOM_STEP = 1.6; // zoom factor of the + and − buttons
+export const ZOOM_WHEEL = 400; // pixels of wheel movement that zoom by a factor of e
+export const ZOOM_IN_STEP = 4; // zoom factor that is applied repeatedly until events are drawn individually
+const MAX_ROWS_APART = 4; // rows between two events (the median, in real time) at maximum zoom
+const MAX_HEIGHT = 8e6; // pixels; browsers cannot handle much taller elements
 
 const ALWAYS = ["killed", "started", "linked", "unlinked", "stable", "error", "warning"];
 
@@ -31,15 +30,15 @@ export class Layout {
     this.run = run;
     this.axis = "order";
     this.zoom = 1;
-    this.fitting = false; // whether all columns have to be in sight, however narrow they become
+    this.fitting = false; // whether the whole run must fit, however narrow the columns become
     this.shown = Object.fromEntries(Object.entries(KINDS).map(([kind, [, first]]) => [kind, first]));
     this.key = "";
     this.hidden = new Set();
     this.view = "diagram";
-    this.alone = false; // whether no script stands beside the diagram, so that it needs whole commands
+    this.alone = false; // whether there is no script panel, so that labels must show whole commands
   }
 
-  /** Whether the event gets a mark, with the filters as they are. */
+  /** Returns whether an event gets a mark under the current filters. */
   isShown(event) {
     if (this.hidden.has(event.process)) return false;
     if (this.key && !ALWAYS.includes(event.kind)) {
@@ -85,7 +84,7 @@ export class Layout {
     return this.view === "bars" ? lanes.filter((process) => this.run.kindOf[process] !== "server") : lanes;
   }
 
-  /** Give every event its place, in a window of this size. */
+  /** Computes the position of every event for a viewport of this size. */
   measure(width, height) {
     const { run } = this;
     this.placeLanes(width);
@@ -103,29 +102,32 @@ export class Layout {
       this.marks.push(event.number);
       weights[event.number] = 1;
     }
-    // In order, an event stands in the middle of its room; one without mark or arrow takes none.
+    // On the "order" axis, an event is centred in its row. One without a mark or arrow takes no space.
     let [rows, before] = [0, 0];
-    const places = new Float64Array(run.events.length);
+    const positions = new Float64Array(run.events.length);
     run.events.forEach(({ time }, number) => {
       rows += (weights[number] + before) / 2;
       before = weights[number];
-      places[number] = this.axis === "time" ? time : rows;
+      positions[number] = this.axis === "time" ? time : rows;
     });
-    const scale = this.scale(places, height);
-    this.y = places.map((place) => ROW + place * scale);
+    const scale = this.scale(positions, height);
+    this.y = positions.map((place) => ROW + place * scale);
     this.height = (this.y.at(-1) ?? 0) + 2 * ROW;
   }
 
   placeLanes(width) {
     const lanes = this.lanes();
     const isMaster = (lane) => this.run.kindOf[lane] === "master";
-    const columns = (lane) => (lane === lanes.at(-1) ? LAST : 1);
+    const columns = (lane) => (lane === lanes.at(-1) ? LAST_COLUMN : 1);
     const others = lanes.filter((lane) => !isMaster(lane));
     const even = (master) => (width - LEFT - master) / Math.max(1, d3.sum(others, columns));
-    this.tellsCommands = this.alone || !others.length || even(ROOMY) >= ROOMY;
-    this.master = this.alone ? WIDE : this.tellsCommands ? ROOMY : NUMBER;
-    this.gap = Math.min(WIDE, Math.max(this.fitting ? 0 : NARROW, even(lanes.some(isMaster) ? this.master : 0)));
-    this.half = Math.min(this.gap / 2 - (this.gap < SLIM ? 0 : 3), BAND); // of a band
+    this.showsCommands = this.alone || !others.length || even(COMMAND_COLUMN) >= COMMAND_COLUMN;
+    this.master = this.alone ? MAX_COLUMN : this.showsCommands ? COMMAND_COLUMN : NUMBER_COLUMN;
+    this.gap = Math.min(
+      MAX_COLUMN,
+      Math.max(this.fitting ? 0 : MIN_COLUMN, even(lanes.some(isMaster) ? this.master : 0)),
+    );
+    this.half = Math.min(this.gap / 2 - (this.gap < SLIM_COLUMN ? 0 : 3), BAND); // of a band
     this.x = new Map();
     let x = LEFT;
     for (const lane of lanes) {
@@ -135,42 +137,42 @@ export class Layout {
     this.width = Math.max(width, x);
   }
 
-  /** Returns the pixels for each row or microsecond. The zoom is kept within its limits: from all at once to few. */
-  scale(places, height) {
+  /** Clamps the zoom to its limits, and returns the pixels per row or microsecond. */
+  scale(positions, height) {
     const time = this.axis === "time";
-    const room = Math.max(1, height - HEAD - 2 - 3 * ROW);
-    const all = room / Math.max(1, places.at(-1) ?? 1);
+    const space = Math.max(1, height - HEAD - 2 - 3 * ROW);
+    const all = space / Math.max(1, positions.at(-1) ?? 1);
     const unit = time ? all : ROW; // at a zoom of 1
-    const gaps = () => d3.pairs(this.marks, (one, next) => places[next] - places[one]).filter((gap) => gap > 0);
-    const limit = TALLEST / Math.max(1, places.at(-1) ?? 1);
-    const near = Math.min(time ? (NEAR * ROW) / (d3.median(gaps()) ?? 0) : NEAR * ROW, limit);
+    const gaps = () => d3.pairs(this.marks, (one, next) => positions[next] - positions[one]).filter((gap) => gap > 0);
+    const limit = MAX_HEIGHT / Math.max(1, positions.at(-1) ?? 1);
+    const near = Math.min(time ? (MAX_ROWS_APART * ROW) / (d3.median(gaps()) ?? 0) : MAX_ROWS_APART * ROW, limit);
     const fit = Math.min(all, near);
     const wanted = Math.max(Math.min(fit, unit), Math.min(Math.max(near, Math.min(unit, limit)), this.zoom * unit));
     this.zoom = (this.fitting ? fit : wanted) / unit;
     return this.zoom * unit;
   }
 
-  /** Returns the pixels to the right of a lane that are its own. */
+  /** Returns the width of the column to the right of a lane. */
   column(lane) {
     return this.run.kindOf[lane] === "master" ? this.master : this.gap;
   }
 
-  /** Returns the events that are drawn from one up to another, which is left out. */
+  /** Returns the drawn events in the half-open range [from, to). */
   marksBetween(from, to) {
     return this.marks.slice(d3.bisectLeft(this.marks, from), d3.bisectLeft(this.marks, to));
   }
 
-  /** Returns the position, among the events that are drawn, of the last one up to this. */
+  /** Returns the index, in `marks`, of the last drawn event at or before this one. */
   positionOf(number) {
     return Math.max(0, d3.bisectRight(this.marks, number) - 1);
   }
 
-  /** Returns the event that is nearest to a time, of those that are drawn. */
+  /** Returns the drawn event that is nearest to a time. */
   nearest(time) {
     return d3.least(this.marks, (number) => Math.abs(this.run.events[number].time - time));
   }
 
-  /** Returns the mark for what a message brought: the next mark of its receiver. */
+  /** Returns the next drawn event of the process that received a message. */
   nextMark(number) {
     const { process } = this.run.events[number];
     for (let index = d3.bisectLeft(this.marks, number); index < this.marks.length; index++) {
@@ -184,18 +186,18 @@ export class Layout {
   }
 }
 
-/** Returns where to scroll to, so that a place is in sight with room around it, and the others too if that is possible. */
-export function scrolled(now, size, place, others, before, behind) {
-  let [low, high] = d3.extent([place, ...others]);
-  if (high - low > size - before - behind) {
-    low = place;
-    high = place;
+/** Returns a scroll offset that shows *target* with margins around it, and *others* too if they fit. */
+export function scrolled(now, size, target, others, before, after) {
+  let [low, high] = d3.extent([target, ...others]);
+  if (high - low > size - before - after) {
+    low = target;
+    high = target;
   }
-  const inSight = low >= now + before && high <= now + size - behind;
-  return inSight ? now : Math.max(0, (low + high - size) / 2);
+  const visible = low >= now + before && high <= now + size - after;
+  return visible ? now : Math.max(0, (low + high - size) / 2);
 }
 
-/** Returns the headings of the lanes: names, or, where these have no room, numbers below "clients" and "servers". */
+/** Returns the lane headings: full names if they fit, or else ids under "clients" and "servers". */
 export function headings(run, layout) {
   const lanes = [...layout.x].map(([lane, x]) => ({ name: run.processes[lane], kind: run.kindOf[lane], x }));
   const fits = ({ name }) => pixels(name, HEADING) <= layout.gap - 6;
@@ -214,37 +216,35 @@ export function headings(run, layout) {
   });
 }
 
-// -- labels -------------------------------------------------------------------------------------------------
-
-const BESIDE = 12; // pixels from a mark to its label
-export const TIMES = 58; // pixels at the left edge, which the times have for themselves
+const LABEL_OFFSET = 12; // pixels from a mark to its label
+export const TIMES = 58; // pixels reserved for the time labels
 export const LINE = 13; // labels that are closer than this would touch
-const LABEL = 190; // pixels that a label may take to the right of its mark, also beyond its column if nothing is there
+const LABEL = 190; // maximum label width; a label may overflow into an empty neighbouring column
 
-/** Give the marks their labels, so that no label covers another or a mark: what matters comes first. */
+/** Places labels in order of importance, so that none covers a mark or another label. */
 export function placeLabels(layout, marks) {
   const placed = [];
   const ranked = marks.map((mark, index) => ({ index, mark })).sort((one, other) => other.mark.rank - one.mark.rank);
   for (const { index, mark } of ranked) {
-    const { event, x, y, look, telling } = mark;
-    if (!telling) continue;
-    const most = Math.max(LABEL, layout.column(event.process));
-    const rooms = around(layout, marks, index, placed).map((room) => Math.min(most, room) - BESIDE - 8);
-    const isNumber = look === "command" && !layout.tellsCommands && event.where;
+    const { event, x, y, markStyle, wantsLabel } = mark;
+    if (!wantsLabel) continue;
+    const maxWidth = Math.max(LABEL, layout.column(event.process));
+    const spaces = freeSpace(layout, marks, index, placed).map((space) => Math.min(maxWidth, space) - LABEL_OFFSET - 8);
+    const isNumber = markStyle === "command" && !layout.showsCommands && event.where;
     const text = isNumber ? lineOf(event.where).replace("line ", "") : event.text;
-    mark.font = look === "command" ? COMMAND : PLAIN;
-    const isRight = rooms[1] >= rooms[0] || pixels(text, mark.font) <= rooms[1];
-    mark.label = fitted(text, rooms[isRight ? 1 : 0], mark.font);
+    mark.font = markStyle === "command" ? COMMAND : PLAIN;
+    const isRight = spaces[1] >= spaces[0] || pixels(text, mark.font) <= spaces[1];
+    mark.label = fitLabel(text, spaces[isRight ? 1 : 0], mark.font);
     if (!mark.label) continue;
     const width = pixels(mark.label, mark.font);
-    mark.from = isRight ? x + BESIDE : x - BESIDE - width;
+    mark.from = isRight ? x + LABEL_OFFSET : x - LABEL_OFFSET - width;
     mark.to = mark.from + width;
     placed.push({ from: mark.from, to: mark.to, y });
   }
 }
 
 /** Returns how many pixels are free to the left and to the right of a mark, up to the next mark or label. */
-function around(layout, marks, index, placed) {
+function freeSpace(layout, marks, index, placed) {
   const { x, y } = marks[index];
   const near = placed.filter((one) => Math.abs(one.y - y) < LINE);
   for (const step of [-1, 1]) {

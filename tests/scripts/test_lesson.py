@@ -1,0 +1,32 @@
+"""Tests for `daadkvs lesson`."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tools.dev.driver import ROOT
+
+
+@pytest.mark.long
+def test_make_lesson(tmp_path: Path) -> None:
+    for options, title in (
+        (["ARGS=--operations 60 --kill-every 20"], "a random script"),
+        (["SCRIPT=examples/tour.txt"], "examples/tour.txt"),
+    ):
+        done = subprocess.run(
+            ["make", "lesson", f"LESSON={tmp_path}/lesson", *options],
+            cwd=ROOT,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, done.stderr
+        assert re.search(r"History: \S+/history\nvalid: \d+ operations\n", done.stdout)
+        files = {path.name for path in (tmp_path / "lesson").iterdir()}
+        assert files == {"script", "printed", "history", "trace", "report.html"}
+        assert f"<title>{title}</title>" in (tmp_path / "lesson" / "report.html").read_text("utf-8")
+    assert (tmp_path / "lesson" / "printed").read_text().startswith("colour:ERR_DEP\n")

@@ -1,0 +1,46 @@
+"""Browser tests for vector clocks and concurrent writes in the report."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.reports import (
+    reported,
+    table,
+)
+from support.timelines import CONFLICTS
+
+from tools.dev.browser import opened
+
+
+@pytest.fixture(scope="module")
+def conflicts(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return reported(CONFLICTS, tmp_path_factory.mktemp("conflicts"), "--gossip-interval", "0")
+
+
+def test_every_concurrent_write_is_listed(conflicts: Path, chromium: Any) -> None:
+    with opened(chromium, conflicts) as page:
+        page.locator("#lines button", has_text="colour green").click()
+        assert [" ".join(row.split()) for row in page.locator(".clocks tr").all_inner_texts()] == [
+            "write server 0 server 1 server 2",
+            "green selected 0 1 0",
+            "red earlier, loses 1 0 0",
+            "blue later, wins 0 0 1",
+            "white later, wins 1 0 2",
+        ]
+        assert not page.locator("#details .tracing").is_visible()
+        page.locator(".clocks button", has_text="white").click()
+        assert page.locator(".clocks button").all_inner_texts() == ["green"]
+        assert table(page)[1] == ["colour", "red (older)", "green (concurrent)", "white"]
+
+
+@pytest.mark.long
+def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
+    script = CONFLICTS + "".join(f"put 12 shape v{number}\n" for number in range(30))
+    with opened(chromium, reported(script, tmp_path, "--gossip-interval", "0")) as page:
+        page.locator("#lines button", has_text="shape round").click()
+        assert page.locator(".clocks tbody button").count() == 12
+        page.click("text=show all 30")
+        assert page.locator(".clocks tbody button").count() == 30

@@ -1,0 +1,78 @@
+"""Browser tests for the "predict first" quiz."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.reports import (
+    make_report,
+    record,
+    size,
+)
+
+from tools.dev.browser import opened
+from tools.dev.driver import MasterProcess
+
+
+def test_full_quiz(lesson: Path, chromium: Any) -> None:
+    with opened(chromium, lesson, "?quiz", viewport=size("laptop")) as page:
+        seen = page.locator("#lines .answer").all_inner_texts()
+        assert seen
+        assert {*seen} == {"?"}
+        comments = " ".join(page.locator("#lines .comment").all_inner_texts())
+        assert "Answer: …" in comments
+        assert "must not return" not in comments + page.locator("#lines").inner_html()
+        assert "ERR_DEP" not in " ".join(page.locator("#canvas text").all_text_contents())
+        page.keyboard.press("End")
+        assert page.evaluate("view.moment === run.operations[run.events[view.moment].operation].command")
+        correct = 0
+        questions = page.evaluate("questionsOf(run).map((number) => answerOf(run.operations[number]))")
+        assert questions[:3] == ["ERR_DEP", "swordfish", "ERR_KEY"]
+        for number, answer in enumerate(questions):
+            assert page.locator("#details .big").inner_text().startswith("What will get ")
+            wrong = number == 1
+            text_shown = "ERR_KEY" if wrong else answer
+            page.locator("#details .choices button", has_text=re.compile(f"^{text_shown}$")).click()
+            correct += not wrong
+            assert page.locator("#details .big").inner_text() == (
+                f"No: it printed {answer}" if wrong else f"Correct: {answer}"
+            )
+            assert page.locator("#details .why p").count() >= 1
+            page.keyboard.press("Enter")  # the next question, or the score
+        assert page.locator("#details .big").inner_text() == f"You got {correct} of {len(questions)} correct."
+        page.keyboard.press("Enter")
+        assert "?" not in page.locator("#lines .answer").all_inner_texts()
+        assert "Answer: …" not in page.locator("#lines .comment").all_inner_texts()
+        assert page.locator("#verdict").is_visible()
+        assert "quiz" not in page.evaluate("location.href")
+
+
+@pytest.mark.long
+def test_failed_gets_are_skipped(tmp_path: Path, chromium: Any) -> None:
+    with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path / "trace")) as master:
+        master.do("joinServer 0\njoinClient 5 0\nput 5 k v")
+        os.kill(master.pids()["server 0"], signal.SIGKILL)
+        master.do("get 5 k")
+    with opened(chromium, make_report(tmp_path, tmp_path / "trace"), "?quiz") as page:
+        assert page.evaluate("run.operations.map(({put, outcome}) => [put, outcome])") == [
+            [True, "stored"],
+            [False, "unusable"],
+        ]
+        assert page.locator("#predict").is_disabled()
+        assert page.locator("#details .big").inner_text() == "put k v"
+
+
+@pytest.mark.long
+def test_export_hides_answers(tmp_path: Path, chromium: Any) -> None:
+    trace = record("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 a\nget 5 b\n", tmp_path / "trace")
+    with opened(chromium, make_report(tmp_path, trace), "?quiz") as page:
+        page.locator("#details .choices button", has_text="ERR_KEY").click()
+        # The server answered both gets in one batch, but the quiz has revealed only the first.
+        assert page.evaluate("run.operations[2].asked[0].event < diagram.limit")
+        drawn = page.evaluate("toSvg(diagram)")
+        assert "a: ERR_KEY" in drawn and "b: ERR_KEY" not in drawn

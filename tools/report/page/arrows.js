@@ -1,0 +1,155 @@
+// Draws messages as arrows, and highlights the replication paths of the selected writes.
+
+import { PLAIN, pixels, plate, shorten, writeLabels } from "./elements.js";
+import { ROW } from "./layout.js";
+import { describeEvent, describeMessage } from "./tooltip.js";
+
+const DENSE = 1000; // with more visible arrows, only those that carry writes are drawn, and fewer labels
+
+/** Draws the arrows between two y coordinates, and returns whether there were too many to draw them all. */
+export function drawArrows(diagram, layer, top, bottom) {
+  const { run, layout } = diagram;
+  const { y } = layout;
+  const drawn = new Set();
+  const crossing = layout.arrows.filter(
+    ({ sent, received }) => y[received] >= top && y[sent] <= bottom && received <= diagram.limit,
+  );
+  const dense = crossing.length > DENSE;
+  const visible = crossing.filter((message) => {
+    if (isFollowed(diagram, message)) return true;
+    if (dense && !message.writes.length) return false;
+    const pixels = [...run.endsOf(message), y[message.sent] >> 1, y[message.received] >> 1].join();
+    if (drawn.has(pixels)) return false;
+    drawn.add(pixels);
+    return true;
+  });
+  const markStyle = (message) => {
+    const kind = message.writes.length ? "moved" : run.kindOfMessage(message) === "operations" ? "operation" : "call";
+    return `${kind}${message.answer ? " answer" : ""}${isFollowed(diagram, message) ? " on" : ""}`;
+  };
+  const path = (message) => line(layout, message);
+  layer
+    .selectAll("path.message")
+    .data(visible)
+    .join("path")
+    .attr("class", (message) => `message ${markStyle(message)}`)
+    .attr("d", path);
+  layer
+    .selectAll("path.tip")
+    .data(dense ? [] : visible)
+    .join("path")
+    .attr("class", (message) => `tip ${markStyle(message)}`)
+    .attr("d", "M0,0L-8,-3.2L-8,3.2Z")
+    .attr("transform", ({ sent, received }) => {
+      const [[x1, y1], [x2, y2]] = [layout.place(sent), layout.place(received)];
+      return `translate(${x2},${y2}) rotate(${(Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI}) translate(-5,0)`;
+    });
+  layer
+    .selectAll("path.reach")
+    .data(dense ? [] : visible)
+    .join("path")
+    .attr("class", "reach")
+    .attr("d", path)
+    .attr("data-message", ({ number }) => number)
+    .call((reach) =>
+      diagram.listen(
+        reach,
+        (message) => describeMessage(run, message),
+        ({ received }) => diagram.onselect(layout.nextMark(received)),
+      ),
+    );
+  return dense;
+}
+
+/** Draws each lost message as a line that stops short, at a cross. */
+export function drawLosses(diagram, layer, top, bottom) {
+  const { run, layout } = diagram;
+  const isRevealed = ({ event, sender, receiver }) => {
+    const y = layout.y[event];
+    return y >= top - ROW && y <= bottom && event <= diagram.limit && layout.x.has(sender) && layout.x.has(receiver);
+  };
+  const lost = layout.losses.filter(isRevealed);
+  const end = ({ event, sender, receiver }) => [
+    0.4 * layout.x.get(sender) + 0.6 * layout.x.get(receiver),
+    layout.y[event] + 9,
+  ];
+  layer
+    .selectAll("path.message")
+    .data(lost)
+    .join("path")
+    .attr("class", ({ answer }) => `message lost${answer ? " answer" : ""}`)
+    .attr("d", (loss) => `M${layout.x.get(loss.sender)},${layout.y[loss.event]}L${end(loss)}`);
+  layer
+    .selectAll("path.cross")
+    .data(lost)
+    .join("path")
+    .attr("class", "cross")
+    .attr("d", (loss) => `M${end(loss)}m-5,-5l10,10m0,-10l-10,10`)
+    .call((crosses) => diagram.listen(crosses, ({ event }) => describeEvent(run, event)));
+}
+
+/** Draws the replication paths of the followed writes. */
+export function drawFollowed(diagram, layer) {
+  const { run, layout } = diagram;
+  const paths = [...diagram.followed]
+    .flatMap((write) => run.writes[write].arrivals)
+    .filter(({ message, event }) => message !== null && event <= diagram.limit)
+    .map(({ message }) => run.messages[message])
+    .filter((message) => run.endsOf(message).every((process) => layout.x.has(process)));
+  layer
+    .selectAll("path")
+    .data(paths)
+    .join("path")
+    .attr("class", "followed")
+    .attr("d", (message) => line(layout, message));
+}
+
+/** Draws the cause of the selected ERR_DEP: a line from a server with the missing write that stops short. */
+export function drawMissing(diagram, layer) {
+  const { run, layout, selected } = diagram;
+  const get = run.operations[run.events[selected]?.operation];
+  const isWanted =
+    get?.outcome === "ERR_DEP" && get.seen !== null && diagram.isRevealed(run.events[get.event ?? selected]);
+  const paths = (isWanted ? get.asked : []).flatMap(({ server, event, answer }) => {
+    const holders = run.writes[get.seen].arrivals.filter((one) => one.event < event && one.server !== server);
+    const candidates = holders.filter((one) => layout.x.has(one.server));
+    if (answer !== "ERR_DEP" || !candidates.length || !layout.x.has(server)) return [];
+    const running = run.runningAt(event);
+    const to = layout.x.get(server);
+    const cost = (one) => (running.has(one.server) ? 0 : 1e6) + Math.abs(layout.x.get(one.server) - to);
+    const source = d3.least(candidates, cost).server;
+    const [, partitions] = run.partitions.findLast(([begin]) => begin <= event) ?? [0, []];
+    const apart = !partitions.some((one) => one.includes(source) && one.includes(server));
+    const why = !running.has(source) ? "its server is dead" : apart ? "partitioned" : "not sent yet";
+    const from = layout.x.get(source);
+    const text = `${shorten(run.writes[get.seen].value, 16)}: ${why}`;
+    const width = pixels(text, PLAIN);
+    const [y, stop] = [layout.y[event] + 13, from + 0.6 * (to - from)];
+    const middle = (from + stop) / 2;
+    return [{ from: middle - width / 2, to: middle + width / 2, y: y + 12, line: [from, stop, to], text }];
+  });
+  const path = (name, d) =>
+    layer
+      .selectAll(`path.${name}`)
+      .data(paths)
+      .join("path")
+      .attr("class", name)
+      .attr("d", ({ line, y }) => d(line, y - 12));
+  path("needed", ([from, stop], y) => `M${from},${y}H${stop}`);
+  path("rest", ([, stop, to], y) => `M${stop},${y}H${to}`);
+  path("stop", ([, stop], y) => `M${stop},${y - 8}v16`);
+  layer.selectAll("rect").data(paths).join("rect").call(plate);
+  layer.selectAll("text").data(paths).join("text").attr("class", "why").call(writeLabels);
+}
+
+function line(layout, { sent, received }) {
+  return `M${layout.place(sent)}L${layout.place(received)}`;
+}
+
+function isFollowed(diagram, message) {
+  const { run, followed } = diagram;
+  const { operation = null } = run.events[diagram.selected] ?? {};
+  if (message.writes.some((write) => followed.has(write))) return true;
+  if (operation !== null && message.operations.includes(operation)) return true;
+  return message.operations.some((one) => run.operations[one].put && followed.has(run.operations[one].write));
+}

@@ -1,0 +1,109 @@
+// The bars view: each put or get is a bar in its client's lane, from command to answer, as in Jepsen's timeline.
+//
+// Operations that overlap in time are drawn side by side.
+
+import { duration, fitLabel, PLAIN } from "./elements.js";
+
+const MIN_SIZE = 4; // minimum height and width of a bar, in pixels
+const LABELLED = 14; // minimum height of a labelled bar, in pixels
+
+/** Draws the bars between two y coordinates. */
+export function drawBars(diagram, layer, top, bottom) {
+  const { run, layout } = diagram;
+  const bars = barsIn(diagram, top, bottom);
+  const space = layout.gap - 14;
+  const listening = (drawn) =>
+    diagram.listen(
+      drawn,
+      ({ operation }) => describeOperation(run, operation),
+      ({ number }) => diagram.onselect(number),
+    );
+  const x = ({ operation, slot, slots }) => layout.x.get(operation.client) - 8 + (space * slot) / slots;
+  const width = ({ slots }) => Math.max(MIN_SIZE, space / slots - 2);
+  layer
+    .selectAll("rect.bar")
+    .data(bars, ({ number }) => number)
+    .join("rect")
+    .attr("class", ({ markStyle, on }) => `bar ${markStyle}${on ? " on" : ""}`)
+    .attr("data-event", ({ number }) => number)
+    .attr("x", x)
+    .attr("width", width)
+    .attr("y", ({ begin }) => begin)
+    .attr("height", ({ begin, end }) => end - begin)
+    .attr("rx", 2)
+    .call(listening);
+  layer
+    .selectAll("text.bar")
+    .data(
+      bars.filter((bar) => {
+        bar.label = bar.end - bar.begin < LABELLED ? "" : fitLabel(run.events[bar.number].text, width(bar) - 8, PLAIN);
+        return bar.label;
+      }),
+      ({ number }) => number,
+    )
+    .join("text")
+    .attr("class", ({ markStyle }) => `label bar ${markStyle}`)
+    .attr("x", (bar) => x(bar) + 4)
+    .attr("y", ({ begin, end }) => (begin + end) / 2 + 4)
+    .text(({ label }) => label)
+    .call(listening);
+}
+
+/** Returns the visible bars, each with its slot among the bars that overlap it. */
+function barsIn(diagram, top, bottom) {
+  const { run, layout } = diagram;
+  const bars = [];
+  for (const operation of run.operations) {
+    const number = operation.event ?? operation.command;
+    if (
+      number === null ||
+      operation.command === null ||
+      !diagram.isRevealed(run.events[number]) ||
+      !layout.x.has(operation.client)
+    )
+      continue;
+    if (layout.key && operation.key !== layout.key) continue;
+    const begin = layout.y[operation.command];
+    const end = Math.max(begin + MIN_SIZE, layout.y[number]);
+    if (end < top || begin > bottom) continue;
+    bars.push({ operation, number, begin, end, markStyle: run.styleOf(run.events[number]), on: diagram.isOn(number) });
+  }
+  for (const lane of d3.group(bars, ({ operation }) => operation.client).values()) sideBySide(lane);
+  return bars;
+}
+
+/** Assigns slots to the bars of a lane, so that overlapping bars are side by side. */
+function sideBySide(bars) {
+  let cluster = [];
+  let end = -Infinity;
+  const close = () => {
+    const slots = 1 + (d3.max(cluster, ({ slot }) => slot) ?? 0);
+    for (const bar of cluster) bar.slots = slots;
+    cluster = [];
+  };
+  let free = []; // slot -> the y at which it becomes free
+  for (const bar of d3.sort(bars, (one) => one.begin)) {
+    if (bar.begin >= end) {
+      close();
+      free = [];
+    }
+    const found = free.findIndex((height) => height <= bar.begin);
+    bar.slot = found < 0 ? free.length : found;
+    free[bar.slot] = bar.end;
+    end = Math.max(end, bar.end);
+    cluster.push(bar);
+  }
+  close();
+}
+
+function describeOperation(run, { put, key, value, client, began, ended, asked, outcome }) {
+  const what = put ? `put ${key} ${value}` : `get ${key}`;
+  const servers = asked.map(({ server, answer }) => `${run.processes[server]}: ${answer}`);
+  return [
+    what,
+    run.processes[client],
+    `from ${duration(began)}, took ${duration(Math.max(0, ended - began))}`,
+    ...servers,
+    outcome,
+  ];
+}

@@ -1,0 +1,122 @@
+// The page for two runs side by side.
+
+import { byId, count, element } from "./elements.js";
+import { listenToPrinter } from "./export.js";
+import { Script } from "./script.js";
+import { choices, closeMenus, listenToZoom } from "./toolbar.js";
+import { showTip } from "./tooltip.js";
+import { listenToKeys, View } from "./view.js";
+
+const NAMES = ["A", "B"];
+
+/** A script panel for both runs, which shows each run's output where they differ. */
+class PairedScript extends Script {
+  below(line) {
+    const [one, other] = line.pair.map((side) => (side === null ? "did not run" : resultOf(side)));
+    const differs = line.pair[0] && line.pair[1] && line.pair[0].text !== line.pair[1].text;
+    const instead = differs ? [["answer differs", `B: ${line.pair[1].text}`]] : [];
+    if (one === other) return [...instead, ...(one === "nothing" ? [] : [["answer", one]])];
+    const answers = [one, other].map((text, side) => ["answer differs", `${NAMES[side]}: ${text}`]);
+    return [answers[0], ...instead, answers[1]];
+  }
+}
+
+/** Returns what a line printed, or its error, in one row. */
+function resultOf({ answer, error }) {
+  const result = [answer, error && `error: ${error}`].filter(Boolean).join("\n");
+  return result.replaceAll("\n", " ⏎ ") || "nothing";
+}
+
+/** Returns the lines of both scripts as if they were one. */
+function pairedLines(runs) {
+  return runs[0].differences.pairs.map((numbers, number) => {
+    const pair = numbers.map((one, side) => (one === null ? null : runs[side].lines[one]));
+    return { ...(pair[0] ?? pair[1]), number, pair };
+  });
+}
+
+/** Builds the two views and keeps their selections in step. */
+function compare(runs) {
+  const { differences } = runs[0];
+  const lines = pairedLines(runs);
+  const views = runs.map((run, side) => {
+    const container = element(
+      "div",
+      { class: "centre" },
+      element("h2", { class: "name" }, `${NAMES[side]}: ${run.name}`),
+    );
+    byId("main").append(container);
+    return new View(run, container, side ? "-b" : "");
+  });
+  const script = new PairedScript({ lines }, byId("lines"), (line) => go(line));
+  script.mark(differences.differing);
+  let syncing = false;
+  function go(line) {
+    syncing = true;
+    line.pair.forEach((side, index) => {
+      if (side) views[index].select(runs[index].eventOf(side));
+    });
+    syncing = false;
+    script.show(line);
+  }
+  views.forEach((view, side) => {
+    view.diagram.onhover = showTip;
+    view.onselect = (number) => {
+      if (number === null || syncing) return;
+      const own = runs[side].lineAt(number);
+      const line = lines.find(({ pair }) => pair[side] === own) ?? null;
+      script.show(line);
+      const there = line?.pair[1 - side];
+      if (!there) return;
+      syncing = true;
+      views[1 - side].select(runs[1 - side].eventOf(there));
+      syncing = false;
+    };
+  });
+  showDifferences(byId("verdict"), differences, lines, go);
+  byId("summary").textContent =
+    `${count(lines.length, "line")}; ${count(differences.differing.length, "line differs", "lines differ")}`;
+  const begin = d3.min([differences.first, differences.stores].filter(Boolean), ([position]) => position);
+  return {
+    views,
+    script,
+    open: () => (begin === undefined ? views[0].selectMark(runs[0].opening ?? undefined) : go(lines[begin])),
+  };
+}
+
+function showDifferences(container, { first, stores }, lines, go) {
+  const items = [stores, first]
+    .filter(Boolean)
+    .map(([position, sentence]) =>
+      element(
+        "li",
+        {},
+        element("button", { class: "link", onclick: () => go(lines[position]) }, "show"),
+        ` ${sentence}`,
+      ),
+    );
+  if (!items.length)
+    items.push(element("li", {}, "Both runs had the same output, and the same stores after every line."));
+  container.replaceChildren(
+    element("p", { class: "verdict" }, element("strong", {}, first || stores ? "First difference" : "No difference")),
+    element("ul", {}, items),
+  );
+}
+
+export function showComparison(runs) {
+  document.body.classList.add("two");
+  const { views, script, open } = compare(runs);
+  const diagrams = views.map(({ diagram }) => diagram);
+  choices(byId("axis"), "order", "axis", (axis) => {
+    for (const diagram of diagrams) diagram.showAxis(axis);
+  });
+  choices(byId("views"), "diagram", "view", (which) => {
+    for (const diagram of diagrams) diagram.showView(which);
+  });
+  listenToZoom(views);
+  listenToKeys(views[0], closeMenus);
+  listenToPrinter(views, script);
+  for (const diagram of diagrams) diagram.layOut();
+  open();
+  Object.assign(globalThis, { runs, views, script });
+}

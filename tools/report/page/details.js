@@ -1,0 +1,207 @@
+// The side panel, which explains the selected event.
+
+import { clockSection } from "./clocks.js";
+import { count, duration, element, joined, lineOf, shorten } from "./elements.js";
+import { describeMessage } from "./tooltip.js";
+
+const MAX_LEARNT = 100;
+const MAX_READS = 12;
+const MAX_MESSAGES = 10;
+
+export class Details {
+  constructor(run, container, select) {
+    this.run = run;
+    this.container = container;
+    this.select = select;
+  }
+
+  /** Returns a link to an event. */
+  link(number, text) {
+    return element("button", { class: "link", onclick: () => this.select(number) }, text);
+  }
+
+  /** Turns each "line N" in a sentence into a link. */
+  linked(sentence) {
+    if (this.run.scripts.length > 1) return [sentence];
+    return sentence.split(/\b(line \d+)\b/).map((part, index) => {
+      const line = index % 2 ? this.run.ran.find(({ where }) => lineOf(where) === part) : undefined;
+      return line === undefined ? part : this.link(this.run.eventOf(line), part);
+    });
+  }
+
+  welcome() {
+    const missed = this.run.errDeps;
+    const paragraphs = [
+      "Each vertical line is a process, and time runs downwards. A solid arrow is a call, a dashed one is a reply, and one that ends in a cross was lost. During a network partition, each partition has its own colour.",
+      "Select a script line, a mark in the diagram or a value in the stores, and the other panels follow. The arrow keys step through events, n and p step through lines, and the space bar plays the run.",
+      "Select a put to see every server that it reached, or an ERR_DEP to see what the client required and what the server had.",
+    ];
+    const first = missed.length
+      ? element(
+          "p",
+          {},
+          `${count(missed.length, "get")} ended in ERR_DEP; `,
+          this.link(missed[0], "the first one"),
+          ".",
+        )
+      : null;
+    this.container.replaceChildren(
+      ...[element("h2", {}, "What this shows"), ...paragraphs.map((text) => element("p", {}, text)), first].filter(
+        Boolean,
+      ),
+    );
+  }
+
+  /** Shows everything that is known about an event. */
+  show(number) {
+    const { run } = this;
+    const event = run.events[number];
+    const operation = event.operation === null ? null : run.operations[event.operation];
+    const where = event.where || operation?.where;
+    const heading = element("p", { class: "big" }, event.text || event.kind);
+    const line = where && run.scripts.length < 2 ? lineOf(where) : where;
+    const origin = [run.processes[event.process], line].filter(Boolean).join(" · ");
+    const parts = [heading, element("p", { class: "place" }, origin)];
+    if (event.printed) parts.push(element("pre", { tabindex: 0, "aria-label": "printed" }, event.printed));
+    if (operation) {
+      if (operation.why.length) {
+        const missed = operation.outcome === "ERR_DEP";
+        const reasons = operation.why.map((sentence) => element("p", {}, this.linked(sentence)));
+        parts.push(element("h2", {}, "Why"), element("div", { class: missed ? "why dependency" : "why" }, reasons));
+      }
+      parts.push(this.related(operation, number));
+    }
+    if (event.kind === "learnt") {
+      const learnt = event.writes
+        .slice(0, MAX_LEARNT)
+        .map((write) => element("li", {}, this.writeLink(run.writes[write])));
+      if (learnt.length > 1) parts.push(element("ul", {}, learnt));
+    }
+    for (const write of this.writesOf(event)) parts.push(...this.write(write));
+    parts.push(this.raw(number, operation));
+    this.container.replaceChildren(...parts);
+    this.container.scrollTop = 0;
+  }
+
+  /** Returns the write that an event concerns, as a list that is empty if it concerns several. */
+  writesOf(event) {
+    if (event.writes.length > 1) return [];
+    const of = event.operation === null ? null : this.run.operations[event.operation].write;
+    return [...new Set([of, ...event.writes])].filter((write) => write !== null);
+  }
+
+  /** Returns links to the other events of an operation. */
+  related(operation, here) {
+    const { run } = this;
+    const related = [];
+    if (operation.command !== null) related.push([operation.command, "the command"]);
+    for (const { event, server } of operation.asked) related.push([event, `at ${run.processes[server]}`]);
+    if (operation.event !== null) related.push([operation.event, "the answer"]);
+    const seen = operation.seen_by === null ? null : run.operations[operation.seen_by].event;
+    if (seen !== null) related.push([seen, "what the session had seen"]);
+    const links = related.filter(([event]) => event !== here).map(([event, text]) => this.link(event, text));
+    return element("p", {}, joined(links, " · "));
+  }
+
+  writeLink({ key, value, arrivals }, text = `${key} = ${value}`) {
+    return arrivals.length ? this.link(arrivals[0].event, text) : text;
+  }
+
+  /** Describes a write: its replication path, its readers and its vector clock. */
+  write(number) {
+    const { run } = this;
+    const { key, value, arrivals, reads } = run.writes[number];
+    // List only the first arrival at each server.
+    const firsts = arrivals.filter((one) => arrivals.find(({ server }) => server === one.server) === one);
+    const route = firsts.map(({ server, event, source, won }) =>
+      element(
+        "li",
+        {},
+        this.link(event, run.processes[server]),
+        source === null ? ", from the client" : `, from ${run.processes[source]}`,
+        won ? "" : " (already had a later write)",
+      ),
+    );
+    const facts = [];
+    if (reads.length) {
+      const read = reads.slice(0, MAX_READS).filter((one) => run.operations[one].event !== null);
+      const links = read.map((one) => this.link(run.operations[one].event, run.processes[run.operations[one].client]));
+      facts.push(["read by", joined(links, ", ")]);
+    }
+    return [
+      element("h2", {}, `Replication of ${shorten(key, 40)} = ${shorten(value, 60)}`),
+      arrivals.length
+        ? element("ol", { class: "route" }, route)
+        : element("p", {}, "It was recovered from the data of an earlier run."),
+      ...(facts.length ? [list(facts)] : []),
+      clockSection(run, run.writes[number], (write, text) => this.writeLink(write, text)),
+    ];
+  }
+
+  /** Returns the collapsed section with times, the tracing clock and messages. */
+  raw(number, operation) {
+    const { run } = this;
+    const event = run.events[number];
+    const facts = [["time", duration(event.time)]];
+    if (operation && operation.ended > operation.began)
+      facts.push(["took", duration(operation.ended - operation.began)]);
+    for (const write of this.writesOf(event)) {
+      const { dot, timestamp } = run.writes[write];
+      facts.push(["write's dot", `server ${dot}`], ["write's timestamp", String(timestamp)]);
+    }
+    const tracing = [
+      element("h2", {}, "Tracing clock"),
+      element(
+        "p",
+        { class: "place" },
+        "Counts the events of each process that precede this one. The store does not use it.",
+      ),
+      element("p", { class: "tracing" }, formatTracingClock(run, number)),
+    ];
+    const messages = this.messagesOf(event).map((message) => {
+      const lines = describeMessage(run, message);
+      return element("li", {}, [lines[0], lines.at(-1)].join(", "));
+    });
+    const inside = [list(facts), messages.length ? element("ul", { class: "messages" }, messages) : null, tracing];
+    return element(
+      "details",
+      {
+        class: "raw",
+        open: this.isRawOpen,
+        ontoggle: ({ target }) => {
+          this.isRawOpen = target.open;
+        },
+      },
+      element("summary", {}, "details: times, messages, tracing clock"),
+      inside,
+    );
+  }
+
+  /** Returns the messages that belong to an event. */
+  messagesOf(event) {
+    const { run } = this;
+    if (event.operation !== null) {
+      return run.messages.filter(({ operations }) => operations.includes(event.operation)).slice(0, MAX_MESSAGES);
+    }
+    const delivered = event.writes
+      .flatMap((write) => run.writes[write].arrivals)
+      .filter(({ event: at, message }) => at === event.number && message !== null);
+    return [...new Set(delivered.map(({ message }) => run.messages[message]))];
+  }
+}
+
+/** Formats an event's tracing clock, with no-break spaces inside each entry. */
+function formatTracingClock(run, number) {
+  return run
+    .clockAt(number)
+    .map(([process, events]) => `${run.processes[process]}: ${events}`.replaceAll(" ", "\u00a0"))
+    .join(", ");
+}
+
+function list(facts) {
+  return element(
+    "dl",
+    {},
+    facts.map(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]),
+  );
+}

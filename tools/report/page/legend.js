@@ -1,0 +1,80 @@
+// The legend of the diagram.
+
+import { shapeOf } from "./diagram.js";
+import { element } from "./elements.js";
+
+const MARKS = [
+  ["command", "a command of the script"],
+  ["error", "an error, or a failed put or get"],
+  ["warning", "a warning"],
+  ["put", "a put: at its client, and at each server that stored it"],
+  ["get", "a get that returned a value"],
+  ["dependency", "ERR_DEP: the server is behind the client's session"],
+  ["missing", "ERR_KEY: no value"],
+  ["learnt", "a server receives writes from another"],
+  ["started", "a server starts, or is revived"],
+  ["killed", "a server is dead"],
+  ["other", "a link is made or cut, or stabilize is done"],
+];
+
+const LINES = [
+  ["message operation", "a put or get request"],
+  ["message operation answer", "its reply"],
+  ["message moved", "a message that replicated writes"],
+  ["message lost", "a message dropped by a lossy link"],
+  ["followed", "the replication path of the selected write"],
+  ["needed", "the missing write that caused an ERR_DEP"],
+  ["stable", "the end of a stabilize"],
+];
+
+const BOXES = [
+  ["partition", "servers in the same partition share a colour"],
+  ["sum", "many events, with the width showing how many; click to zoom in"],
+];
+
+/** Returns the legend. */
+export function legend() {
+  const drawn = (make, text) => {
+    const svg = d3
+      .create("svg")
+      .attr("class", "diagram")
+      .attr("viewBox", "-14 -9 28 18")
+      .attr("width", 28)
+      .attr("height", 18)
+      .attr("aria-hidden", "true");
+    make(svg);
+    return element("li", {}, svg.node(), element("span", {}, text));
+  };
+  const items = [
+    ...MARKS.map(([markStyle, text]) =>
+      drawn((svg) => svg.append("path").attr("class", `mark ${markStyle}`).attr("d", shapeOf(markStyle)), text),
+    ),
+    drawn((svg) => svg.append("circle").attr("class", "ring").attr("r", 7), "the selected event"),
+    ...LINES.map(([markStyle, text]) =>
+      drawn((svg) => svg.append("path").attr("class", markStyle).attr("d", "M-13,0H13"), text),
+    ),
+    ...BOXES.map(([markStyle, text]) =>
+      drawn((svg) => {
+        const fill = markStyle === "partition" ? d3.schemeTableau10[0] : null;
+        svg
+          .append("rect")
+          .attr("class", markStyle === "sum" ? "sum put" : markStyle)
+          .attr("fill", fill)
+          .attr("x", -12)
+          .attr("width", 24)
+          .attr("y", -6)
+          .attr("height", 12);
+        if (fill)
+          svg
+            .append("rect")
+            .attr("class", "edge")
+            .attr("fill", fill)
+            .attr("x", -12)
+            .attr("width", 5)
+            .attr("y", -6)
+            .attr("height", 12);
+      }, text),
+    ),
+  ];
+  return element("ul", {}, items);
+}

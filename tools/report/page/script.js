@@ -1,0 +1,157 @@
+// The script panel, with each line's output. It is a virtual list: only lines near the viewport are in the DOM.
+
+import { element, lineOf, PLAIN, pixels } from "./elements.js";
+
+const ROW = 20; // pixels
+const LINE_GAP = 4; // pixels between lines, for a large enough touch target
+const MAX_ROWS = 7; // rows of output per line
+const OVERSCAN = 12; // lines rendered beyond the viewport
+const GUTTER = 62; // pixels for the line number and its padding
+const MAX_PRINTED = 400; // a script up to this many lines is printed in full
+
+export class Script {
+  /** *others* maps a location such as "line 12" to that line's possible outputs. */
+  constructor(run, container, select, others = new Map()) {
+    this.run = run;
+    this.container = container;
+    this.select = select;
+    this.others = others;
+    this.current = null;
+    this.marked = new Set(); // indexes of highlighted lines
+    this.isHidden = () => false; // whether the quiz hides a line's output
+    this.list = element("ol");
+    container.append(this.list);
+    container.addEventListener("scroll", () => this.draw(), { passive: true });
+    this.measure();
+    new ResizeObserver(() => {
+      this.measure();
+      if (this.current) this.show(this.current);
+    }).observe(container);
+  }
+
+  /** Computes the position of every line. Call this when the rows below the lines change. */
+  measure() {
+    let y = 0;
+    let command = null; // the most recent command line
+    this.tops = this.run.lines.map((line) => {
+      const top = y;
+      line.isSpoiler = isAnswer(line) && command !== null && this.isHidden(command);
+      if (!isComment(line)) command = line;
+      line.rows = isComment(line)
+        ? this.wrapped(line.isSpoiler ? "Answer: …" : line.text)
+        : [["text", line.text || "(no command)"], ...this.below(line)];
+      y += ROW * line.rows.length + LINE_GAP;
+      return top;
+    });
+    this.height = y;
+    this.list.style.height = `${y}px`;
+    this.list.replaceChildren();
+    this.draw();
+  }
+
+  /** Wraps a comment into rows. */
+  wrapped(text) {
+    const space = Math.max(80, this.container.clientWidth - GUTTER);
+    const rows = [];
+    for (const word of text.replace(/^#+\s*/, "").split(" ")) {
+      const longer = rows.length ? `${rows.at(-1)} ${word}` : word;
+      if (rows.length && pixels(longer, PLAIN) <= space) rows[rows.length - 1] = longer;
+      else rows.push(word);
+    }
+    return rows.map((row) => ["comment", row]);
+  }
+
+  /** Returns the rows below a command, each as [class, text]. */
+  below(line) {
+    if (this.isHidden(line)) return line.answer ? [["answer", "?"]] : [];
+    const printed = line.answer ? line.answer.split("\n") : [];
+    const rows = printed
+      .slice(0, MAX_ROWS)
+      .map((text) => [text.endsWith(":ERR_DEP") ? "answer dependency" : "answer", text]);
+    if (printed.length > MAX_ROWS) rows.push(["answer", `… and ${printed.length - MAX_ROWS} more`]);
+    if (line.error) rows.push(["error", `error: ${line.error}`]);
+    const other = this.others.get(lineOf(line.where));
+    if (other) rows.push(["other", `can print: ${other}`]);
+    return rows;
+  }
+
+  draw() {
+    const { run, tops, container } = this;
+    const printing = this.printing && run.lines.length <= MAX_PRINTED;
+    const [top, bottom] = printing
+      ? [0, this.height]
+      : [container.scrollTop, container.scrollTop + container.clientHeight];
+    const from = Math.max(0, d3.bisectRight(tops, top) - 1 - OVERSCAN);
+    const to = Math.min(run.lines.length, d3.bisectRight(tops, bottom) + OVERSCAN);
+    // A line that stays visible keeps its button, and so keeps the focus and any click in progress.
+    d3.select(this.list)
+      .selectChildren()
+      .data(run.lines.slice(from, to), (line) => line.number)
+      .join((added) => added.append((line) => this.item(line)));
+  }
+
+  item(line) {
+    const classes = [line === this.current ? "current" : "", this.marked.has(line.number) ? "marked" : ""]
+      .join(" ")
+      .trim();
+    const number = lineOf(line.where).replace("line ", "");
+    const inside = [
+      element("span", { class: "number" }, number || "·"),
+      ...line.rows.map(([name, text]) => element("span", { class: name }, text)),
+    ];
+    const style = `top: ${this.tops[line.number]}px`;
+    const attributes = { class: "line", title: [line.text, line.answer, line.error].filter(Boolean).join("\n") };
+    if (this.isHidden(line)) attributes.title = line.text;
+    if (line.isSpoiler) attributes.title = "";
+    if (isComment(line)) return element("li", { style, class: classes || null }, element("div", attributes, inside));
+    const current = line === this.current ? "step" : null;
+    const onclick = () => this.select(line);
+    return element(
+      "li",
+      { style, class: classes || null },
+      // Only the current line is a tab stop; the keys n and p reach the others.
+      element("button", { ...attributes, tabindex: current ? 0 : -1, "aria-current": current, onclick }, inside),
+    );
+  }
+
+  /** Makes a line current and scrolls to it. */
+  show(line) {
+    const focused = this.list.contains(document.activeElement);
+    if (line !== this.current) {
+      d3.select(this.list)
+        .selectChildren()
+        .filter((one) => one === line || one === this.current)
+        .remove();
+    }
+    this.current = line;
+    if (line !== null) {
+      const { scrollTop, clientHeight } = this.container;
+      const [top, bottom] = [this.tops[line.number], this.tops[line.number] + ROW * line.rows.length];
+      if (top < scrollTop + ROW || bottom > scrollTop + clientHeight - ROW) {
+        this.container.scrollTop = top - clientHeight / 2;
+      }
+    }
+    this.draw();
+    if (focused) this.list.querySelector("[aria-current]")?.focus({ preventScroll: true });
+  }
+
+  /** Hides the output of the lines that match a predicate. */
+  hide(isHidden) {
+    this.isHidden = isHidden;
+    this.measure();
+  }
+
+  mark(positions) {
+    this.marked = new Set(positions);
+    this.measure();
+  }
+}
+
+function isComment({ text }) {
+  return text.startsWith("#");
+}
+
+/** Returns whether a lesson's comment reveals the output of the preceding command. */
+function isAnswer({ text }) {
+  return text.startsWith("# Answer:");
+}

@@ -1,0 +1,94 @@
+// The table of every server's store at the current event.
+
+import { areConcurrent } from "./clocks.js";
+import { count, element, shorten } from "./elements.js";
+
+const MAX_KEYS = 100; // in the table
+const FEW_KEYS = 3; // with more keys, only those of the selected event are shown until the table is expanded
+
+export class Stores {
+  constructor(run, container, select) {
+    this.run = run;
+    this.container = container;
+    this.select = select;
+    this.hidden = new Set();
+    this.key = "";
+    this.about = new Set(); // the writes that the selected event concerns
+    this.isOpen = false; // whether all keys are shown
+  }
+
+  /** Shows all stores as they were after an event. */
+  show(number) {
+    const { run } = this;
+    const stores = run.storesAt(number);
+    const running = run.runningAt(number);
+    const servers = run.servers.filter((server) => !this.hidden.has(server));
+    const all = [...new Set([...stores.values()].flatMap((store) => [...store.keys()]))]
+      .filter((key) => !this.key || key === this.key)
+      .sort();
+    if (!all.length) {
+      this.container.replaceChildren(element("p", {}, "Nothing has been written yet."));
+      return;
+    }
+    const heads = servers.map((server) => {
+      const down = running.has(server) ? "" : " (down)";
+      return element("th", { scope: "col", class: down ? "dead" : null }, `${run.processes[server]}${down}`);
+    });
+    // The selected event's keys come first, so that they are visible in a long table.
+    const about = new Set([...this.about].map((write) => run.writes[write].key));
+    const first = all.filter((key) => about.has(key));
+    const others = all.filter((key) => !about.has(key));
+    const isFolded = all.length > FEW_KEYS && !this.isOpen;
+    const shown = isFolded ? (first.length ? first : others.slice(0, FEW_KEYS)) : [...first, ...others];
+    const rows = shown.slice(0, MAX_KEYS).map((key) => {
+      const held = servers.map((server) => stores.get(server).get(key));
+      const known = [...stores.values()].map((store) => store.get(key)).filter((write) => write !== undefined);
+      const newest = d3.greatest(known, (write) => run.writes[write].timestamp);
+      const cells = held.map((write, index) => this.cell(write, newest, servers[index], running.has(servers[index])));
+      return element("tr", {}, element("th", { scope: "row", title: key }, key), cells);
+    });
+    const toggle = () => {
+      this.isOpen = !this.isOpen;
+      this.show(number);
+      this.container.querySelector(".fold").focus();
+    };
+    const left = isFolded ? `${count(all.length - shown.length, "other key")}` : "fewer keys";
+    const more = [
+      all.length > FEW_KEYS && (shown.length < all.length || this.isOpen)
+        ? element("button", { class: "link fold", "aria-expanded": String(!isFolded), onclick: toggle }, left)
+        : null,
+      shown.length > MAX_KEYS
+        ? element("p", {}, `${count(shown.length - MAX_KEYS, "more key")}; filter by key to see them`)
+        : null,
+    ].filter(Boolean);
+    const head = element("thead", {}, element("tr", {}, element("th", { scope: "col" }, "key"), heads));
+    this.container.replaceChildren(
+      element("table", { style: `--columns: ${servers.length + 1}` }, head, element("tbody", {}, rows)),
+      ...more,
+    );
+  }
+
+  /** Returns how a write relates to the winning write of its key: "older", "concurrent", or "" if it is that write. */
+  relation(write, newest) {
+    const [held, winner] = [this.run.writes[write], this.run.writes[newest]];
+    if (held.timestamp === winner.timestamp) return "";
+    return areConcurrent(held, winner) ? "concurrent" : "older";
+  }
+
+  cell(write, newest, server, running) {
+    const relation = write === undefined ? "none" : this.relation(write, newest);
+    const classes = [running ? "" : "dead", relation && "behind", relation, this.about.has(write) ? "about" : ""];
+    const attributes = { class: classes.join(" ").trim() || null };
+    if (write === undefined) return element("td", attributes, "—");
+    const { value, arrivals } = this.run.writes[write];
+    const origin = arrivals.find((arrival) => arrival.server === server) ?? arrivals[0];
+    const text = element("span", { class: "value" }, shorten(value, 40));
+    const note = relation && element("span", { class: "relation" }, ` (${relation})`);
+    if (!origin) return element("td", { ...attributes, title: value }, text, note);
+    return element(
+      "td",
+      attributes,
+      element("button", { class: "cell", title: value, onclick: () => this.select(origin.event) }, text, note),
+    );
+  }
+}

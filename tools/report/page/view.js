@@ -1,0 +1,225 @@
+// The central view of one run: player, diagram, minimap and stores. It owns the selection and the keyboard shortcuts.
+
+import { Diagram } from "./diagram.js";
+import { byId, duration, element } from "./elements.js";
+import { Minimap } from "./minimap.js";
+import { Stores } from "./stores.js";
+
+const STEP_INTERVAL = 1500; // milliseconds per step during playback
+const MAX_FOLLOWED = 50; // writes
+
+export class View {
+  /** *suffix* is appended to the element ids of a second run. */
+  constructor(run, container, suffix = "") {
+    this.run = run;
+    this.moment = 0; // the current event: the selected one, or else the last visible one
+    this.onselect = () => {};
+    this.onmoment = () => {};
+    this.build(container, suffix);
+    this.diagram = new Diagram(run, this.scroller, this.heads, this.canvas);
+    this.stores = new Stores(run, this.table, (number) => this.select(number));
+    this.minimap = new Minimap(this.map, this.diagram);
+    this.diagram.onselect = (number) => this.select(number);
+    this.diagram.onlayout = () => this.minimap.draw();
+    this.diagram.ondraw = () => {
+      this.minimap.move();
+      this.followScroll();
+    };
+  }
+
+  build(container, suffix) {
+    const id = (name) => `${name}${suffix}`;
+    const qualifier = suffix ? " of the second run" : "";
+    const button = (name, title, text, onclick) =>
+      element("button", { id: id(name), title, "aria-label": title, onclick }, text);
+    this.playButton = button("play", "play (space)", "▶", () => this.toggle());
+    this.slider = element("input", {
+      id: id("slider"),
+      type: "range",
+      min: 0,
+      value: 0,
+      step: 1,
+      "aria-label": "moment",
+    });
+    this.slider.addEventListener("input", () =>
+      this.selectMark(this.diagram.layout.marks[Number(this.slider.value)], { follow: false, near: false }),
+    );
+    this.narration = element("p", { id: id("narration"), class: "narration", "aria-live": "polite" });
+    this.time = element("output", { id: id("moment") });
+    const controls = element(
+      "div",
+      { class: "controls" },
+      button("back", "step back (arrow up)", "◂", () => this.step(-1)),
+      this.playButton,
+      button("forth", "step forward (arrow down)", "▸", () => this.step(1)),
+      this.slider,
+      this.time,
+    );
+    this.heads = element("div", { id: id("heads"), class: "heads" }, element("div", { class: "corner" }));
+    this.canvas = element("div", { id: id("canvas"), class: "canvas" });
+    this.scroller = element(
+      "section",
+      { id: id("diagram"), class: "scroller", "aria-label": `space-time diagram${qualifier}`, tabindex: 0 },
+      this.heads,
+      this.canvas,
+    );
+    this.map = element("div", {
+      id: id("minimap"),
+      class: "minimap",
+      title: "overview of the whole run; the frame marks the visible part",
+    });
+    this.table = element("div", {
+      id: id("table"),
+      class: "table",
+      tabindex: 0,
+      role: "region",
+      "aria-label": `stores${qualifier}`,
+    });
+    this.viewport = element("div", { class: "viewport" }, this.scroller, this.map);
+    container.append(
+      element("section", { class: "player", "aria-label": `moment${qualifier}` }, controls, this.narration),
+      this.viewport,
+      element("section", { id: id("stores"), class: "stores" }, element("h2", {}, "Stores"), this.table),
+    );
+  }
+
+  /**
+   * Selects an event in every panel. *follow* highlights the path of its write. *near* zooms in until the event is
+   * drawn individually.
+   */
+  select(number, { follow = true, near = true } = {}) {
+    const { run, diagram } = this;
+    const { operation: asked, writes } = run.events[number];
+    const operation = run.operations[asked] ?? null;
+    const seen = operation?.outcome === "ERR_DEP" ? operation.seen : null;
+    const about =
+      operation === null
+        ? writes.slice(0, MAX_FOLLOWED)
+        : [operation.put ? operation.write : (seen ?? operation.write)];
+    diagram.selected = number;
+    this.stores.about = new Set(about.filter((write) => write !== null));
+    diagram.followed = follow ? this.stores.about : new Set();
+    diagram.goTo(number);
+    if (near && diagram.crowded) diagram.zoomInto(number);
+    this.setCurrent(number);
+    this.onselect(number);
+  }
+
+  /** Selects an event unless it is undefined. */
+  selectMark(number, options = {}) {
+    if (number !== undefined) this.select(number, options);
+  }
+
+  /** Clears the selection. */
+  deselect() {
+    this.diagram.selected = null;
+    this.diagram.followed = new Set();
+    this.stores.about = new Set();
+    this.diagram.draw();
+    this.onselect(null);
+    this.followScroll();
+  }
+
+  /** Redraws after a filter change, and clears the selection if it is now hidden. */
+  refilter() {
+    const { diagram } = this;
+    diagram.layOut();
+    if (diagram.selected !== null && !diagram.layout.marks.includes(diagram.selected)) this.deselect();
+    this.setCurrent(this.moment);
+  }
+
+  /** Makes an event current, updating the slider, the narration and the stores. */
+  setCurrent(number) {
+    const { run, diagram, slider } = this;
+    if (number === undefined || !run.events.length) return;
+    this.moment = number;
+    slider.max = diagram.layout.positionOf(diagram.limit);
+    slider.value = diagram.layout.positionOf(number);
+    slider.setAttribute("aria-valuetext", run.events[number].narration || run.events[number].text);
+    this.stores.show(number);
+    const hasSelection = diagram.selected !== null;
+    this.time.textContent = duration(run.events[number].time);
+    this.time.title = hasSelection ? "when this happened" : "the last visible event";
+    this.narration.textContent = hasSelection
+      ? run.events[number].narration || run.events[number].text
+      : "Nothing is selected. The stores are shown as of the last visible event.";
+    this.onmoment(number);
+  }
+
+  /** Follows the last visible event while nothing is selected. */
+  followScroll() {
+    const number = this.diagram.lastVisible();
+    if (this.diagram.selected === null && number !== this.moment) this.setCurrent(number);
+  }
+
+  /** Selects the next or previous drawn event, and returns whether there was one. */
+  step(by) {
+    const { marks } = this.diagram.layout;
+    const next = by > 0 ? marks[d3.bisectRight(marks, this.moment)] : marks[d3.bisectLeft(marks, this.moment) - 1];
+    if (next === undefined || next > this.diagram.limit) return false;
+    this.select(next);
+    return true;
+  }
+
+  /** Selects the next or previous script line. */
+  stepLine(by) {
+    const { run } = this;
+    const line = run.ran[run.ran.indexOf(run.lineAt(this.moment)) + by];
+    if (line && line.event <= this.diagram.limit) this.select(Math.min(run.eventOf(line), this.diagram.limit));
+  }
+
+  /** Selects the first or last drawn event. */
+  stepToEnd(last) {
+    const marks = this.diagram.layout.marks;
+    this.selectMark(last ? marks[d3.bisectRight(marks, this.diagram.limit) - 1] : marks[0]);
+  }
+
+  // -- playing --------------------------------------------------------------------------------------------
+
+  toggle() {
+    if (this.timer) this.pause();
+    else this.play();
+  }
+
+  play() {
+    this.playButton.textContent = "❚❚";
+    this.playButton.setAttribute("aria-label", "pause (space)");
+    this.timer = setInterval(() => {
+      if (!this.step(1)) this.pause();
+    }, STEP_INTERVAL);
+    if (!this.step(1)) this.pause();
+  }
+
+  pause() {
+    clearInterval(this.timer);
+    this.timer = undefined;
+    this.playButton.textContent = "▶";
+    this.playButton.setAttribute("aria-label", "play (space)");
+  }
+}
+
+const STEPS = { ArrowDown: 1, ArrowRight: 1, j: 1, ArrowUp: -1, ArrowLeft: -1, k: -1 };
+
+function search() {
+  byId("menu").open = true;
+  byId("search").focus();
+}
+
+/** Installs the keyboard shortcuts, which work everywhere except in text fields. */
+export function listenToKeys(view, onescape) {
+  document.addEventListener("keydown", (press) => {
+    if (press.ctrlKey || press.metaKey || press.altKey) return;
+    const { target, key } = press;
+    if (key === "Escape") onescape();
+    if (target.closest("input:not([type=range]):not([type=checkbox])")) return;
+    if (key === " " && target.closest("button, summary, input")) return;
+    if (key in STEPS) view.step(STEPS[key]);
+    else if (key === "n" || key === "p") view.stepLine(key === "n" ? 1 : -1);
+    else if (key === "Home" || key === "End") view.stepToEnd(key === "End");
+    else if (key === " ") view.toggle();
+    else if (key === "/") search();
+    else return;
+    if (key !== " ") view.pause();
+    press.preventDefault();
+  });
+}
