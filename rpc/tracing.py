@@ -293,6 +293,8 @@ def _events(path: Path) -> Iterator[TraceEvent]:
         yield from read(path)
     except OSError as error:
         raise TraceError(f"{path}: {error.strerror}") from error
+    except (MemoryError, msgpack.BufferFull) as error:
+        raise TraceError(f"{path}: an event is too large to read; the file may be corrupt") from error
     except (ValueError, TypeError) as error:
         raise TraceError(f"{path}: this is not a trace: {error}") from error
 

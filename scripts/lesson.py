@@ -26,6 +26,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from checking.outcomes.plan import check_line_count
 from control.script_reader import example_names, script_path
 from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
@@ -98,6 +99,7 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
     """Read a script, or exit with status 2 if it is unreadable, too large or not text."""
     try:
         script = read_stream(sys.stdin.buffer) if name == "-" else read_file(Path(script_path(name)))
+        check_line_count(script, name)
         clean(script)  # raises NotTextError
     except OSError as error:
         parser.exit(2, f"error: {name}: {error.strerror}\n")

@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
-"""Says whether a script prints the same bytes however gossip runs, and if not, what it can print, and how that comes.
+"""List every output that a script can have, with a gossip schedule that produces each.
 
-    scripts/outcomes.py SCRIPT                     text; - is standard input
-    scripts/outcomes.py --report page.html SCRIPT  a page as well, which opens in any browser, offline
-    scripts/outcomes.py --deaths 1 SCRIPT          also with any server dying by itself between any two commands
-    scripts/outcomes.py --json SCRIPT              for programs: docs/outcomes.md
-
-The exit status is 0 if there is just one output, 1 if there are several or it was not decided, 2 for what can't be
-read.
+scripts/outcomes.py SCRIPT                     as text; - is standard input
+scripts/outcomes.py --report page.html SCRIPT  also as an HTML page that works offline
+scripts/outcomes.py --deaths 1 SCRIPT          also let any one server crash between two commands
+scripts/outcomes.py --json SCRIPT              as JSON (see docs/outcomes.md)
 """
 
 from __future__ import annotations
@@ -26,38 +23,40 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from checking.outcomes.analysis import LIMIT, outcomes
-from checking.outcomes.render import page, plain, text
+from checking.outcomes.plan import check_line_count
+from checking.outcomes.render import page, text, to_dict
 from control.script_reader import script_path
-from formats.text import NotTextError
+from formats.text import NotTextError, read_file, read_stream
 from scripts.shared import at_least, parser_of, run_main
 
-SHOWN = 20
+DEFAULT_SCHEDULES = 20
 
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status."""
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Analyse the script and return the exit status."""
     parser = parser_of(
         program,
-        "Says what a script can print, depending on how gossip runs, and how each output comes about.",
+        "List every output that a script can have, with a gossip schedule that produces each.",
         "daadkvs outcomes 5-chain",
-        more="Exit status: 0 for one output, 1 for several or if it was not decided, 2 for what can't be read.",
+        more="Exit status: 0 for one output, 1 for several or undecided, 2 if a file cannot be read or written.",
     )
     add = parser.add_argument
     add("script", type=script_path, metavar="SCRIPT", help="the script; - for standard input")
-    add("--limit", type=at_least(1), default=LIMIT, metavar="N", help="how many outputs at most (default: %(default)s)")
-    add("--deaths", type=int, choices=(0, 1), default=0, help="how many servers may die by themselves (default: 0)")
+    add("--limit", type=at_least(1), default=LIMIT, metavar="N", help="list at most N outputs (default: %(default)s)")
+    add("--deaths", type=int, choices=(0, 1), default=0, help="number of servers that may crash (default: 0)")
     add(
         "--schedules",
         type=at_least(0),
-        default=SHOWN,
+        default=DEFAULT_SCHEDULES,
         metavar="N",
-        help="how many outputs are shown with their schedules (default: %(default)s)",
+        help="show the first N outputs with their schedules (default: %(default)s)",
     )
     add("--json", action="store_true", help="print one JSON object")
-    add("--report", type=Path, metavar="FILE", help="write a page")
-    arguments = parser.parse_args(words)
+    add("--report", type=Path, metavar="FILE", help="also write an HTML report to FILE")
+    arguments = parser.parse_args(argv)
     try:
-        script = sys.stdin.buffer.read() if arguments.script == "-" else Path(arguments.script).read_bytes()
+        script = read_stream(sys.stdin.buffer) if arguments.script == "-" else read_file(Path(arguments.script))
+        check_line_count(script, arguments.script)
     except OSError as error:
         print(f"error: {arguments.script}: {error.strerror}", file=sys.stderr)
         return 2
@@ -74,7 +73,7 @@ def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2
     if arguments.json:
-        print(json.dumps(plain(found, arguments.schedules)))
+        print(json.dumps(to_dict(found, arguments.schedules)))
     else:
         for line in text(found, arguments.schedules):
             print(line)

@@ -1,1 +1,1 @@
-"""Every outcome that a script can have, however gossip runs: see analysis.py, and docs/outcomes.md."""
+"""List every output that a script can have, whatever gossip does. The entry point is `analysis.outcomes`."""

@@ -1,93 +1,92 @@
-"""What servers know at each moment, given the exchanges that there were; and by which exchanges a version can come.
-
-May live here: knowledge as sets of puts, how exchanges and stabilize spread it, and the ways of a version to a server.
-May not: whether a way agrees with what was seen, sessions, and answers (search.py).
+"""Model which writes each server knows over time, and by which gossip paths a write can reach a server.
 
 Theory of operation
 -------------------
-In an exchange, a server takes in what a neighbour held at one moment: all keys together. The answer may arrive late, or
-twice, as long as the link stands. So an *exchange* is a pair of moments: at one the source shows what it holds, at the
-other, the same one or later, the target takes that in; one life of a link covers both. All that a server ever knows is
-a set of puts: its own, and those that exchanges and stabilize have brought. Of each key it holds the largest of them.
+In an exchange, a server merges everything that a neighbour held at one instant, for all keys at once. The reply may
+arrive late, or twice, as long as the link stays up. An *exchange* is therefore a pair of times within one interval of a
+link: when the source sends its state, and when the target receives it. A server's *knowledge* is a set of puts: those
+that it accepted, and those that exchanges and stabilize delivered. For each key it holds the latest of them.
 
-A set is an int here, whose bit n - 1 says whether put number n is known; a union is an "or", and the version that
-stands of a key is the length of the bits of that key.
+A set of puts is a bit mask in which later puts have higher bits. Union is "or", and the winning version of a key is the
+highest bit among that key's puts. A *version* is the number of a put, or 0 for none.
 
-A *way* of a version is a chain of exchanges that brings it from where it is known to a server that is to hold it. To
-find every answer, only some ways need be tried; search.py says which, and why these are enough. All others count as
-well where the fewest exchanges are looked for.
+A *path* is a chain of exchanges that carries a version from a server that knows it to one that needs it. Only some
+paths must be tried to find every answer; search.py says which, and why they suffice. The search for the shortest
+schedule tries the others too.
 """
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from checking.outcomes.plan import GAP, Life, Plan, Put, Stabilize
+from checking.outcomes.plan import GAP, Interval, Plan, Put, Stabilize
 
 
-class Exchange(NamedTuple):
-    """*target* takes in, at the time *taken*, what *source* held at the time *shown*.
+class ScheduledExchange(NamedTuple):
+    """At the time *received*, *target* merges what *source* held at the time *sent*.
 
-    *part*: the only put that it brings, as a set; 0 where it brings all.
+    If *only_put* is not 0, the exchange is one chunk of a large transfer and delivers only the put with that number.
     """
 
     source: int
-    shown: int
+    sent: int
     target: int
-    taken: int
-    part: int = 0
+    received: int
+    only_put: int = 0
 
 
-Chain = tuple[Exchange, ...]
-"""Exchanges that bring a version from server to server; also any others, in an order in which they can happen."""
+Chain = tuple[ScheduledExchange, ...]
+"""A sequence of exchanges in an order in which they can happen, such as a path or a schedule."""
 
 
 class Epoch(NamedTuple):
-    """The time from one stabilize that has made all servers equal (or the beginning) until the next such, or the end.
+    """The time between two stabilizes that make all servers identical, or the start or end of the script.
 
-    *base* is what each of *members* knows then; servers that start later know nothing.
+    All *members* know *base* at the start. Servers that join later start empty.
     """
 
     start: int
     members: frozenset[int]
     base: int
-    events: tuple[tuple[int, Put | Stabilize], ...]
+    events: tuple[Put | Stabilize, ...]
 
 
 class Knowledge:
-    """What each server knows from when on."""
+    """What each server knows at each time of an epoch, given a set of exchanges."""
 
-    def __init__(self, epoch: Epoch, exchanges: Sequence[Exchange]) -> None:
+    def __init__(self, projection: Projection, epoch: Epoch, exchanges: Sequence[ScheduledExchange]) -> None:
         self._times: dict[int, list[int]] = {}
         self._sets: dict[int, list[int]] = {}
         self._epoch = epoch
         for server in epoch.members:
             self._times[server], self._sets[server] = [epoch.start], [epoch.base]
-        points: list[tuple[int, int, Put | Stabilize | None]] = [(time, -1, event) for time, event in epoch.events]
+        points: list[tuple[int, int, Put | Stabilize | None]] = [(event.time, -1, event) for event in epoch.events]
         for number, exchange in enumerate(exchanges):
-            points += [(exchange.shown, 2 * number, None), (exchange.taken, 2 * number + 1, None)]
+            points += [(exchange.sent, 2 * number, None), (exchange.received, 2 * number + 1, None)]
         self.size = len(points)
         points.sort(key=lambda point: point[:2])
         carried: dict[int, int] = {}
         for time, number, event in points:
             if isinstance(event, Put):
-                self._learn(event.server, time, 1 << event.number - 1)
+                self._learn(event.server, time, projection.bit(event.number))
             elif isinstance(event, Stabilize):
-                for part in event.components:
+                for partition in event.components:
                     known = 0
-                    for server in part:
+                    for server in partition:
                         known |= self.now(server)
-                    for server in part:
+                    for server in partition:
                         self._learn(server, time, known)
             elif number % 2 == 0:
-                carried[number] = exchanges[number // 2].part or self.now(exchanges[number // 2].source)
+                exchange = exchanges[number // 2]
+                carried[number] = projection.bit(exchange.only_put) if exchange.only_put else self.now(exchange.source)
             else:
                 self._learn(exchanges[number // 2].target, time, carried[number - 1])
 
     def now(self, server: int) -> int:
-        """What it knows in the end."""
+        """Return what a server knows after the last event replayed."""
         sets = self._sets.get(server)
         return sets[-1] if sets else 0
 
@@ -101,124 +100,146 @@ class Knowledge:
             self._times[server].append(time)
 
     def at(self, server: int, time: int) -> int:
-        """What it knows at a time, what it learns at that very time included."""
+        """Return what a server knows at *time*, including what it receives at that instant."""
         times = self._times.get(server)
         return self._sets[server][bisect_right(times, time) - 1] if times else 0
 
     def changes(self, server: int, after: int, until: int) -> Iterator[tuple[int, int]]:
-        """(from when, what) it knows: what is in force just behind *after*, and each change up to *until*."""
+        """Yield (time, knowledge) for a server just after *after*, and at each change up to *until*."""
         times = self._times.get(server)
         if not times:
             yield after + 1, 0
             return
         first = bisect_left(times, after + 2) - 1
         last = bisect_right(times, until)
-        for place in range(max(first, 0), last):
-            yield max(times[place], after + 1), self._sets[server][place]
+        for index in range(max(first, 0), last):
+            yield max(times[index], after + 1), self._sets[server][index]
 
 
-class World:
-    """A plan, as far as some keys go: of the others nothing is known."""
+class Projection:
+    """A plan restricted to some of its puts.
 
-    def __init__(self, plan: Plan, live: Iterable[Put], gossip: bool, largest_whole: int) -> None:
-        """*live*: the puts that matter. *largest_whole*: how many bytes an exchange brings at once at most."""
+    There is one for each key that a script reads, so creating one costs only as much as its own puts.
+    """
+
+    def __init__(self, plan: Plan, live: Iterable[Put], gossip: bool, chunk_bytes: int) -> None:
+        """Keep the puts in *live*, given in script order. An exchange delivers at most *chunk_bytes* at once."""
         self.plan = plan
         self.live = list(live)
         self.gossip = gossip
-        self.comes_in_parts = plan.bytes_put > largest_whole
-        self.keys: dict[bytes, int] = {}
+        self.is_chunked = plan.bytes_put > chunk_bytes
+        self._positions = {put.number: position for position, put in enumerate(self.live)}
+        self._masks: dict[bytes, int] = {}
         self._puts: dict[bytes, list[Put]] = {}
         for put in self.live:
             self._puts.setdefault(put.key, []).append(put)
-            self.keys[put.key] = self.keys.get(put.key, 0) | 1 << put.number - 1
-        self.epochs = self._find_epochs()
+            self._masks[put.key] = self._masks.get(put.key, 0) | self.bit(put.number)
+        self._barrier_count = self._count_barriers()
+        self._epochs: dict[int, Epoch] = {}
+        self._baselines: dict[int, Knowledge] = {}  # by the start of the epoch
 
-    def _find_epochs(self) -> list[Epoch]:
-        plan, epochs = self.plan, []
-        start, members, base = 0, frozenset[int](), 0
-        events: list[tuple[int, Put | Stabilize]] = []
-        takers: set[int] = set()
-        live = {put.number for put in self.live}
-        for step in plan.steps:
-            if isinstance(step, Put) and step.number in live:
-                events.append((step.time, step))
-                takers.add(step.server)
-            elif isinstance(step, Stabilize):
-                events.append((step.time, step))
-                if len(step.components) == 1 and self._are_all(step.components[0], step.time, takers):
-                    epochs.append(Epoch(start, members, base, tuple(events[:-1])))
-                    base |= sum(1 << event.number - 1 for _, event in events if isinstance(event, Put))
-                    start, members, events, takers = step.time, step.components[0], [], set()
-        epochs.append(Epoch(start, members, base, tuple(events)))
-        return epochs
+    def bit(self, number: int) -> int:
+        """Return the set that contains only the put with this number."""
+        return 1 << self._positions[number]
 
-    def _are_all(self, component: frozenset[int], time: int, takers: set[int]) -> bool:
-        """Whether everything that was put is known in this component, and nobody else who ever comes back differs."""
-        others = [
-            lives for server, lives in self.plan.servers.items() if lives[0].start < time and server not in component
-        ]
-        return takers <= component and all(lives[-1].end < time for lives in others)
+    def _count_barriers(self) -> int:
+        """Count the plan's barriers that start an epoch.
+
+        If a put's server is gone for good by the next barrier, whether the put survives depends on earlier gossip.
+        From then on, no stabilize leads to a known state.
+        """
+        barriers = self.plan.barriers
+        for put in self.live:
+            index = bisect_left(barriers, put.time, key=_time)
+            if index < len(barriers) and put.server not in barriers[index].components[0]:
+                return index
+        return len(barriers)
 
     def epoch_at(self, time: int) -> Epoch:
-        """The one in which a time lies."""
-        return next(epoch for epoch in reversed(self.epochs) if epoch.start < time or epoch is self.epochs[0])
+        """Return the last epoch that starts at or before *time*."""
+        index = bisect_right(self.plan.barriers, time, hi=self._barrier_count, key=_time)
+        if index not in self._epochs:
+            self._epochs[index] = self._make_epoch(index)
+        return self._epochs[index]
+
+    def _make_epoch(self, index: int) -> Epoch:
+        barriers = self.plan.barriers
+        start = barriers[index - 1].time if index else 0
+        members = barriers[index - 1].components[0] if index else frozenset()
+        end = barriers[index].time if index < self._barrier_count else math.inf
+        earlier_puts = bisect_left(self.live, start, key=_time)
+        events = (*_between(self.live, start, end), *_between(self.plan.stabilizes, start, end))
+        return Epoch(start, members, (1 << earlier_puts) - 1, events)
+
+    def without_gossip(self, epoch: Epoch) -> Knowledge:
+        """Return what the servers know during an epoch if there are no exchanges."""
+        if epoch.start not in self._baselines:
+            self._baselines[epoch.start] = Knowledge(self, epoch, ())
+        return self._baselines[epoch.start]
 
     def first_above(self, key: bytes, version: int) -> float:
-        """When the first larger version of a key was put; infinity for none."""
+        """Return the time of the first put to *key* after *version*, or infinity."""
         puts = self._puts.get(key, [])
-        place = bisect_right(puts, version, key=_number)
-        return puts[place].time if place < len(puts) else float("inf")
+        index = bisect_right(puts, version, key=_number)
+        return puts[index].time if index < len(puts) else math.inf
 
     def version(self, known: int, key: bytes) -> int:
-        """The number of the put that stands of a key where this is known; 0 for none."""
-        return (known & self.keys.get(key, 0)).bit_length()
+        """Return the winning version of *key* in the set *known*."""
+        length = (known & self._masks.get(key, 0)).bit_length()
+        return self.live[length - 1].number if length else 0
+
+
+def _between(steps: Sequence[Put | Stabilize], start: int, end: float) -> Sequence[Put | Stabilize]:
+    """Return the steps that lie strictly between two times."""
+    return steps[bisect_right(steps, start, key=_time) : bisect_left(steps, end, key=_time)]
+
+
+def _time(step: Put | Stabilize) -> int:
+    return step.time
 
 
 def _number(put: Put) -> int:
     return put.number
 
 
-def ranked(exchanges: Sequence[Exchange]) -> Chain:
-    """With times that are even numbers from each gap's beginning on, so that equal ways are equal values."""
-    times = sorted({time for exchange in exchanges for time in (exchange.shown, exchange.taken)})
+def normalize_times(exchanges: Sequence[ScheduledExchange]) -> Chain:
+    """Renumber the times within each gap as 2, 4, 6, …, so that equivalent schedules compare equal."""
+    times = sorted({time for exchange in exchanges for time in (exchange.sent, exchange.received)})
     new: dict[int, int] = {}
     gap, rank = -1, 0
     for time in times:
         gap, rank = (gap, rank + 2) if time // GAP == gap else (time // GAP, 2)
         new[time] = gap * GAP + rank
-    return tuple(exchange._replace(shown=new[exchange.shown], taken=new[exchange.taken]) for exchange in exchanges)
+    return tuple(exchange._replace(sent=new[exchange.sent], received=new[exchange.received]) for exchange in exchanges)
 
 
-# -- ways ---------------------------------------------------------------------------------------------------
+# -- paths -----------------------------------------------------------------------------------------------
 
 
-class _End(NamedTuple):
-    """The last part of a way, which goes on from the server *path[-1]*; that must hold the version by *until*."""
+class _Suffix(NamedTuple):
+    """The final part of a path. It starts at server *path[-1]*, which must hold the version by *until*."""
 
     path: tuple[int, ...]
-    """From the goal backwards."""
+    """The servers, from the destination backwards."""
     until: int
     exchanges: Chain = ()
     link_start: int = 0
-    """Since when there is the link of the first of these exchanges."""
+    """The time at which the link of the first exchange came up."""
 
-    def after(self, exchange: Exchange, life: Life) -> _End:
-        """With one exchange more in front, over this life of a link.
-
-        The one behind it then shows what its source holds as soon as can be.
-        """
+    def prepend(self, exchange: ScheduledExchange, interval: Interval) -> _Suffix:
+        """Prepend an exchange over one interval of a link, and send the following exchange as early as possible."""
         rest = self.exchanges
         if rest:
-            rest = (rest[0]._replace(shown=max(exchange.taken, self.link_start + 1)), *rest[1:])
-        return _End((*self.path, exchange.source), exchange.shown, (exchange, *rest), life.start)
+            rest = (rest[0]._replace(sent=max(exchange.received, self.link_start + 1)), *rest[1:])
+        return _Suffix((*self.path, exchange.source), exchange.sent, (exchange, *rest), interval.start)
 
 
-class Ways:
-    """The ways in which a version of a key that is larger than *above* can come to a server before a time."""
+class PathFinder:
+    """Finds the gossip paths by which a newer version of a key can reach a server."""
 
     def __init__(
         self,
-        world: World,
+        projection: Projection,
         knowledge: Knowledge,
         key: bytes,
         spend: Callable[[int], None],
@@ -226,62 +247,62 @@ class Ways:
         longest: float,
         with_surplus: bool,
     ) -> None:
-        """*spend* is told of each step. *longest*: how many exchanges a way may have.
+        """Search for paths of at most *longest* exchanges, charging each step to *spend*.
 
-        *with_surplus*: also ways that bring more than this version needs, which may spare other exchanges.
+        *with_surplus* adds paths that deliver more than this version needs, which may make other exchanges unnecessary.
         """
         self._spend = spend
-        self._world = world
-        self._links = world.plan.links
+        self._projection = projection
+        self._links = projection.plan.links
         self._knowledge = knowledge
         self._key = key
         self._longest = longest
         self._with_surplus = with_surplus
 
     def to(self, server: int, time: int, above: int) -> Iterator[Chain]:
-        """All of them that need be tried, where *above* is the version that stands there otherwise."""
-        if self._world.gossip:
-            yield from self._before(_End((server,), time - 1), above)
+        """Yield the paths worth trying that deliver a version newer than *above* to *server* before *time*."""
+        if self._projection.gossip:
+            yield from self._before(_Suffix((server,), time - 1), above)
 
-    def _before(self, end: _End, above: int) -> Iterator[Chain]:
-        """Those that have this end."""
-        if len(end.path) > self._longest or self._world.first_above(self._key, above) > end.until:
+    def _before(self, end: _Suffix, above: int) -> Iterator[Chain]:
+        """Yield the paths that finish with *end*."""
+        if len(end.path) > self._longest or self._projection.first_above(self._key, above) > end.until:
             return
-        for source, lives in self._links.get(end.path[-1], {}).items():
+        for source, intervals in self._links.get(end.path[-1], {}).items():
             if source not in end.path:
-                for life in lives:
-                    taken = min(end.until, life.end - 1)
-                    if life.start < taken:
-                        yield from self._over(end, above, source, life, taken)
+                for interval in intervals:
+                    received = min(end.until, interval.end - 1)
+                    if interval.start < received:
+                        yield from self._over(end, above, source, interval, received)
 
-    def _over(self, end: _End, above: int, source: int, life: Life, taken: int) -> Iterator[Chain]:
-        """Those whose exchange before this end is over this life of a link, and taken at this time."""
+    def _over(self, end: _Suffix, above: int, source: int, interval: Interval, received: int) -> Iterator[Chain]:
+        """Yield the paths that reach *end* by an exchange from *source* that is received at the given time."""
         self._spend(1)
-        found: set[int] = set()  # versions that the source shows: as early as can be is enough
+        found: set[int] = set()  # versions already tried: sending each as early as possible is enough
         target = end.path[-1]
-        periods = list(self._knowledge.changes(source, life.start, taken))
-        for place, (start, known) in enumerate(periods):
-            version = self._world.version(known, self._key)
-            last = periods[place + 1][0] - 1 if place + 1 < len(periods) else taken
+        periods = list(self._knowledge.changes(source, interval.start, received))
+        for index, (start, known) in enumerate(periods):
+            version = self._projection.version(known, self._key)
+            last = periods[index + 1][0] - 1 if index + 1 < len(periods) else received
             if version > above and (self._with_surplus or version not in found):
-                exchange = Exchange(source, start, target, taken)
+                exchange = ScheduledExchange(source, start, target, received)
                 if self._is_needed(exchange, end):
-                    yield self._whole_or_part(end.after(exchange, life).exchanges, version)
+                    yield self._restrict(end.prepend(exchange, interval).exchanges, version)
             found.add(version)
-            exchange = Exchange(source, last, target, taken)
-            if last > life.start and self._is_needed(exchange, end):
-                yield from self._before(end.after(exchange, life), max(above, version))
+            exchange = ScheduledExchange(source, last, target, received)
+            if last > interval.start and self._is_needed(exchange, end):
+                yield from self._before(end.prepend(exchange, interval), max(above, version))
 
-    def _is_needed(self, exchange: Exchange, end: _End) -> bool:
-        """False where the target of the next exchange could be told directly, by one between the same moments."""
+    def _is_needed(self, exchange: ScheduledExchange, end: _Suffix) -> bool:
+        """Return False if the source could skip this hop and send directly to the next target at the same times."""
         if self._with_surplus or not end.exchanges:
             return True
         onward = end.exchanges[0]
-        lives = self._links.get(onward.target, {}).get(exchange.source, ())
-        return not any(life.covers(exchange.shown, onward.taken) for life in lives)
+        intervals = self._links.get(onward.target, {}).get(exchange.source, ())
+        return not any(interval.covers(exchange.sent, onward.received) for interval in intervals)
 
-    def _whole_or_part(self, chain: Chain, version: int) -> Chain:
-        """The exchanges that bring this version; where they need not bring all, just this version."""
-        if not self._world.comes_in_parts:
+    def _restrict(self, chain: Chain, version: int) -> Chain:
+        """Restrict a path to the one version if exchanges are split into chunks."""
+        if not self._projection.is_chunked:
             return chain
-        return tuple(exchange._replace(part=1 << version - 1) for exchange in chain)
+        return tuple(exchange._replace(only_put=version) for exchange in chain)

@@ -1,16 +1,13 @@
-"""What a script asks for, whatever gossip does: its commands as they concern servers, links and sessions.
+"""Reduce a script to a plan: everything about its execution that does not depend on gossip.
 
-May live here: which line is an error and why, who runs, when a server may die by itself, who is linked to whom and
-when, which server takes a put, and which servers a get may ask. None of this depends on gossip, so it is found out once
-for each script. May not: what servers know of (knowledge.py), and what comes of it (search.py).
-
-Lines are read, parsed and judged by the rooms that the master uses: control/script_reader.py,
-control/membership.py, protocol/session.py and router.py. Only the texts that control/cluster.py has for itself
-are repeated here.
+The plan records which lines are errors, when servers and links are up, which server accepts each put, which servers
+each get may ask, and when a server crash would matter. Scripts are parsed and validated by the master's own modules.
+Only the error messages of control/cluster.py are repeated here.
 """
 
 from __future__ import annotations
 
+import errno
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from typing import Literal, NamedTuple
@@ -23,18 +20,22 @@ from protocol.session import Session
 from router import components
 
 GAP = 1 << 20
-"""What happens has the times GAP, 2 * GAP, 3 * GAP, …; exchanges have the times between."""
+"""Script events have the times GAP, 2 * GAP, 3 * GAP, …, which leaves the times in between for gossip exchanges."""
+
+
+MAX_LINES = 500_000
+"""The longest script that the analysis tools accept. They keep about a kilobyte per line in memory."""
 
 
 class Death(NamedTuple):
-    """A server dies by itself, just before the command in this line."""
+    """A server crashes just before the command in this line."""
 
     line: int
     server: int
 
 
 class Put(NamedTuple):
-    """A server takes a value. *number*: its place among all puts of the script, from 1; the larger one stands."""
+    """A server accepts a write. Puts are numbered from 1 in script order, and the highest *number* wins."""
 
     line: int
     time: int
@@ -53,7 +54,7 @@ class Ask(NamedTuple):
 
 
 class Get(NamedTuple):
-    """The servers that a client may ask, in this order."""
+    """A get, with the servers that the client may ask, in order."""
 
     line: int
     client: int
@@ -70,7 +71,7 @@ class Print(NamedTuple):
 
 
 class Stabilize(NamedTuple):
-    """All servers of each component learn what any of them knows."""
+    """A stabilize: the servers in each partition (connected component) merge what they know."""
 
     line: int
     time: int
@@ -80,51 +81,54 @@ class Stabilize(NamedTuple):
 Step = Put | Get | Print | Stabilize
 
 
-What = Literal["start", "kill", "link", "unlink", "connect", "disconnect"]
+ChangeKind = Literal["start", "kill", "link", "unlink", "connect", "disconnect"]
 
 
 class Change(NamedTuple):
-    """A server starts or is killed; a link is made or ends; a client gets or loses a connection."""
+    """A server starts or is killed, or a link or a client's connection is made or broken."""
 
     line: int
     time: int
-    what: What
+    what: ChangeKind
     ids: tuple[int, ...]
 
 
-class Life(NamedTuple):
-    """One life of a link, or of a server: from one time until another."""
+class Interval(NamedTuple):
+    """A time interval during which a link or a server is up."""
 
     start: int
     end: int
 
     def covers(self, first: int, last: int) -> bool:
-        """Whether it stands from *first* to *last*."""
+        """Return whether it includes the whole range from *first* to *last*."""
         return self.start < first and last < self.end
 
 
 class Plan(NamedTuple):
-    """All that a script does."""
+    """Everything that a script does."""
 
     steps: list[Step]
     changes: list[Change]
     puts: list[Put]
-    """By number, from 1."""
-    links: dict[int, dict[int, list[Life]]]
-    """Server -> neighbour -> the lives of their link."""
-    servers: dict[int, list[Life]]
-    """Each server that ever ran -> its lives."""
+    """In script order: put number n is at index n - 1."""
+    links: dict[int, dict[int, list[Interval]]]
+    """Server -> neighbour -> the intervals during which they are linked."""
+    servers: dict[int, list[Interval]]
+    """Server -> the intervals during which it runs."""
     errors: dict[int, str]
-    """Line -> why its command can't be carried out."""
+    """Line number -> its error message."""
     texts: dict[int, bytes]
-    """Line -> the command, spelled plainly."""
+    """Line number -> its command, in canonical form."""
     critical: list[Death]
-    """The last moments at which the death of a server would make a difference to what the script does next."""
+    """The crashes worth trying: one just before each command that the server's crash could affect."""
     bytes_put: int
+    stabilizes: list[Stabilize]
+    barriers: list[Stabilize]
+    """The stabilizes that include every server that has run so far, except those that never run again."""
 
 
-class _Server(membership.ServerEntry):
-    """A server id, as control/membership.py knows it, without processes."""
+class _PlannedServer(membership.ServerEntry):
+    """A membership entry for a server, without a process."""
 
     up = False
 
@@ -133,11 +137,11 @@ class _Server(membership.ServerEntry):
         return self.up
 
 
-class _Client(membership.ClientEntry):
-    """A client id with its session."""
+class _PlannedClient(membership.ClientEntry):
+    """A membership entry for a client, with its session."""
 
-    def __init__(self, ident: int) -> None:
-        super().__init__(ident)
+    def __init__(self, client_id: int) -> None:
+        super().__init__(client_id)
         self.session = Session()
 
     @property
@@ -145,27 +149,34 @@ class _Client(membership.ClientEntry):
         return True
 
 
+def check_line_count(script: bytes, name: str) -> None:
+    """Raise OSError if the script called *name* has more than `MAX_LINES` lines."""
+    if (script.count(b"\n") or script.count(b"\r")) > MAX_LINES:
+        raise OSError(errno.EFBIG, f"the script is longer than the limit of {MAX_LINES:,} lines", name)
+
+
 def make_plan(script: bytes, deaths: Sequence[Death] = ()) -> Plan:
-    """What a script asks for, if these servers die by themselves on the way. Raises NotTextError."""
+    """Plan a script, given the servers that crash during it. Raises NotTextError."""
     return _Planner(deaths).plan(script)
 
 
-def possible_deaths(script: bytes, most: int, before: tuple[Death, ...] = ()) -> Iterator[tuple[Death, ...]]:
-    """No death, and each way in which up to *most* servers can die where that makes a difference."""
+def possible_deaths(script: bytes, limit: int, before: tuple[Death, ...] = ()) -> Iterator[tuple[Death, ...]]:
+    """Yield every relevant sequence of up to *limit* crashes that starts with *before*, including *before* itself."""
     yield before
-    if most > len(before):
+    if limit > len(before):
         plan = make_plan(script, before)
         for death in plan.critical:
             if not before or death.line > before[-1].line:
-                yield from possible_deaths(script, most, (*before, death))
+                yield from possible_deaths(script, limit, (*before, death))
 
 
 class _Planner:
     def __init__(self, deaths: Sequence[Death]) -> None:
         self._deaths = deaths
         self._members = membership.Membership()
-        self._clients: dict[int, _Client] = {}
-        self._plan = Plan([], [], [], {}, {}, {}, {}, [], 0)
+        self._clients: dict[int, _PlannedClient] = {}
+        self._plan = Plan([], [], [], {}, {}, {}, {}, [], 0, [], [])
+        self._critical: dict[Death, None] = {}  # an ordered set
         self._time = 0
         self._line = 0
         self._bytes_put = 0
@@ -198,104 +209,109 @@ class _Planner:
                     self._plan.texts[self._line] = step.command.line
                     handlers[step.command.name](step.command)
                 except CommandError as error:
-                    named = f"{step.command.name}: " if step.command else ""
-                    self._plan.errors[self._line] = f"{named}{error}"
+                    prefix = f"{step.command.name}: " if step.command else ""
+                    self._plan.errors[self._line] = f"{prefix}{error}"
             if lines.failure:
                 raise NotTextError(lines.failure)
         self._tick()
-        for lives in (
+        for intervals in (
             *self._plan.servers.values(),
-            *(life for of in self._plan.links.values() for life in of.values()),
+            *(link for neighbours in self._plan.links.values() for link in neighbours.values()),
         ):
-            lives[:] = [Life(start, end or self._time) for start, end in lives]
-        return self._plan._replace(bytes_put=self._bytes_put)
+            intervals[:] = [Interval(start, end or self._time) for start, end in intervals]
+        barriers = list(filter(self._is_barrier, self._plan.stabilizes))
+        return self._plan._replace(bytes_put=self._bytes_put, critical=list(self._critical), barriers=barriers)
+
+    def _is_barrier(self, step: Stabilize) -> bool:
+        return len(step.components) == 1 and all(
+            server in step.components[0]
+            for server, intervals in self._plan.servers.items()
+            if intervals[0].start < step.time < intervals[-1].end
+        )
 
     def _tick(self) -> int:
         self._time += GAP
         return self._time
 
-    def _changes(self, what: What, *ids: int) -> int:
-        """Note a change, and return its time."""
+    def _record_change(self, what: ChangeKind, *ids: int) -> int:
+        """Record a change and return its time."""
         time = self._tick()
         self._plan.changes.append(Change(self._line, time, what, ids))
         return time
 
-    def _matters(self, server: int) -> None:
-        """From here on it would make a difference if this running server were dead."""
+    def _depends_on(self, server: int) -> None:
+        """Record that the current command would behave differently if this server had crashed."""
         running = self._members.servers.get(server)
         if running is not None and running.running:
-            death = Death(self._line, server)
-            if death not in self._plan.critical:
-                self._plan.critical.append(death)
+            self._critical[Death(self._line, server)] = None
 
     # -- servers and links ---------------------------------------------------------------------------------
 
     def _join_server(self, command: Command) -> None:
-        (ident,) = command.ids
-        self._matters(ident)
-        self._members.check_server_may_join(ident)
-        server = self._members.servers.setdefault(ident, _Server(ident))
-        assert isinstance(server, _Server)
+        (server_id,) = command.ids
+        self._depends_on(server_id)
+        self._members.check_server_may_join(server_id)
+        server = self._members.servers.setdefault(server_id, _PlannedServer(server_id))
+        assert isinstance(server, _PlannedServer)
         server.up = True
-        self._plan.servers.setdefault(ident, []).append(Life(self._changes("start", ident), 0))
+        self._plan.servers.setdefault(server_id, []).append(Interval(self._record_change("start", server_id), 0))
         for client in self._clients.values():
-            client.session.mark(ident, True)
+            client.session.mark(server_id, True)
         for other in self._members.links:
-            self._link(ident, other)
-        self._members.links.start(ident, "")
+            self._link(server_id, other)
+        self._members.links.start(server_id, "")
 
-    def _kill(self, ident: int) -> None:
-        """What killServer does, and an end of its own."""
-        server = self._members.servers[ident]
+    def _kill(self, server_id: int) -> None:
+        """Stop a server, for killServer or a crash."""
+        server = self._members.servers[server_id]
         if not server.running:
             return
-        assert isinstance(server, _Server)
+        assert isinstance(server, _PlannedServer)
         server.up = False
-        for other in self._members.links[ident]:
-            self._unlink(ident, other)
-        self._members.links.kill(ident)
-        self._changes("kill", ident)
-        self._end(self._plan.servers[ident])
+        for other in self._members.links[server_id]:
+            self._unlink(server_id, other)
+        self._members.links.kill(server_id)
+        self._record_change("kill", server_id)
+        self._end(self._plan.servers[server_id])
         for client in self._clients.values():
-            client.session.mark(ident, False)
+            client.session.mark(server_id, False)
 
     def _link(self, one: int, other: int) -> None:
-        lives = [Life(self._changes("link", one, other), 0)]
+        interval = Interval(self._record_change("link", one, other), 0)
         for end, far in ((one, other), (other, one)):
-            neighbours = self._plan.links.setdefault(end, {})
-            neighbours[far] = neighbours.get(far, []) + lives
+            self._plan.links.setdefault(end, {}).setdefault(far, []).append(interval)
 
     def _unlink(self, one: int, other: int) -> None:
-        self._changes("unlink", one, other)
+        self._record_change("unlink", one, other)
         for end, far in ((one, other), (other, one)):
             self._end(self._plan.links[end][far])
 
-    def _end(self, lives: list[Life]) -> None:
-        lives[-1] = lives[-1]._replace(end=self._time)
+    def _end(self, intervals: list[Interval]) -> None:
+        intervals[-1] = intervals[-1]._replace(end=self._time)
 
     def _break_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
         for client, server in ((first, second), (second, first)):
-            if isinstance(client, _Client):
+            if isinstance(client, _PlannedClient):
                 client.session.disconnect(server.id)
-                self._changes("disconnect", client.id, server.id)
+                self._record_change("disconnect", client.id, server.id)
         if self._members.links.are_linked(first.id, second.id):
             self._unlink(first.id, second.id)
             self._members.links.cut(first.id, second.id)
 
     def _shape_connection(self, command: Command) -> None:
-        """Late messages and lost ones change nothing of what may be printed."""
+        """Only validate the command: delay and loss do not change the set of possible outputs."""
         self._members.ends_of_connection(command.ids)
 
     def _create_connection(self, command: Command) -> None:
         first, second = self._members.ends_of_connection(command.ids)
         for end, other in ((first, second), (second, first)):
-            if isinstance(end, _Server):
-                if isinstance(other, _Client):
-                    self._matters(end.id)
+            if isinstance(end, _PlannedServer):
+                if isinstance(other, _PlannedClient):
+                    self._depends_on(end.id)
                 self._members.running_server(end.id)
         for client, server in ((first, second), (second, first)):
-            if isinstance(client, _Client):
+            if isinstance(client, _PlannedClient):
                 self._connect(client, server.id)
                 return
         if not self._members.links.are_linked(first.id, second.id):
@@ -304,48 +320,50 @@ class _Planner:
 
     def _stabilize(self, _: Command) -> None:
         for server in self._members.servers:
-            self._matters(server)
-        parts = tuple(frozenset(part) for part in components(self._members.links))
-        self._plan.steps.append(Stabilize(self._line, self._tick(), parts))
+            self._depends_on(server)
+        partitions = tuple(frozenset(partition) for partition in components(self._members.links))
+        step = Stabilize(self._line, self._tick(), partitions)
+        self._plan.steps.append(step)
+        self._plan.stabilizes.append(step)
 
     def _print_store(self, command: Command) -> None:
-        self._matters(command.ids[0])
+        self._depends_on(command.ids[0])
         server = self._members.running_server(command.ids[0])
         self._plan.steps.append(Print(self._line, self._tick(), server.id))
 
     # -- clients -------------------------------------------------------------------------------------------
 
     def _join_client(self, command: Command) -> None:
-        ident, server = command.ids
-        self._members.check_client_may_join(ident)
-        self._matters(server)
+        client_id, server = command.ids
+        self._members.check_client_may_join(client_id)
+        self._depends_on(server)
         self._members.running_server(server)
-        client = self._clients.setdefault(ident, _Client(ident))
-        self._members.clients[ident] = client
+        client = self._clients.setdefault(client_id, _PlannedClient(client_id))
+        self._members.clients[client_id] = client
         self._connect(client, server)
 
-    def _connect(self, client: _Client, server: int) -> None:
+    def _connect(self, client: _PlannedClient, server: int) -> None:
         if server not in client.session.connections:
             client.session.connect(server)
-            self._changes("connect", client.id, server)
+            self._record_change("connect", client.id, server)
             client.connections = list(client.session.connections)
 
-    def _usable(self, ident: int) -> tuple[int, ...]:
-        self._members.running_client(ident)
-        session = self._clients[ident].session
+    def _usable(self, client_id: int) -> tuple[int, ...]:
+        self._members.running_client(client_id)
+        session = self._clients[client_id].session
         if session.usable:
             return session.usable
         if not session.connections:
-            raise CommandError(f"client {ident} has no connection")
+            raise CommandError(f"client {client_id} has no connection")
         if len(session.connections) == 1:
-            raise CommandError(f"client {ident} has only server {session.connections[0]}, which is not running")
+            raise CommandError(f"client {client_id} has only server {session.connections[0]}, which is not running")
         listed = ", ".join(map(str, session.connections))
-        raise CommandError(f"none of the servers of client {ident} is running: {listed}")
+        raise CommandError(f"none of the servers of client {client_id} is running: {listed}")
 
     def _put(self, command: Command) -> None:
         (client,) = command.ids
         server = self._usable(client)[0]
-        self._matters(server)
+        self._depends_on(server)
         number = len(self._plan.puts) + 1
         put = Put(self._line, self._tick(), server, client, command.key, command.value, number)
         self._plan.puts.append(put)
@@ -356,6 +374,6 @@ class _Planner:
         (client,) = command.ids
         usable = self._usable(client)
         for server in usable:
-            self._matters(server)
+            self._depends_on(server)
         asks = tuple(Ask(self._tick(), server) for server in usable)
         self._plan.steps.append(Get(self._line, client, command.key, asks))

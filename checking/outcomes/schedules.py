@@ -1,11 +1,7 @@
-"""Plays a script with a given schedule of exchanges, in the rooms that real servers and clients run.
+"""Replay a script under a given gossip schedule, and find the shortest schedule for an output.
 
-May live here: when these rooms do what, and which schedule of an output is the shortest and plainest. May not: which
-outputs there are (analysis.py), how a schedule is told (render.py), and how servers are run in memory, which
-checking/simulator/cluster.py does.
-
-This is what makes an outcome more than an opinion: each schedule that is shown has been played here, and has printed
-that output.
+The replay uses the protocol code of the real servers and clients, in memory. This checks the search independently: a
+schedule is shown to the user after it has reproduced its output here.
 """
 
 from __future__ import annotations
@@ -13,66 +9,65 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from checking.outcomes.knowledge import Chain, Exchange, World
+from checking.outcomes.knowledge import Chain, Projection, ScheduledExchange
 from checking.outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
-from checking.outcomes.search import Budget, BudgetExhaustedError, Search, State
+from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import stabilize
 from formats.messages import NoValue, Operation, OperationOutcome, Unsatisfied, Value, answer_to_get
 from formats.output import store_lines
-from protocol.peer import Exchange as PeerExchange
-from protocol.peer import GossipAnswer, Peer
+from protocol.peer import Exchange, GossipAnswer, Peer
 from protocol.session import Session
 from vector_clock import Replica, Version
 
 STEPS = 50_000
-"""How many steps the search for a shorter schedule may take."""
+"""The budget of the search for a shorter schedule."""
 
 
-def play(plan: Plan, schedule: Sequence[Exchange]) -> dict[int, bytes]:
-    """What each line that prints prints with these exchanges. Raises NotLinked, KeyError where one can't be."""
-    return _Play(plan, schedule).run()
+def play(plan: Plan, schedule: Sequence[ScheduledExchange]) -> dict[int, bytes]:
+    """Replay a plan and return the output of each line. An impossible exchange raises NotLinkedError or KeyError."""
+    return _Replay(plan, schedule).run()
 
 
-class _Play:
+class _Replay:
     """One run of a script."""
 
-    def __init__(self, plan: Plan, schedule: Sequence[Exchange]) -> None:
+    def __init__(self, plan: Plan, schedule: Sequence[ScheduledExchange]) -> None:
         self._plan = plan
         self._cluster = SimulatedCluster()
         self._logs: dict[int, MemoryLog] = {}
         self._sessions: dict[int, Session] = {}
         self._numbers = 0
         points = [
-            (time, 2 * number + is_taken, exchange)
+            (time, 2 * number + is_received, exchange)
             for number, exchange in enumerate(schedule)
-            for is_taken, time in enumerate((exchange.shown, exchange.taken))
+            for is_received, time in enumerate((exchange.sent, exchange.received))
         ]
         self._points = sorted(points, key=lambda point: point[:2], reverse=True)
-        self._under_way: dict[int, tuple[PeerExchange, GossipAnswer | None]] = {}
+        self._in_flight: dict[int, tuple[Exchange, GossipAnswer | None]] = {}
         self._printed: dict[int, bytes] = {}
 
     def run(self) -> dict[int, bytes]:
-        for happening in sorted([*self._plan.changes, *self._plan.steps], key=_time):
-            self._exchange_until(_time(happening))
-            if isinstance(happening, Change):
-                self._change(happening)
-            elif isinstance(happening, Stabilize):
+        for event in sorted([*self._plan.changes, *self._plan.steps], key=_time):
+            self._exchange_until(_time(event))
+            if isinstance(event, Change):
+                self._change(event)
+            elif isinstance(event, Stabilize):
                 stabilize(self._cluster)
-            elif isinstance(happening, Print):
-                writes = self._cluster.peers[happening.server].model.writes()
-                self._printed[happening.line] = b"".join(store_lines(writes))
+            elif isinstance(event, Print):
+                writes = self._cluster.peers[event.server].model.writes()
+                self._printed[event.line] = b"".join(store_lines(writes))
             else:
-                self._operate(happening)
+                self._operate(event)
         return self._printed
 
     def _number(self) -> int:
-        """A timestamp, or an incarnation: larger than all before."""
+        """Return the next timestamp or incarnation."""
         self._numbers += 1
         return self._numbers
 
     def _change(self, change: Change) -> None:
-        """Carry out a change of who is there and connected."""
+        """Apply a change of servers, links or connections."""
         one, *other = change.ids
         if change.what == "start":
             log = self._logs.setdefault(one, MemoryLog())
@@ -101,11 +96,11 @@ class _Play:
             _, number, exchange = self._points.pop()
             if number % 2 == 0:
                 self._cluster.tell(exchange.target, exchange.source)
-                begun = self._cluster.peers[exchange.target].exchange(exchange.source, is_gossip=True)
-                self._under_way[number] = begun, self._cluster.answer(begun)
+                pending = self._cluster.peers[exchange.target].exchange(exchange.source, is_gossip=True)
+                self._in_flight[number] = pending, self._cluster.answer(pending)
             else:
-                begun, answer = self._under_way.pop(number - 1)
-                begun.receive(answer, 0.0)
+                pending, answer = self._in_flight.pop(number - 1)
+                pending.receive(answer, 0.0)
 
     def _operate(self, step: Put | Get) -> None:
         asked = iter(step.asks if isinstance(step, Get) else ())
@@ -119,36 +114,36 @@ class _Play:
         value = step.value if isinstance(step, Put) else None
         outcome = self._sessions[step.client].execute(step.key, value, self._number(), ask)
         if isinstance(step, Get):
-            self._printed[step.line] = step.key + b":" + _shown(outcome) + b"\n"
+            self._printed[step.line] = step.key + b":" + _answer_text(outcome) + b"\n"
 
 
-def _time(happening: Change | Put | Get | Print | Stabilize) -> int:
-    return happening.asks[0].time if isinstance(happening, Get) else happening.time
+def _time(event: Change | Put | Get | Print | Stabilize) -> int:
+    return event.asks[0].time if isinstance(event, Get) else event.time
 
 
-def _shown(outcome: OperationOutcome) -> bytes:
-    """What a get prints behind the key."""
+def _answer_text(outcome: OperationOutcome) -> bytes:
+    """Return what a get prints after the key."""
     if isinstance(outcome, Value):
         return outcome.value
     return b"ERR_KEY" if isinstance(outcome, NoValue) else b"ERR_DEP" if isinstance(outcome, Unsatisfied) else b"?"
 
 
-# -- the shortest schedule that brings an output about ------------------------------------------------------
+# -- the shortest schedule for an output -----------------------------------------------------------------
 
 
 def shortest(plan: Plan, stdout: bytes, known: Chain) -> Chain:
-    """The fewest exchanges with which a script prints this; *known* are some.
+    """Return the fewest exchanges that produce *stdout*, given a *known* schedule that does.
 
-    It has been played in the real rooms, and has printed that, but for one whose exchanges come in parts.
+    A schedule with chunked exchanges cannot be replayed, and is returned unchanged.
     """
-    if any(exchange.part for exchange in known):
+    if any(exchange.only_put for exchange in known):
         return known
     try:
         best = _fewest(plan, stdout, len(known))
     except BudgetExhaustedError:
         best = None
-    plainest = _plain(plan, stdout, _without_surplus(plan, stdout, known) if best is None else best)
-    return tuple(sorted(plainest, key=lambda exchange: exchange.taken))
+    simplest = _without_delays(plan, stdout, _without_surplus(plan, stdout, known) if best is None else best)
+    return tuple(sorted(simplest, key=lambda exchange: exchange.received))
 
 
 def _prints(plan: Plan, stdout: bytes, schedule: Chain) -> bool:
@@ -156,12 +151,14 @@ def _prints(plan: Plan, stdout: bytes, schedule: Chain) -> bool:
 
 
 def _fewest(plan: Plan, stdout: bytes, enough: int) -> Chain | None:
-    """Tries none, then one, then two, …: as many as are known to be enough at most."""
-    world = World(plan, plan.puts, True, plan.bytes_put)
+    """Search by iterative deepening, from no exchanges up to *enough*."""
+    projection = Projection(plan, plan.puts, True, plan.bytes_put)
     sessions = {(step.client, step.key) for step in plan.steps if isinstance(step, Get)}
     budget = Budget(STEPS)
-    for most in range(enough + 1):
-        search = Search(world, budget, sessions, keeps=True, most=most, with_surplus=True)
+    for max_exchanges in range(enough + 1):
+        search = OutcomeSearch(
+            projection, budget, sessions, keep_past=True, max_exchanges=max_exchanges, with_surplus=True
+        )
         for state in _walk(plan, search, stdout):
             schedule = (*(exchange for chain in state.past for exchange in chain), *state.exchanges)
             if _prints(plan, stdout, schedule):
@@ -169,31 +166,31 @@ def _fewest(plan: Plan, stdout: bytes, enough: int) -> Chain | None:
     return None
 
 
-def _walk(plan: Plan, search: Search, stdout: bytes) -> list[State]:
-    """The states in which a script has printed this."""
-    states: dict[tuple[State, int], None] = {(State(), 0): None}
+def _walk(plan: Plan, search: OutcomeSearch, stdout: bytes) -> list[SearchState]:
+    """Return the final states in which the script has printed *stdout*."""
+    states: dict[tuple[SearchState, int], None] = {(SearchState(), 0): None}
     keys: set[bytes] = set()
     for step in plan.steps:
-        after: dict[tuple[State, int], None] = {}
-        for state, place in states:
+        after: dict[tuple[SearchState, int], None] = {}
+        for state, offset in states:
             if isinstance(step, Put | Stabilize):
-                after[search.passes(state, step), place] = None
+                after[search.advance(state, step), offset] = None
                 continue
             if isinstance(step, Get):
-                found = [(then, [(step.key, version)]) for then, version in search.gets(state, step)]
+                found = [(successor, [(step.key, version)]) for successor, version in search.gets(state, step)]
             else:
                 found = [
-                    (then, list(zip(sorted(keys), versions, strict=True)))
-                    for then, versions in search.prints(state, step, sorted(keys))
+                    (successor, list(zip(sorted(keys), versions, strict=True)))
+                    for successor, versions in search.prints(state, step, sorted(keys))
                 ]
-            for then, versions in found:
+            for successor, versions in found:
                 chunk = _chunk(plan, step, versions)
-                if stdout.startswith(chunk, place):
-                    after[then, place + len(chunk)] = None
+                if stdout.startswith(chunk, offset):
+                    after[successor, offset + len(chunk)] = None
         if isinstance(step, Put):
             keys.add(step.key)
         states = after
-    return [state for state, place in states if place == len(stdout)]
+    return [state for state, offset in states if offset == len(stdout)]
 
 
 def _chunk(plan: Plan, step: Get | Print, versions: list[tuple[bytes, int]]) -> bytes:
@@ -203,7 +200,7 @@ def _chunk(plan: Plan, step: Get | Print, versions: list[tuple[bytes, int]]) -> 
 
 
 def _without_surplus(plan: Plan, stdout: bytes, schedule: Chain) -> Chain:
-    """Without exchanges that make no difference."""
+    """Remove the exchanges that do not affect the output."""
     for exchange in schedule:
         shorter = tuple(other for other in schedule if other is not exchange)
         if _prints(plan, stdout, shorter):
@@ -211,17 +208,17 @@ def _without_surplus(plan: Plan, stdout: bytes, schedule: Chain) -> Chain:
     return schedule
 
 
-def _plain(plan: Plan, stdout: bytes, schedule: Chain) -> Chain:
-    """With answers that arrive at once, where that makes no difference."""
-    for place, exchange in enumerate(schedule):
-        for prompt in _at_once(exchange):
-            plainer = (*schedule[:place], prompt, *schedule[place + 1 :])
-            if prompt != exchange and _prints(plan, stdout, plainer):
-                schedule = plainer
+def _without_delays(plan: Plan, stdout: bytes, schedule: Chain) -> Chain:
+    """Make each exchange instantaneous if that does not affect the output."""
+    for index, exchange in enumerate(schedule):
+        for instant in _instant_variants(exchange):
+            simpler = (*schedule[:index], instant, *schedule[index + 1 :])
+            if instant != exchange and _prints(plan, stdout, simpler):
+                schedule = simpler
                 break
     return schedule
 
 
-def _at_once(exchange: Exchange) -> tuple[Exchange, Exchange]:
-    """Late, or early."""
-    return exchange._replace(shown=exchange.taken), exchange._replace(taken=exchange.shown)
+def _instant_variants(exchange: ScheduledExchange) -> tuple[ScheduledExchange, ScheduledExchange]:
+    """Return the two instantaneous variants of an exchange: at its receive time, and at its send time."""
+    return exchange._replace(sent=exchange.received), exchange._replace(received=exchange.sent)

@@ -1,40 +1,34 @@
-"""Which answers a script can have, and with which exchanges: the search.
-
-May live here: which states are kept, what they must still agree with, and when two are the same. May not: what an
-exchange does and which ways a version has (knowledge.py), and what a script asks for (plan.py).
+"""Search for the answers that a script can get, and for the gossip exchanges that produce them.
 
 Theory of operation
 -------------------
-There are far too many ways in which gossip can run to try them all. So an exchange is thought of only when an answer
-needs it, also afterwards: a *state* is a set of exchanges so far, and what was seen so far (*limits*: "at this moment
-server 1 held no more than put 3 of this key"). To let server A show put w at a moment, one way is added by which w can
-have come to A until then, and all that was seen before must still be true.
+There are far too many gossip schedules to try them all. The search therefore adds an exchange only when an answer needs
+it, and may add it retroactively. A *state* holds the exchanges chosen so far and the observations made so far, as upper
+*limits* such as "at this time, server 1 held nothing newer than put 3 for this key". To make server A return put w, the
+search adds one path by which w reaches A in time, and checks that all earlier limits still hold.
 
-**Nothing is lost by that.** Take any run R: the set of all exchanges that there were, whose answers are what they
-are. For each answer that showed a put w at a server, some exchanges of R were the way of w to that server. Keep one
-such way for each answer, and drop all other exchanges. Fewer exchanges make nobody know more; so no server holds more
-than in R, and each still holds what it showed, since that had its way: hence all answers are the same. (An ERR_DEP
-needs nothing but that servers hold no more than they did.) So it is enough to look at runs that are unions of one way
-for each answer, and to build them answer by answer.
+**This misses no output.** Take any run R with all its exchanges. For each answer that returned a put w from a server,
+some exchanges of R form a path of w to that server. Keep one such path per answer and drop all other exchanges. With
+fewer exchanges, no server knows more than it did in R, yet each still holds the put that it returned, because its path
+remains. All answers are therefore unchanged. (An ERR_DEP only requires that servers know no more than they did.) So it
+is enough to consider unions of one path per answer, and to build them answer by answer.
 
-Of the ways themselves, not all are tried. The following changes to a way make nobody know more at any moment, whatever
-other exchanges there are or will be, and leave w where it was needed; so the ways that they lead to are enough:
+Not every path needs to be tried. Each of the following transformations still delivers w in time and never makes any
+server know more, whatever other exchanges exist or are added later. Only paths in the resulting form are tried:
 
-- *A way without detours.* A server that was passed twice held w all the time between.
-- *The last exchange is taken as late as can be*: just before the answer, or before the link breaks.
-- *Where a server on the way hands w on before one of its changes, it has taken it as late as can be*, but before that
-  change. Before which of its changes is left open.
-- *A server that holds w, or has just taken it, shows it as early as can be*: at once, or when the link is made.
-- *Shortcuts*: where the next server but one could have been told directly, by an exchange between the same two
-  moments, the server between is left out.
+- *No cycles.* A server that the path visits twice held w all the time in between.
+- *The last exchange is received as late as possible*: just before the answer, or before the link breaks.
+- *A relay that forwards w before its knowledge next changes receives w as late as possible* before that change. Every
+  such change is tried.
+- *A server sends w as early as possible*: as soon as it has w and the link is up.
+- *No needless relays.* A relay is dropped if a direct exchange between the same two times could replace it.
 
-So with all servers linked to each other there is just one way for each version, and states are few, however many
-writes there are.
+In a fully connected cluster there is thus one path per version, and few states however many writes there are.
 
-Three more things keep the search small. Keys are independent where only one line is asked about: which answers a line
-can have is found from its key and client alone, and only lines with several such answers, their keys and their writes
-take part in the search for whole outputs (what every run answers rules nothing out). A stabilize that makes all
-servers equal forgets all exchanges before it: nobody can tell them apart any more. And equal states are merged.
+Three more things keep the search small. First, the possible answers of a single line depend only on its key and client.
+Only lines with several possible answers, and the writes to their keys, take part in the search for whole outputs,
+because an answer that every run gives rules nothing out. Second, a stabilize that makes all servers identical lets the
+search forget all earlier exchanges. Third, equal states are merged.
 """
 
 from __future__ import annotations
@@ -43,45 +37,45 @@ import math
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 
-from checking.outcomes.knowledge import Chain, Epoch, Knowledge, Ways, World, ranked
+from checking.outcomes.knowledge import Chain, Epoch, Knowledge, PathFinder, Projection, normalize_times
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize, Step
 
 BEHIND = -1
-"""The answer ERR_DEP, where others are the numbers of puts; 0 is ERR_KEY."""
+"""The answer ERR_DEP. Other answers are the number of a put, or 0 for ERR_KEY."""
 
 
 STEPS = 400_000
-"""How many steps the search for whole outputs may take."""
+"""The budget of the search for whole outputs."""
 
-STEPS_OF_A_LINE = 50_000
-"""How many the search for the answers of one client about one key may take."""
+STEPS_PER_LINE = 50_000
+"""The budget for finding the answers of one client for one key."""
 
-STEPS_OF_ALL_LINES = 500_000
-"""How many all of these may take together."""
+STEPS_FOR_ALL_LINES = 500_000
+"""The total budget of those searches."""
 
 FEW_STEPS = 1_000
-"""How many each may take after that."""
+"""The budget of each such search once the total is used up."""
 
 
 class BudgetExhaustedError(Exception):
-    """The search has taken as many steps as it may."""
+    """The search has used up its budget of steps."""
 
 
 class Budget:
-    """How many steps a search may take. Some 50,000 take a second."""
+    """The number of steps that a search has left. About 50,000 steps take a second."""
 
     def __init__(self, steps: int) -> None:
         self.left = steps
 
     def spend(self, steps: int) -> None:
-        """Take some. Raises BudgetExhaustedError."""
+        """Use up some steps. Raises BudgetExhaustedError."""
         self.left -= steps
         if self.left < 0:
             raise BudgetExhaustedError
 
 
 class Limit(NamedTuple):
-    """At this time this server held no put of the key that is larger than *version*."""
+    """An observation: at *time*, *server* held nothing newer than *version* for *key*."""
 
     server: int
     time: int
@@ -89,84 +83,84 @@ class Limit(NamedTuple):
     version: int
 
 
-class State(NamedTuple):
-    """What has been decided of a run. *seen*: (client, key, version), the newest that a session has seen."""
+class SearchState(NamedTuple):
+    """The choices made so far for a run. *seen* lists (client, key, newest version seen) for each session."""
 
     exchanges: Chain = ()
     limits: tuple[Limit, ...] = ()
     seen: tuple[tuple[int, bytes, int], ...] = ()
     past: tuple[Chain, ...] = ()
-    """The exchanges of earlier epochs, where they are wanted."""
+    """The exchanges of earlier epochs, if the search keeps them."""
 
     @property
     def size(self) -> int:
-        """How many exchanges there are in all."""
+        """The total number of exchanges."""
         return len(self.exchanges) + sum(map(len, self.past))
 
     def seen_by(self, client: int, key: bytes) -> int:
-        """The newest version that a session has seen of a key; 0 for none."""
+        """Return the newest version of *key* that a client has seen, or 0."""
         return next((version for c, k, version in self.seen if (c, k) == (client, key)), 0)
 
-    def sees(self, client: int, key: bytes, version: int) -> State:
-        """With a session that has seen this version."""
+    def sees(self, client: int, key: bytes, version: int) -> SearchState:
+        """Return the state after a client has seen a version."""
         if version <= self.seen_by(client, key):
             return self
         others = (one for one in self.seen if one[:2] != (client, key))
         return self._replace(seen=tuple(sorted((*others, (client, key, version)))))
 
 
-class Search:
-    """The ways in which some lines of a script can be answered; lines are taken in order."""
+class OutcomeSearch:
+    """Computes the successors of a state for each step of a plan. Steps must be given in script order."""
 
     def __init__(
         self,
-        world: World,
+        projection: Projection,
         budget: Budget,
         sessions: Collection[tuple[int, bytes]],
         *,
-        keeps: bool = False,
-        most: float = math.inf,
+        keep_past: bool = False,
+        max_exchanges: float = math.inf,
         with_surplus: bool = False,
     ) -> None:
-        """*sessions*: (client, key), where it matters what was seen. *keeps*: states keep the exchanges of earlier
-        epochs. *most*: states with more exchanges than that are dropped. *with_surplus*: as for `Ways`.
+        """Create a search that tracks the (client, key) pairs in *sessions*.
+
+        With *keep_past*, states keep the exchanges of earlier epochs. States with more than *max_exchanges* are
+        dropped. *with_surplus* is passed to `PathFinder`.
         """
-        self._world = world
+        self._projection = projection
         self.budget = budget
         self._sessions = set(sessions)
-        self._keeps = keeps
-        self._most = most
+        self._keep_past = keep_past
+        self._max_exchanges = max_exchanges
         self._with_surplus = with_surplus
 
-    # -- steps that ask nothing ----------------------------------------------------------------------------
+    # -- steps without output ----------------------------------------------------------------------------
 
-    def passes(self, state: State, step: Step) -> State:
-        """A step that prints nothing."""
+    def advance(self, state: SearchState, step: Step) -> SearchState:
+        """Return the state after a put or a stabilize."""
         if isinstance(step, Put) and (step.client, step.key) in self._sessions:
             return state.sees(step.client, step.key, step.number)
-        if isinstance(step, Stabilize):
-            for epoch in self._world.epochs:
-                if epoch.start == step.time:
-                    return self._begin(state, epoch)
+        if isinstance(step, Stabilize) and (epoch := self._projection.epoch_at(step.time)).start == step.time:
+            return self.start_epoch(state, epoch)
         return state
 
-    def _begin(self, state: State, epoch: Epoch) -> State:
-        """All servers are equal now, so nothing that a session has seen is newer than what they hold."""
+    def start_epoch(self, state: SearchState, epoch: Epoch) -> SearchState:
+        """Return the state at the start of an epoch, when all servers are identical and satisfy every session."""
         seen = []
         for client, key, version in state.seen:
-            standing = self._world.version(epoch.base, key)
-            seen.append((client, key, max(version, standing)))
-        past = (*state.past, state.exchanges) if self._keeps else ()
-        return State((), (), tuple(seen), past)
+            current = self._projection.version(epoch.base, key)
+            seen.append((client, key, max(version, current)))
+        past = (*state.past, state.exchanges) if self._keep_past and state.exchanges else state.past
+        return SearchState((), (), tuple(seen), past)
 
     # -- answers -------------------------------------------------------------------------------------------
 
-    def gets(self, state: State, step: Get) -> Iterator[tuple[State, int]]:
-        """Each way in which a get can be answered: the state then, and the version, or BEHIND."""
+    def gets(self, state: SearchState, step: Get) -> Iterator[tuple[SearchState, int]]:
+        """Yield each possible result of a get: the next state, and the version read or BEHIND."""
         seen = state.seen_by(step.client, step.key)
         waiting = [state]
         for ask in step.asks:
-            behind: list[State] = []
+            behind: list[SearchState] = []
             for before in waiting:
                 for after, version in self._holds(before, ask.server, ask.time, step.key, seen):
                     if version == BEHIND:
@@ -177,15 +171,17 @@ class Search:
         for after in waiting:
             yield after, BEHIND
 
-    def reads(self, state: State, step: Get, version: int) -> State:
-        """A get has found this version, or is BEHIND."""
+    def reads(self, state: SearchState, step: Get, version: int) -> SearchState:
+        """Return the state after a get has returned *version*, which may be BEHIND."""
         if version <= 0 or (step.client, step.key) not in self._sessions:
             return state
         return state.sees(step.client, step.key, version)
 
-    def prints(self, state: State, step: Print, keys: Collection[bytes]) -> Iterator[tuple[State, tuple[int, ...]]]:
-        """Each way in which a server can hold these keys: the state then, and the version of each key."""
-        found: list[tuple[State, tuple[int, ...]]] = [(state, ())]
+    def prints(
+        self, state: SearchState, step: Print, keys: Collection[bytes]
+    ) -> Iterator[tuple[SearchState, tuple[int, ...]]]:
+        """Yield each possible result of a printStore: the next state, and the version of each of *keys*."""
+        found: list[tuple[SearchState, tuple[int, ...]]] = [(state, ())]
         for key in keys:
             found = [
                 (after, (*versions, version))
@@ -194,50 +190,58 @@ class Search:
             ]
         yield from found
 
-    def _holds(self, state: State, server: int, time: int, key: bytes, least: int) -> Iterator[tuple[State, int]]:
-        """Each version from *least* up that a server may hold of a key at a time; BEHIND where it holds less."""
-        world, epoch = self._world, self._world.epoch_at(time)
+    def _holds(
+        self, state: SearchState, server: int, time: int, key: bytes, minimum: int
+    ) -> Iterator[tuple[SearchState, int]]:
+        """Yield each version of at least *minimum* that a server can hold at *time*, and BEHIND if it can hold less."""
+        projection, epoch = self._projection, self._projection.epoch_at(time)
         knowledge = self._knowledge(epoch, state.exchanges)
-        now = world.version(knowledge.at(server, time), key)
-        if now < least:
-            yield self._limited(state, Limit(server, time, key, least - 1)), BEHIND
+        now = projection.version(knowledge.at(server, time), key)
+        if now < minimum:
+            yield self._limited(state, Limit(server, time, key, minimum - 1)), BEHIND
         else:
             yield self._limited(state, Limit(server, time, key, now)), now
-        met: set[Chain] = set()
-        longest = self._most - state.size
-        ways = Ways(world, knowledge, key, self.budget.spend, longest=longest, with_surplus=self._with_surplus)
-        for chain in ways.to(server, time, max(now, least - 1)):
-            exchanges = ranked((*state.exchanges, *chain))
-            if exchanges in met:
+        tried: set[Chain] = set()
+        longest = self._max_exchanges - state.size
+        paths = PathFinder(
+            projection, knowledge, key, self.budget.spend, longest=longest, with_surplus=self._with_surplus
+        )
+        for chain in paths.to(server, time, max(now, minimum - 1)):
+            exchanges = normalize_times((*state.exchanges, *chain))
+            if exchanges in tried:
                 continue
-            met.add(exchanges)
-            knowledge_then = self._knowledge(epoch, exchanges)
-            if self._agrees(knowledge_then, state):
-                version = world.version(knowledge_then.at(server, time), key)
+            tried.add(exchanges)
+            extended = self._knowledge(epoch, exchanges)
+            if self._is_consistent(extended, state):
+                version = projection.version(extended.at(server, time), key)
                 after = state._replace(exchanges=exchanges)
                 yield self._limited(after, Limit(server, time, key, version)), version
 
     def _knowledge(self, epoch: Epoch, exchanges: Chain) -> Knowledge:
-        knowledge = Knowledge(epoch, exchanges)
+        if not exchanges:
+            self.budget.spend(1)
+            return self._projection.without_gossip(epoch)
+        knowledge = Knowledge(self._projection, epoch, exchanges)
         self.budget.spend(1 + knowledge.size // 8)
         return knowledge
 
-    def _agrees(self, knowledge: Knowledge, state: State) -> bool:
-        """Whether all that was seen is still true."""
-        world = self._world
+    def _is_consistent(self, knowledge: Knowledge, state: SearchState) -> bool:
+        """Return whether all of a state's observations still hold."""
+        projection = self._projection
         return all(
-            world.version(knowledge.at(server, time), key) <= version for server, time, key, version in state.limits
+            projection.version(knowledge.at(server, time), key) <= version
+            for server, time, key, version in state.limits
         )
 
-    @staticmethod
-    def _limited(state: State, limit: Limit) -> State:
-        if limit in state.limits:
+    def _limited(self, state: SearchState, limit: Limit) -> SearchState:
+        """Add an observation to a state, unless no newer put exists yet that could violate it."""
+        if self._projection.first_above(limit.key, limit.version) > limit.time or limit in state.limits:
             return state
         return state._replace(limits=(*state.limits, limit))
 
 
-def live_puts(plan: Plan, is_asked: Callable[[Step], Collection[bytes]]) -> list[Put]:
-    """The puts of those keys that any of the steps asks for later; *is_asked*: the keys that a step asks for."""
+def live_puts(plan: Plan, keys_read: Callable[[Step], Collection[bytes]]) -> list[Put]:
+    """Return the puts whose key is read by a later step. *keys_read* gives the keys that a step reads."""
     asked: set[bytes] = set()
     puts: list[Put] = []
     for step in reversed(plan.steps):
@@ -245,5 +249,5 @@ def live_puts(plan: Plan, is_asked: Callable[[Step], Collection[bytes]]) -> list
             if step.key in asked:
                 puts.append(step)
         else:
-            asked.update(is_asked(step))
+            asked.update(keys_read(step))
     return puts[::-1]

@@ -219,8 +219,8 @@ def test_narrow_terminal() -> None:
         "server  state   process  links  0 2 1 3",
         r"     0  up         1000         \ + . .",
         "        reaches: 0, 2",
-        "        store: missing 1 write from other",
-        "        partitions",
+        "        store: missing 1 write from",
+        "        other partitions",
     ]
     assert lines[-7:] == [
         "     4  killed",

@@ -4,7 +4,7 @@ from mutants.mutant import Mutant, pytest_run
 
 PUZZLES = pytest_run("tests/checking/history/test_checker.py", "-k", "puzzles")
 RELAYS = pytest_run("tests/checking/history/test_propagation.py", "-k", "relay")
-OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "tiny_scripts_have", "--seeds", "24")
+OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "matches_brute_force", "--seeds", "24")
 
 MUTANTS = [
     Mutant(
@@ -78,42 +78,42 @@ MUTANTS = [
         pytest_run("tests/control/test_history.py", "-k", "invoke_is_written"),
     ),
     Mutant(
-        "outcomes: only neighbours exchange, and hops are forgotten",
+        "outcomes: writes travel only one hop",
         "checking/outcomes/knowledge.py",
-        "                yield from self._before(end.after(exchange, life), max(above, version))",
+        "                yield from self._before(end.prepend(exchange, interval), max(above, version))",
         "                pass",
         OUTCOMES,
     ),
     Mutant(
-        "outcomes: gossip goes on over a broken link",
+        "outcomes: gossip crosses a broken link",
         "checking/outcomes/knowledge.py",
-        "taken = min(end.until, life.end - 1)",
-        "taken = end.until",
+        "received = min(end.until, interval.end - 1)",
+        "received = end.until",
         OUTCOMES,
     ),
     Mutant(
-        "outcomes: a get does not go on to the next server",
+        "outcomes: a get does not fail over to the next server",
         "checking/outcomes/search.py",
         "            waiting = behind\n",
         "            waiting = behind\n            break\n",
-        pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "goes_on_to_the_next"),
+        pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "get_fails_over"),
     ),
     Mutant(
-        "outcomes: what was seen before is not looked at again",
+        "outcomes: earlier observations are not rechecked",
         "checking/outcomes/search.py",
-        "if self._agrees(knowledge_then, state):",
+        "if self._is_consistent(extended, state):",
         "if True:",
         OUTCOMES,
     ),
     Mutant(
-        "outcomes: what is handed on is shown late",
+        "outcomes: a relay forwards late",
         "checking/outcomes/knowledge.py",
-        "            rest = (rest[0]._replace(shown=max(exchange.taken, self.link_start + 1)), *rest[1:])\n",
+        "            rest = (rest[0]._replace(sent=max(exchange.received, self.link_start + 1)), *rest[1:])\n",
         "            pass\n",
-        pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "shown_at_once"),
+        pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "relay_forwards"),
     ),
     Mutant(
-        "outcomes: a shortcut counts though its link is broken by then",
+        "outcomes: a shortcut uses a broken link",
         "checking/outcomes/plan.py",
         "return self.start < first and last < self.end",
         "return self.start < first",
@@ -121,15 +121,15 @@ MUTANTS = [
     ),
     Mutant(
         "outcomes: any stabilize makes all servers equal",
-        "checking/outcomes/knowledge.py",
-        "if len(step.components) == 1 and",
-        "if True or",
+        "checking/outcomes/plan.py",
+        "return len(step.components) == 1 and",
+        "return bool(step.components) or",
         OUTCOMES,
     ),
     Mutant(
-        "outcomes: a death matters to puts and gets alone",
+        "outcomes: a crash before stabilize is ignored",
         "checking/outcomes/plan.py",
-        "        for server in self._members.servers:\n            self._matters(server)\n",
+        "        for server in self._members.servers:\n            self._depends_on(server)\n",
         "",
         pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "just_before_stabilize"),
     ),

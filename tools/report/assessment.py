@@ -10,6 +10,7 @@ from typing import Any
 
 from checking.history.verdict import check
 from checking.outcomes.analysis import outcomes
+from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import answers_text, heading
 from formats.text import clean, lines_of, read_file, shown
 from tools.report.timeline import RunTimeline, ScriptLine
@@ -106,7 +107,9 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
 
     Raises OSError, NotTextError, or MismatchError if the run executed a different script.
     """
-    source = clean(read_file(script))
+    source = read_file(script)
+    check_line_count(source, str(script))
+    source = clean(source)
     raw = source.split(b"\n")[:-1]
     ran = {_number(line.where): line for line in timeline.lines if line.where}
     for number, line in ran.items():

@@ -77,11 +77,6 @@ def _parse(line: bytes) -> tuple[Command | None, str]:
     return command, f"{text} {format_value(command.value)}" if command.name == "put" else text
 
 
-def _method(details: dict[str, Any]) -> str:
-    """Return the method of a call or reply. Up to release 0.2.0, `execute_batch` was named `execute_group`."""
-    return "execute_batch" if details["name"] == "execute_group" else sys.intern(details["name"])
-
-
 class TimelineBuilder:
     """Replays all trace events once. The method `_on_NAME` handles the event NAME."""
 
@@ -246,10 +241,10 @@ class TimelineBuilder:
         sent = self._event_index.get((sender, details["number"])) if sender is not None else None
         if sender is None or sent is None:
             return
-        self.timeline.messages.append(TimelineMessage(sent, received, _method(details), answer))
+        self.timeline.messages.append(TimelineMessage(sent, received, sys.intern(details["name"]), answer))
         if answer and details["name"] == "pull":
             self._last_answer[entry.process, sender] = len(self.timeline.messages) - 1
-        if _method(details) in ("execute", "execute_batch"):
+        if details["name"] in ("execute", "execute_group"):
             self._on_operation_message(len(self.timeline.messages) - 1, sender, entry)
 
     def _on_operation_message(self, message: int, sender: int, entry: TimelineEvent) -> None:
@@ -280,7 +275,7 @@ class TimelineBuilder:
         entry.text = f"{details['name']}: {details['way']} {'from' if answer else 'to'} {details['peer']} lost"
         event, peer = self._add(entry), self._process.get(details["peer"])
         if peer is not None:
-            self.timeline.add_loss(event, entry.process, peer, _method(details), answer)
+            self.timeline.add_loss(event, entry.process, peer, details["name"], answer)
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -402,8 +397,9 @@ class TimelineBuilder:
                 kind = answer
                 self.timeline.events[event].text = f"{key}: {answer}"
             else:
-                value, timestamp, dot, past = answer
-                batch_seen[operation.session, operation.key] = seen_after(seen, Version(timestamp, *dot, past))
+                value, timestamp, (server, incarnation, counter), past = answer
+                version = Version(timestamp, server, incarnation, counter, past)
+                batch_seen[operation.session, operation.key] = seen_after(seen, version)
                 kind = "value"
                 self.timeline.events[event].text = f"{key}: {format_value(value)}"
             if record is not None:

@@ -105,7 +105,7 @@ class _Drawing:
     @staticmethod
     def _is_shown(message: TimelineMessage) -> bool:
         """Return whether a message carries puts, gets or replicated writes."""
-        return message.name in ("execute", "execute_batch") or bool(message.writes)
+        return message.name in ("execute", "execute_group") or bool(message.writes)
 
     def _has_mark(self, event: TimelineEvent) -> bool:
         return event.kind in self._shown

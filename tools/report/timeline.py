@@ -91,7 +91,6 @@ class TimelineWrite:
     """The entries of the vector clock, in the same notation."""
     vector: list[int]
     """The vector clock, flattened: index into `RunTimeline.replicas`, counter, index, counter, …"""
-    concurrent: list[int] = field(default_factory=list)
     operation: int | None = None
     arrivals: list[Arrival] = field(default_factory=list)
     reads: list[int] = field(default_factory=list)

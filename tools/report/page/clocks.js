@@ -31,7 +31,7 @@ export function clockSection(run, write, link, limit = INITIAL_ROWS) {
     ({ timestamp }) => timestamp,
   );
   const note = rivals.length
-    ? `Concurrent with ${count(rivals.length, "write")}: in each pair, both clocks have an entry that is larger than the other's, so neither write happened before the other. The later timestamp wins.`
+    ? `Concurrent with ${count(rivals.length, "write")}. Two writes are concurrent if each clock is ahead of the other in some entry. The one with the later timestamp wins.`
     : "No other write to this key is concurrent with it.";
   const showAll = () => section.replaceWith(clockSection(run, write, link, Infinity));
   const section = element(

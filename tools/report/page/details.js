@@ -151,11 +151,7 @@ export class Details {
     }
     const tracing = [
       element("h2", {}, "Tracing clock"),
-      element(
-        "p",
-        { class: "place" },
-        "Counts the events of each process that precede this one. The store does not use it.",
-      ),
+      element("p", {}, "Counts the events of each process that precede this one. The store does not use it."),
       element("p", { class: "tracing" }, formatTracingClock(run, number)),
     ];
     const messages = this.messagesOf(event).map((message) => {

@@ -122,7 +122,7 @@ export class Run {
 
   /** Returns the filter in KINDS that a message belongs to. */
   kindOfMessage(message) {
-    if (message.name === "execute" || message.name === "execute_batch") return "operations";
+    if (message.name === "execute" || message.name === "execute_group") return "operations";
     if (message.name === "pull") return message.moves ? "exchanges" : "empty";
     return "calls";
   }

@@ -69,7 +69,7 @@ def test_awkward_keys_keep_the_layout(width: int, chromium: Any, tmp_path: Path)
 def test_arbitrary_bytes(chromium: Any, tmp_path: Path) -> None:
     data = {b"": b"", b"two words": b" padded ", b"a\nb": b"x\ny", b"all": bytes(range(256))}
     trace, history = tmp_path / "trace", tmp_path / "history"
-    with Run(trace=trace, history=history) as cluster:
+    with Run(f"--trace={trace}", f"--history={history}", trace=False) as cluster:
         cluster.join_server(0)
         cluster.join_client(5, 0)
         for key, value in data.items():

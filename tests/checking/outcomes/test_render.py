@@ -1,0 +1,93 @@
+"""Tests for the text, JSON, HTML and errors of `daadkvs outcomes`."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from checking.outcomes.analysis import outcomes
+from checking.outcomes.render import page
+from tools.dev.browser import opened
+from tools.dev.driver import ROOT
+
+PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
+
+
+def call(*args: str, script: str | bytes = "") -> subprocess.CompletedProcess[bytes]:
+    data = script.encode() if isinstance(script, str) else script
+    command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), *args]
+    return subprocess.run(command, input=data, capture_output=True, check=False)
+
+
+def test_text() -> None:
+    done = call("-", script=f"{PAIR}jump\nput 5 colour red\nget 6 colour\n")
+    assert done.returncode == 1
+    assert done.stdout.decode() == (
+        "It can print 2 different outputs, depending on how gossip runs.\n\n"
+        "What depends on timing:\n  line 7: get 6 colour: red | ERR_KEY\n\n"
+        "Errors, which print nothing:\n  line 5: unknown command: jump\n\n"
+        "Output 1: no gossip\n    colour:ERR_KEY\n\n"
+        "Output 2: gossip 0→1 between line 6 and line 7\n    colour:red\n"
+    )
+
+
+def test_deterministic_script(tmp_path: Path) -> None:
+    path = tmp_path / "script"
+    path.write_text(f"{PAIR}put 5 k v\nstabilize\nget 6 k\n")
+    done = call(str(path))
+    assert (done.returncode, done.stdout) == (0, b"It prints the same, however gossip runs.\n")
+    with_death = call("--deaths", "1", str(path))
+    assert with_death.returncode == 1
+    assert b"server 0 dies just before line 3" in with_death.stdout
+
+
+def test_json_with_invalid_utf8() -> None:
+    done = call("--json", "--schedules", "1", "-", script=PAIR.encode() + b"put 5 \xff <b>\nget 6 \xff\nprintStore 1\n")
+    result = json.loads(done.stdout)
+    assert (done.returncode, result["same"], result["complete"], result["at_least"]) == (1, False, True, 3)
+    assert {output["stdout"] for output in result["outputs"]} == {
+        "\udcff:ERR_KEY\n",
+        "\udcff:ERR_KEY\n\udcff:<b>\n",
+        "\udcff:<b>\n\udcff:<b>\n",
+    }
+    assert [output["schedule"] is None for output in result["outputs"]] == [False, True, True]
+    assert result["lines"][1]["answers"] == [{"key": "\udcff", "values": ["<b>", None]}]
+
+
+@pytest.mark.parametrize("script", ["", "# nothing\n", "\0\xff\n", "get 1 k"])
+def test_script_without_output(script: str) -> None:
+    done = call("-", script=script)
+    assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_file_errors(tmp_path: Path) -> None:
+    archive = tmp_path / "archive.txt"
+    archive.write_bytes(gzip.compress(b"joinServer 0\n"))
+    for args in ((str(tmp_path / "missing"),), (str(tmp_path),), (str(archive),), ("--report", "no/page", "-")):
+        done = call(*args)
+        assert (done.returncode, done.stdout) == (2, b"")
+        assert re.fullmatch(rb"error: .*\n", done.stderr)
+
+
+@pytest.mark.long
+def test_html_page(chromium: Any, tmp_path: Path) -> None:
+    script = f"# <a> lesson\n{PAIR}put 5 colour <red>\nget 6 colour\njump\n"
+    path = tmp_path / "page.html"
+    path.write_text(page(outcomes(script.encode()), 20, "a <title>"), "utf-8")
+    with opened(chromium, path) as shown:
+        assert shown.title() == "a <title>"
+        rows = "#script tr"
+        assert "<red> | ERR_KEY" in shown.inner_text("#script")
+        assert shown.locator(rows).count() == 8
+        shown.click("button:has-text('output 2')")
+        assert shown.locator(rows).count() == 9
+        assert shown.inner_text("tr.gossip").strip() == "gossip 0→1 between line 6 and line 7"
+        assert shown.inner_text(".printed") == "colour:<red>"
+        assert "unknown command: jump" in shown.inner_text("tr.error")

@@ -1,0 +1,27 @@
+"""Tests for replaying schedules with the real protocol code."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+from support.every import tiny_script
+
+from checking.outcomes.analysis import outcomes
+from checking.outcomes.schedules import play
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(12))
+def test_schedules_reproduce_outputs(seed: int) -> None:
+    played = 0
+    for number in range(10):
+        script = tiny_script(Random(f"replay {seed} {number}"))
+        for deaths in (0, 1):
+            for outcome in outcomes(script.encode(), deaths=deaths).outcomes:
+                assert b"".join(play(outcome.plan, outcome.exchanges).values()) == outcome.stdout, script
+                schedule = outcome.schedule()
+                assert b"".join(play(outcome.plan, schedule).values()) == outcome.stdout, script
+                assert len(schedule) <= len(outcome.exchanges)
+                played += 1
+    assert played > 10
