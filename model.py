@@ -308,7 +308,7 @@ class Model:
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
         """Yield the current writes that *context* does not cover, in dot order, starting *after* the given dot."""
-        for replica in map(Replica._make, sorted(self._index)):
+        for replica in sorted(Replica(*origin) for origin, keys in self._index.items() if keys):
             known = context.vector.get(replica, 0)
             if known >= self._newest[replica]:
                 continue

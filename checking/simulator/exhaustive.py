@@ -35,11 +35,6 @@ class SearchState(SimulatedCluster):
         self.script: list[str] = []
         self._logs = {server: MemoryLog() for server in SERVERS}
 
-    def copy(self) -> SearchState:
-        """Return an independent copy. Pickling is several times faster than `copy.deepcopy`."""
-        clone: SearchState = pickle.loads(pickle.dumps(self))
-        return clone
-
     def commands(self) -> Iterator[Command]:
         """Yield every command that would change the topology."""
         for server in SERVERS:
@@ -88,14 +83,15 @@ class SearchState(SimulatedCluster):
             if len({tuple(self.peers[server].model.writes()) for server in partition}) > 1:
                 raise Violation(f"servers {sorted(partition)} do not converge after: {', '.join(self.script)}")
 
-    def fingerprint(self) -> Hashable:
+    def fingerprint(self) -> str:
         """Summarize everything that can affect future gossip, in a cluster with at most one write.
 
         The protocol only compares epochs, so their ranks replace their values.
         """
         epochs = sorted({peer.router.table.epoch for peer in self.peers.values()})
         peers = tuple(self._peer_fingerprint(self.peers[server], epochs) for server in sorted(self.peers))
-        return peers, tuple(self.commands()), tuple(bool(log.deltas) for log in self._logs.values())
+        links = [sorted(self.links[server]) for server in sorted(self.peers)]
+        return repr((peers, links, [bool(log.deltas) for log in self._logs.values()]))
 
     def _peer_fingerprint(self, peer: Peer, epochs: list[int]) -> Hashable:
         table = peer.router.table
@@ -118,42 +114,44 @@ def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterabl
     Violation with a shortest failing sequence.
     """
 
-    def successor(state: SearchState, command: Command) -> SearchState:
-        state = state.copy()
+    def advance(state: SearchState, command: Command) -> None:
         state.execute(command)
         if with_data and len(state.script) == 1:
             state.put(*command.ids)
         if gossip_between:
             state.converge()
-        return state
 
     start = SearchState()
     for command in prefix:
-        start = successor(start, command)
-    visited: set[Hashable] = set()
-    checked: set[Hashable] = set()
-    frontier = [start]
+        advance(start, command)
+    visited: set[str] = set()
+    checked: set[str] = set()
+    frontier = [pickle.dumps(start)]  # pickles are smaller than objects, and faster to copy
     for remaining in reversed(range(depth)):
         parents, frontier = frontier, []
-        for state in (successor(parent, command) for parent in parents for command in parent.commands()):
-            if _is_new(state, visited):
-                _check(state.copy(), checked)
-                if remaining:
-                    frontier.append(state)
+        for parent in parents:
+            for command in pickle.loads(parent).commands():
+                state = pickle.loads(parent)
+                advance(state, command)
+                if _is_new(state, visited):
+                    if remaining:
+                        frontier.append(pickle.dumps(state))
+                    _check(state, checked)
     return len(visited)
 
 
-def _check(state: SearchState, checked: set[Hashable]) -> None:
+def _check(state: SearchState, checked: set[str]) -> None:
     """Let gossip finish, then try a put on each server unless an equivalent idle state has been *checked*."""
     state.converge()
     if _is_new(state, checked):
+        saved = pickle.dumps(state)
         for server in state.peers:
-            trial = state.copy()
+            trial = pickle.loads(saved)
             trial.put(server)
             trial.converge()
 
 
-def _is_new(state: SearchState, seen: set[Hashable]) -> bool:
+def _is_new(state: SearchState, seen: set[str]) -> bool:
     """Add a state's fingerprint to *seen*, and return whether it was missing."""
     count = len(seen)
     seen.add(state.fingerprint())
