@@ -423,11 +423,6 @@ class Cluster:
         """Whether gossip is on, so that stores can change between commands."""
         return self._settings.gossip_interval > 0
 
-    def news(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, tuple[bytes, list[Any]]]:  # ALIAS
-        return {
-            s: (c, [r[:4] for r in rows]) for s, (c, rows) in self.changes_since(known, max_value_bytes).items()
-        }  # ALIAS
-
     def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, tuple[bytes, list[Any]]]:
         """Fetch each server's current writes that its packed context in *known* does not cover.
 

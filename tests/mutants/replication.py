@@ -298,7 +298,7 @@ MUTANTS = [
         "protocol/batch.py",
         "return servers == 1 and",
         "return servers > 0 and",
-        pytest_run("tests/master/test_batching.py", "-k", "mixed", "--seeds", "2"),
+        pytest_run("tests/protocol/test_batch.py", "-k", "fail_over"),
     ),
     Mutant(
         "only the last failed server makes a put uncertain",
