@@ -53,11 +53,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     if status not in (0, 1):
         return status
     page, history = folder / "report.html", folder / "history"
-    report_options = [
-        f"--title={options.name or 'a random script'}",
-        f"--history={history}",
-        f"--script={folder / 'script'}",
-    ]
+    title = "standard input" if options.name == "-" else options.name or "a random script"
+    report_options = [f"--title={title}", f"--history={history}", f"--script={folder / 'script'}"]
     if failed := report.main([f"--output={page}", *report_options, "--", str(folder / "trace")]):
         return failed
     print(f"Report: {page}\nOutput: {folder / 'printed'}\nHistory: {history}", flush=True)

@@ -12,9 +12,9 @@ PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 class FixedView:
     """A fixed view of client 5 and servers 0 to 2, of which server 0 is down."""
 
-    def __init__(self, connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None]) -> None:
+    def __init__(self, connections: tuple[int, ...], held: dict[int, tuple[bytes, int] | None]) -> None:
         self._connections = connections
-        self._standing = standing
+        self._held = held
 
     def overview(self) -> Overview:
         clients = {5: ClientOverview(50, self._connections)}
@@ -24,13 +24,13 @@ class FixedView:
         return self._connections if client == 5 else ()
 
     def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
-        return self._standing
+        return self._held
 
 
 def make_tracker(
-    connections: tuple[int, ...], standing: dict[int, tuple[bytes, int] | None] | None = None
+    connections: tuple[int, ...], held: dict[int, tuple[bytes, int] | None] | None = None
 ) -> SessionTracker:
-    return SessionTracker(lambda: FixedView(connections, standing or {}))
+    return SessionTracker(lambda: FixedView(connections, held or {}))
 
 
 def test_no_err_dep_until_restart() -> None:

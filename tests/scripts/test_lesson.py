@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -30,3 +31,12 @@ def test_make_lesson(tmp_path: Path) -> None:
         assert files == {"script", "printed", "history", "trace", "report.html"}
         assert f"<title>{title}</title>" in (tmp_path / "lesson" / "report.html").read_text("utf-8")
     assert (tmp_path / "lesson" / "printed").read_text().startswith("colour:ERR_DEP\n")
+
+
+def test_script_from_stdin(tmp_path: Path) -> None:
+    command = [sys.executable, str(ROOT / "scripts" / "lesson.py"), "-"]
+    result = subprocess.run(command, input="joinServer 0\n", cwd=tmp_path, capture_output=True, text=True, check=True)
+    assert result.stdout.startswith(
+        "Report: lesson/report.html\nOutput: lesson/printed\nHistory: lesson/history\nvalid"
+    )
+    assert "<title>standard input</title>" in (tmp_path / "lesson" / "report.html").read_text("utf-8")

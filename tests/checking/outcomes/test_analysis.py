@@ -147,6 +147,7 @@ def test_matches_brute_force(pytestconfig: pytest.Config) -> None:
     assert several > count // 4
 
 
+@pytest.mark.long
 def test_brute_force_with_a_crash(pytestconfig: pytest.Config) -> None:
     count = 2 * pytestconfig.getoption("--seeds")
     several = sum(compare(f"death {seed}", deaths=1) for seed in range(count))

@@ -99,6 +99,7 @@ def test_svg_escapes_control_characters(tmp_path: Path) -> None:
     assert any("\\x1b[31m<red>\\x07 \\x9b" in text for text in texts), texts
 
 
+@pytest.mark.long
 def test_default_title(tmp_path: Path) -> None:
     names = ["one.txt", "two & three.txt"]
     for name in names:

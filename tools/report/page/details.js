@@ -23,9 +23,12 @@ export class Details {
   /** Turns each "line N" in a sentence into a link. */
   linked(sentence) {
     if (this.run.scripts.length > 1) return [sentence];
-    return sentence.split(/\b(line \d+)\b/).map((part, index) => {
-      const line = index % 2 ? this.run.ran.find(({ where }) => lineOf(where) === part) : undefined;
-      return line === undefined ? part : this.link(this.run.eventOf(line), part);
+    return sentence.split(/\b(line \d+\b[.):]*)/).map((part, index) => {
+      const name = part.replace(/[.):]+$/, "");
+      const line = index % 2 ? this.run.ran.find(({ where }) => lineOf(where) === name) : undefined;
+      if (line === undefined) return part;
+      // Browsers may break a line after a button, so keep the punctuation with it.
+      return element("span", { class: "nowrap" }, this.link(this.run.eventOf(line), name), part.slice(name.length));
     });
   }
 

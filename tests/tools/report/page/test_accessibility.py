@@ -24,6 +24,7 @@ def test_axe_finds_nothing(scheme: str, lesson: Path, trace: Path, tmp_path: Pat
         with opened(chromium, lesson, viewport=size(name), color_scheme=scheme) as page:
             assert axe(page) == []
             if name == "laptop":
+                page.locator("#lines button", has_text="put 10 password mellon").click()  # shows its vector clock
                 page.click("#legend summary")
                 page.click("#details .raw summary")
                 use(page, "[data-view=bars]")
@@ -57,6 +58,7 @@ def test_shortcuts_work_with_any_focus(page: Any) -> None:
     assert text_shown.inner_text() == sentences[-1]  # shortcuts are off in a text field
 
 
+@pytest.mark.long
 def test_keyboard_reaches_everything(page: Any) -> None:
     """Tab reaches each part; Enter presses what has the focus."""
     reached = set()
@@ -85,6 +87,7 @@ def test_reduced_motion_is_respected(lesson: Path, chromium: Any) -> None:
             assert (page.evaluate(ring) != "none") == moves
 
 
+@pytest.mark.long
 def test_script_keeps_focus_while_scrolling(large, chromium):
     """Replacing a button would lose its focus and any click in progress."""
     with opened(chromium, large) as page:

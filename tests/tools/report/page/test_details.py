@@ -39,8 +39,8 @@ def test_clicking_an_err_dep_mark(small: Any) -> None:
 @pytest.mark.long
 def test_replication_path(small: Any) -> None:
     mark(small, "password = swordfish", "put").click()
-    way = small.locator("#details .route li").all_inner_texts()
-    assert way == ["server 0, from the client", "server 1, from server 0"]
+    route = small.locator("#details .route li").all_inner_texts()
+    assert route == ["server 0, from the client", "server 1, from server 0"]
     assert small.locator("#canvas path.followed").count() == 1
     assert small.locator(".mark.learnt.on").count() == 1
     assert small.locator("svg.following").count() == 1

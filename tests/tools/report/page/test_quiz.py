@@ -19,6 +19,7 @@ from tools.dev.browser import opened
 from tools.dev.driver import MasterProcess
 
 
+@pytest.mark.long
 def test_full_quiz(lesson: Path, chromium: Any) -> None:
     with opened(chromium, lesson, "?quiz", viewport=size("laptop")) as page:
         seen = page.locator("#lines .answer").all_inner_texts()
