@@ -86,6 +86,20 @@ def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("lines", "readable"), [("[f'{k} = {v}' for k, v in items]", True), ("[dict(items)]", False)])
+def test_store_in_another_format_is_not_a_lost_write(tmp_path: Path, lines: str, readable: bool) -> None:
+    code = f"""
+class Custom(Plain):
+    def printStore(self, server):
+        items = [line.split(":") for line in super().printStore(server)]
+        return {lines}
+main(Custom())"""
+    output = search(program(tmp_path, code, SCRIPT + "printStore 0\n"), *OWN_SUITE)
+    assert output.startswith("Wrong output format") and "violated" not in output
+    assert ("--pattern" in output, "Stopped early" in output) == (readable, not readable)
+
+
+@pytest.mark.long
 def test_strict(tmp_path: Path) -> None:
     program(tmp_path, "main(UnsortedStores())", SCRIPT + "put 5 c d\nprintStore 0\n")
     search(tmp_path, "suite/one.txt", status=0)

@@ -258,9 +258,10 @@ class GuaranteeChecker:
             kind, reason = Kind.DURABILITY, f"{_name(servers)} had {value} before the kill in line {killed}"
         elif since in self._stabilize_lines:
             kind, reason = Kind.CONVERGENCE, f"the stabilize in line {since} had to bring {value} to {_name(servers)}"
+        elif since == put.line:
+            kind, reason = Kind.RETENTION, f"{_name(servers)} had accepted {value}"
         else:
-            kind, reason = Kind.RETENTION, f"{_name(servers)} had {value}"
-            reason += "" if since == put.line else f" in line {since}"
+            kind, reason = Kind.RETENTION, f"line {since} showed that {_name(servers)} had {value}"
         return _violation(kind, read, f"{read}, but {reason}{self._evidence(write, lost)}")
 
     def _evidence(self, older: int | None, newer: int) -> str:

@@ -57,6 +57,11 @@ def as_setting(pattern: str) -> str:
     return f"pattern = {json.dumps(pattern, ensure_ascii=False)}" if "'" in pattern else f"pattern = '{pattern}'"
 
 
+def resemble_answers(case: Case, lines: Sequence[bytes]) -> bool:
+    """Check whether any of these lines may be an answer in another format."""
+    return any(_layout(case, line[:_MAX_LINE_BYTES]) for line in lines[:_MAX_SAMPLED_LINES])
+
+
 def _misread(case: Case, stdout: bytes) -> list[bytes]:
     """Return the lines that aren't ignored, yet don't consist of a key and a value of the script."""
     output = ParsedOutput(case, stdout)

@@ -21,6 +21,7 @@ from formats.text import printable
 from tools.grading.case import ERRORS, Case, Question
 from tools.grading.guarantees import GuaranteeChecker, Kind, Violation
 from tools.grading.output import ParsedOutput
+from tools.grading.patterns import resemble_answers
 
 _MAX_READINGS = 8
 """Per position in the output."""
@@ -80,6 +81,8 @@ class _OutputReader:
             violations = [Violation(Kind.FORMAT, 0, problem)]  # the answers may be misaligned, so don't blame them
         elif self._output.noise:
             problem = f"It printed a line that is not an answer: '{printable(self._output.noise[0])}'."
+            if resemble_answers(self._case, self._output.noise):  # a store may only seem incomplete
+                violations = []
             violations.insert(0, Violation(Kind.FORMAT, 0, problem))
         answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in reading.answers.items()}
         return OutputVerdict(violations, answers, truncated)

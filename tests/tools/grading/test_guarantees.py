@@ -79,7 +79,7 @@ def violations(script: str, values: str, **settings: object) -> list[str]:
         (
             "put 5 x a, printStore 0",
             "",
-            "Write Retention: Server 0 had no x in line 6, but server 0 had a (written in line 5).",
+            "Write Retention: Server 0 had no x in line 6, but server 0 had accepted a (written in line 5).",
         ),
         (
             "put 5 x a, get 6 x",

@@ -18,8 +18,8 @@ _MAX_RAW_LINES = 12
 def describe(finding: Finding, location: str) -> Iterator[str]:
     """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
     violation, (case, run, _), reproduced, repetitions = finding
-    frequency = f"reproduced {reproduced} of {repetitions} times" if repetitions > 1 else "not repeated"
-    yield f"{violation.kind.headline} ({frequency}){location}"
+    frequency = f" (reproduced {reproduced} of {repetitions} times)" if repetitions > 1 else ""
+    yield f"{violation.kind.headline}{frequency}{location}"
     yield printable(violation.message, 1000)
     yield ""
     output = ParsedOutput(case, run.stdout)

@@ -19,7 +19,8 @@ from tools.grading.bug_search.shrinker import shrink
 from tools.grading.case import Case
 from tools.grading.expected import ExpectationError
 from tools.grading.guarantees import Kind, Violation
-from tools.grading.patterns import candidate_patterns
+from tools.grading.output import ParsedOutput
+from tools.grading.patterns import candidate_patterns, resemble_answers
 from tools.grading.settings import Settings
 from tools.grading.suite import make_case
 
@@ -150,16 +151,18 @@ class BugSearch:
         finding = _tally(trials, Kind.FORMAT)
         if finding is None:
             return trials
-        unreadable = _count_unreadable(trials)
+        options = {}
         for pattern in candidate_patterns([(trial.case, trial.run.stdout) for trial in trials]):
             rechecked = [evaluate(trial.case.with_pattern(pattern), trial.run) for trial in trials]
-            remaining = _count_unreadable(rechecked)
-            if remaining < unreadable:
-                trials, unreadable = rechecked, remaining
-                self.suggested_pattern = self._runner.pattern = pattern
-                self.findings.setdefault(Kind.FORMAT.name, Finding(finding.violation, finding.trial))
-                self._shrinks[Kind.FORMAT] = _MAX_SHRINKS_PER_KIND
-        return trials
+            if sum(map(_is_misread, rechecked)) < sum(map(_is_misread, trials)):
+                options[pattern] = rechecked
+        if not options:
+            return trials
+        best = min(options, key=lambda pattern: sum(map(_is_misread, options[pattern])))
+        self.suggested_pattern = self._runner.pattern = best
+        self.findings.setdefault(Kind.FORMAT.name, Finding(finding.violation, finding.trial))
+        self._shrinks[Kind.FORMAT] = _MAX_SHRINKS_PER_KIND
+        return options[best]
 
     def _investigate(self, trial: Trial, retry: bool = False) -> None:
         """Shrink a script for each new kind of violation, and with *retry* for kinds that have no good script yet."""
@@ -236,9 +239,12 @@ def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
     return Finding(*failures[0], len(failures), len(trials)) if failures else None
 
 
-def _count_unreadable(trials: Sequence[Trial]) -> int:
-    """Count crashes too, because a pattern that discards answers can make a run look aborted."""
-    return sum(bool(trial.violation(Kind.FORMAT) or trial.violation(Kind.CRASH)) for trial in trials)
+def _is_misread(trial: Trial) -> bool:
+    """Check whether a run has the wrong format, or may have failed only because a pattern discarded answers."""
+    output = ParsedOutput(trial.case, trial.run.stdout)
+    used = set(output.positions)
+    ignored = [line for position, line in enumerate(output.raw) if position not in used]
+    return bool(trial.violation(Kind.FORMAT)) or (not trial.mark.correct and resemble_answers(trial.case, ignored))
 
 
 def _rank(finding: Finding) -> tuple[bool, int]:
