@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Grades anybody's master: runs it with a folder of scripts, and judges what it prints.
+"""Grades programs that implement the nine commands, by running them on a folder of test scripts.
 
-    scripts/grade.py tests/ --master ./master                              one submission
+    scripts/grade.py tests/ --master ./master                              one program
     scripts/grade.py tests/ --submissions handed-in/* --csv marks.csv      a class
-    scripts/grade.py tests/ --init                                         write tests/tests.toml, to begin with
+    scripts/grade.py tests/ --init                                         write a starter tests/tests.toml
 
-docs/grading.md says how tests are written, how answers count, and what the formats have in them.
+docs/grading.md describes the tests, the scoring and the output formats.
 """
 
 from __future__ import annotations
@@ -20,195 +20,315 @@ from console import environment
 environment.enter(__name__)
 
 import argparse
+import re
 import signal
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
+from formats.text import printable
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
 from tools.grading.case import Case
+from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
 from tools.grading.feedback import write_pages
-from tools.grading.reporters import FORMATS, printable, text, write
-from tools.grading.sandbox import Limits, why_not_as
-from tools.grading.scoring import Grader, SubmissionResult, collect, points_of
+from tools.grading.gradebook import Gradebook
+from tools.grading.marksheet import Marksheet
+from tools.grading.reporters import FORMATS, text, write
+from tools.grading.roster import RosterError, read_roster
+from tools.grading.sandbox import Limits, user_problem
+from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect, points_of
+from tools.grading.settings import composed
 from tools.grading.submissions import (
-    RosterError,
+    Fault,
     Submission,
     SubmissionError,
     by_command,
+    check_access,
     choose_python,
-    in_class,
-    names_of,
     prepare,
-    read_class,
 )
-from tools.grading.suite import FILE, Suite, SuiteError, read_suite, write_start_file
+from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, read_suite, write_start_file
 from tools.grading.workers import Workers
 
 MIB = 1 << 20
 
+_MAX_MESSAGE_LENGTH = 1000
 
-def main(words: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Returns the exit status: 0 if everything was graded, 1 below --fail-under, 2 if something could not be graded."""
-    options = _parser(program).parse_args(words)
+_TEST_FILE = re.compile(r"^tests\.toml$|[._-](out|output|ans|answers?|expected)(\.[a-z]+)?$", re.IGNORECASE)
+
+
+def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
+    """Return the exit status: 0 if everything was graded, 1 for a score below --fail-under, 2 for a problem."""
+    parser = _parser(program)
+    options = parser.parse_args(argv)
+    if options.gradebook and not (options.roster and options.submissions):
+        parser.error("--gradebook needs --class and --submissions")
+    if options.column and not options.gradebook:
+        parser.error("--column needs --gradebook")
     if options.junit:
         need("junitparser", "requirements-grading.txt")
-    if options.init:
-        return _init(options.tests)
-    if not HAS_PROC:
-        return _refuse("grading needs Linux, whose /proc shows all that a program has started")
-    if options.user and (why := why_not_as(options.user)):
-        return _refuse(why)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that nothing is left
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that cleanup runs
     try:
-        options.python = options.python and choose_python(options.python)
-        options.students = options.students and read_class(options.students)
-        suite = read_suite(options.tests, options.only, _overrides(options))
+        if options.init:
+            print(f"{write_start_file(options.tests)} has the settings of all tests; change what you like")
+            return 0
+        return _run(options)
     except (SuiteError, RosterError, SubmissionError) as error:
-        return _refuse(str(error))
-    problems = list(suite.problems)
-    _complain(problems)
+        return _fail(str(error))
+
+
+def _run(options: argparse.Namespace) -> int:
+    if not HAS_PROC:
+        return _fail("grading requires Linux, because it uses /proc to find the processes that a program starts")
+    if options.user and (problem := user_problem(options.user)):
+        return _fail(problem)
+    options.python = options.python and choose_python(options.python)
+    roster = read_roster(options.roster) if options.roster else None
+    gradebook = Gradebook(roster, options.column) if roster and options.gradebook else None
+    overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
+    suite = read_suite(options.tests, options.only, overrides)
+    _report("error", suite.problems)
     if not options.submissions and not options.master:
-        return _refuse("there is nothing to grade: give --master COMMAND or --submissions PATH …")
-    with Workers(options.jobs, not options.no_namespaces, options.user, "scripts.forked_masters") as workers:
-        submissions = _submissions(options, suite, workers)
-        refused = [f"{one.origin}: {one.problem}" for one in submissions if one.problem and one.origin]
-        _complain(refused)
-        problems += refused
-        results = [*_graded(options, suite.cases, submissions, workers)]
+        return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
+
+    isolate, hidden = not options.no_namespaces, _confidential_paths(options)
+    with Workers(options.jobs, isolate, options.user, "scripts.forked_masters", hidden) as workers:
+        if options.submissions:
+            sheet = Marksheet(_prepare_class(options, suite, workers), roster)
+        else:
+            sheet = Marksheet(_prepare_command(options, workers))
+        ungraded = _problems(sheet.submissions, workers.folder)
+        _report("error", ungraded)
+        _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
+        results = _grade(options, suite.cases, sheet, workers)
+
+    problems, points = [*suite.problems, *ungraded], points_of(suite.cases)
     try:
         for form in FORMATS:
             if path := getattr(options, form):
                 write(form, path, results, suite.cases, problems)
+        if gradebook:
+            gradebook.write(options.gradebook, sheet.scores(), points)
+            if gradebook.maximum not in (0, points) and _prints_text(options):
+                print(
+                    f"note: {options.gradebook} has the scores scaled from {points:g} to {gradebook.maximum:g} points"
+                )
         if options.feedback:
             write_pages(options.feedback, results, show_progress)
     except OSError as error:
-        return _refuse(f"{error.filename or 'standard output'}: {error.strerror}")
+        return _fail(f"{error.filename or 'standard output'}: {error.strerror}")
+    _print_closing_notes(options, sheet, workers.sharing)
     if problems:
         return 2
-    most = points_of(suite.cases)
-    return int(options.fail_under is not None and any(100 * one.score < options.fail_under * most for one in results))
+    return int(any(100 * result.score < options.fail_under * points for result in results))
 
 
-def _parser(program: str | None) -> argparse.ArgumentParser:
-    parser = parser_of(
-        program,
-        "Grades any program that reads the nine commands, by a folder of scripts.",
-        "mkdir homework",
-        "daadkvs generate --operations 9 > homework/one.txt",
-        "daadkvs grade homework --master daadkvs",
-        more="The exit status is 0 if everything was graded, whatever the marks; 1 if a score is below --fail-under; "
-        "2 if something could not be graded. docs/grading.md says more.",
-    )
-    add = parser.add_argument
-    add("tests", type=Path, metavar="TESTS", help="a folder of scripts; outputs and tests.toml are optional")
-    add("--master", metavar="COMMAND", help="how the program is started; with --submissions, within each of them")
-    add("--submissions", type=Path, nargs="+", default=[], metavar="PATH", help="folders or files that were handed in")
-    add("--class", type=Path, dest="students", metavar="FILE", help="a CSV file with columns submission and name")
-    add("--python", metavar="PYTHON", help="what runs master.py (a Python without additional packages)")
-    add("--init", action="store_true", help="only write TESTS/tests.toml, with all settings, to begin with")
-    add("--only", nargs="+", default=[], metavar="NAME", help="only these tests")
-    add("--runs", type=at_least(1), metavar="N", help="run each test so often, whatever its settings say")
-    add("--timeout", type=between(0.001), metavar="SECONDS", help="each run's time limit, whatever its settings say")
-    add(
-        "--per-line",
-        type=between(0.001),
-        nargs="?",
-        const=0.05,
-        metavar="SECONDS",
-        help="feed one line at a time, with pauses (0.05)",
-    )
-    limits, usual = parser.add_argument_group("what a program may use"), Limits()
-    add = limits.add_argument
-    add("--memory", type=at_least(1), default=usual.memory >> 20, metavar="MIB", help="in each process (%(default)s)")
-    add("--processes", type=at_least(1), default=usual.processes, metavar="N", help="processes at a time (%(default)s)")
-    add("--output", type=at_least(1), default=usual.output >> 20, metavar="MIB", help="what it prints (%(default)s)")
-    add("--user", metavar="NAME", help="whose rights it has; only root can give it others")
-    add("--no-namespaces", action="store_true", help="do not give it a network, process ids and a /tmp of its own")
-    add("--jobs", type=at_least(1), default=os.cpu_count() or 1, metavar="N", help="programs at a time (one a core)")
-    _add_formats(parser)
-    return parser
+def _confidential_paths(options: argparse.Namespace) -> list[Path]:
+    """List what a run must not see: tests, expected outputs, submissions, the class list and earlier results."""
+    files = [path for path in options.tests.iterdir() if path.is_file()]
+    # Other files in the folder, such as a wrapper script, stay visible.
+    tests = [path for path in files if path.suffix in SUFFIXES or _TEST_FILE.search(path.name)]
+    others = [getattr(options, name) for name in ("roster", "gradebook", *FORMATS)]
+    others += options.feedback.glob("*.html") if options.feedback else ()
+    return [*tests, *options.submissions, *(Path(path) for path in others if path and os.path.isfile(path))]
 
 
-def _add_formats(parser: argparse.ArgumentParser) -> None:
-    formats = parser.add_argument_group(
-        "formats, besides text on standard output", "FILE may be -, for standard output"
-    )
-    add = formats.add_argument
-    for form, about in FORMATS.items():
-        add(f"--{form}", metavar="FILE", help=about)
-    add("--feedback", type=Path, metavar="DIR", help="a page for each submission, to be given back with the marks")
-    add("--quiet", action="store_true", help="no text")
-    parser.add_argument(
-        "--fail-under", type=between(0, 100), metavar="PERCENT", help="exit status 1 if a score is below"
-    )
-
-
-def _refuse(why: str) -> int:
-    _complain(why.splitlines())
-    return 2
-
-
-def _complain(problems: Iterable[str]) -> None:
-    for problem in problems:
-        print(f"error: {printable(problem)}", file=sys.stderr)
-
-
-def _init(folder: Path) -> int:
+def _prepare_command(options: argparse.Namespace, workers: Workers) -> list[Submission]:
     try:
-        print(f"{write_start_file(folder)} has the settings of all tests; change what you like")
-    except SuiteError as error:
-        return _refuse(str(error))
-    return 0
+        return check_access([by_command(options.master, options.python)], workers)
+    except SubmissionError as error:
+        return [Submission(options.master, problem=str(error))]
 
 
-def _overrides(options: argparse.Namespace) -> dict[str, Any]:
-    given = {"runs": options.runs, "timeout": options.timeout, "per_line": options.per_line}
-    return {name: value for name, value in given.items() if value is not None}
+def _prepare_class(options: argparse.Namespace, suite: Suite, workers: Workers) -> list[Submission]:
+    submissions, unused = [], set(suite.exceptions)
+    for submission in find_submissions(options.submissions, workers.folder):
+        names = map(composed, (submission.name, *submission.aliases))
+        name = next((name for name in names if name in suite.exceptions), submission.name)
+        unused.discard(name)
+        submissions.append(replace(submission, rules=suite.rules_of(name, options.master)))
+    _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
+    return prepare(submissions, workers, _limits(options), options.python)
 
 
-def _submissions(options: argparse.Namespace, suite: Suite, workers: Workers) -> list[Submission]:
-    """What to grade, ready to be started."""
-    if not options.submissions:
-        try:
-            return [by_command(options.master, options.python)]
-        except SubmissionError as error:
-            return [Submission(options.master, Path(options.master), problem=str(error))]
-    named = names_of(options.submissions)
-    for unknown in sorted(suite.exceptions.keys() - named.values()):
-        print(f"warning: {options.tests / FILE}: there is no submission {printable(unknown)!r}", file=sys.stderr)
-    handed_in = [Submission(name, path, suite.rules_of(name, options.master)) for path, name in named.items()]
-    submissions = prepare(handed_in, workers, _limits(options), options.python)
-    return in_class(submissions, options.students) if options.students else submissions
+def _problems(submissions: Sequence[Submission], scratch: Path) -> list[str]:
+    """Describe what can't be graded. A setup problem appears once, without a student's name."""
+    problems = []
+    for submission in submissions:
+        if submission.fault is Fault.SETUP:
+            problems.append(submission.problem)
+        elif submission.problem and submission.fault is Fault.SUBMISSION:
+            has_path = submission.origin and not submission.origin.is_relative_to(scratch)
+            problems.append(f"{submission.origin if has_path else submission.name}: {submission.problem}")
+    return list(dict.fromkeys(problems))
+
+
+def _grade(
+    options: argparse.Namespace, cases: Sequence[Case], sheet: Marksheet, workers: Workers
+) -> list[SubmissionResult]:
+    """Run all tests, printing each student's result as soon as it is complete."""
+    total = len(cases) * sum(not submission.problem for submission in sheet.submissions)
+    grader = Grader(cases, workers, _limits(options), explain)
+
+    def with_progress() -> Iterator[tuple[int, CaseResult]]:
+        for number, result in enumerate(grader.grade(sheet.submissions), 1):
+            show_progress(f"graded {number} of {total} tests")
+            yield result
+
+    results = []
+    for result in sheet.fill(collect(sheet.submissions, with_progress(), cases)):
+        if _prints_text(options):
+            show_progress("")
+            print("\n".join(text(result)), flush=True)
+        results.append(result)
+    show_progress("")
+    return results
+
+
+def _print_closing_notes(options: argparse.Namespace, sheet: Marksheet, sharing: str) -> None:
+    """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
+    quiet = not _prints_text(options)
+    lines = [] if quiet and options.no_namespaces else [sharing]
+    if options.submissions and (attention := [f"  {line}" for line in sheet.attention(guesses_only=quiet)]):
+        lines += ["Needs your attention:", *attention]
+    for line in filter(None, lines):
+        print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)
+
+
+def _prints_text(options: argparse.Namespace) -> bool:
+    return not options.quiet and all(getattr(options, form) != "-" for form in FORMATS)
 
 
 def _limits(options: argparse.Namespace) -> Limits:
     return Limits(memory=options.memory * MIB, processes=options.processes, output=options.output * MIB)
 
 
-def _graded(
-    options: argparse.Namespace, cases: Sequence[Case], submissions: Sequence[Submission], workers: Workers
-) -> Iterator[SubmissionResult]:
-    """Grade everything, and print text about each submission as soon as it is done."""
-    shows = not options.quiet and all(getattr(options, form) != "-" for form in FORMATS)
-    most = len(cases) * sum(not submission.problem for submission in submissions)
-    grader = Grader(cases, workers, _limits(options), explain)
+def _fail(message: str) -> int:
+    _report("error", message.splitlines())
+    return 2
 
-    def counted() -> Iterator[tuple[int, Any]]:
-        for number, result in enumerate(grader.grade(submissions), 1):
-            show_progress(f"graded {number} of {most} tests")
-            yield result
 
-    for result in collect(submissions, counted(), cases):
-        if shows:
-            show_progress("")
-            print("\n".join(text(result)), flush=True)
-        yield result
-    show_progress("")
-    if shows and workers.sharing:
-        print(workers.sharing)
+def _report(severity: str, messages: Iterable[str]) -> None:
+    for message in messages:
+        print(f"{severity}: {printable(message, _MAX_MESSAGE_LENGTH)}", file=sys.stderr)
+
+
+# -- options ------------------------------------------------------------------------------------------------
+
+
+def _parser(program: str | None) -> argparse.ArgumentParser:
+    parser = parser_of(
+        program,
+        "Grade programs that implement the nine commands, in any language. Each program reads each test script on "
+        "stdin. Its output is compared with the test's expected output or, if there is none, with every output that "
+        "a correct store could print.",
+        "mkdir homework",
+        "daadkvs generate --operations 9 > homework/one.txt",
+        "daadkvs grade homework --master daadkvs",
+        usage="%(prog)s TESTS (--master COMMAND | --submissions PATH ... | --init) [options]",
+        more="Exit status: 0 if everything was graded, whatever the scores; 1 if a score is below --fail-under; "
+        "2 if a test or a submission could not be graded.",
+    )
+    parser.add_argument(
+        "tests",
+        type=Path,
+        metavar="TESTS",
+        help="a folder of test scripts (NAME.txt), optionally with expected outputs (NAME.out) and settings "
+        "(tests.toml)",
+    )
+    for add_options in (_add_submission_options, _add_test_options, _add_sandbox_options, _add_output_options):
+        add_options(parser)
+    return parser
+
+
+def _add_submission_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("what to grade").add_argument
+    add(
+        "--master",
+        metavar="COMMAND",
+        help="the command that starts the program; with --submissions, it runs inside each submission "
+        "(default there: ./master or master.py)",
+    )
+    add(
+        "--submissions",
+        type=Path,
+        nargs="+",
+        default=[],
+        metavar="PATH",
+        help="one folder, archive or file per student, or a Canvas or Moodle bulk download",
+    )
+    add(
+        "--class",
+        type=Path,
+        dest="roster",
+        metavar="FILE",
+        help="list the results by student; FILE is a CSV file with the columns submission and name, "
+        "a Canvas gradebook or a Moodle grading worksheet",
+    )
+    add(
+        "--python",
+        metavar="PYTHON",
+        help="run Python submissions with this interpreter and its packages (default: those of Daadkvs)",
+    )
+
+
+def _add_test_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("tests").add_argument
+    add("--init", action="store_true", help="write a starter TESTS/tests.toml and exit")
+    add("--only", nargs="+", default=[], metavar="NAME", help="run only these tests")
+    add("--runs", type=at_least(1), metavar="N", help="run each test N times, overriding its settings")
+    add("--timeout", type=between(0.001), metavar="SECONDS", help="time limit per run, overriding each test's settings")
+    add(
+        "--per-line",
+        type=between(0.001),
+        nargs="?",
+        const=0.05,
+        metavar="SECONDS",
+        help="send one line at a time, each after SECONDS without output (default: %(const)s)",
+    )
+
+
+def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
+    add, limits = parser.add_argument_group("sandbox").add_argument, Limits()
+    for option, metavar, default, description in (
+        ("--memory", "MIB", limits.memory // MIB, "memory limit per process"),
+        ("--processes", "N", limits.processes, "limit on simultaneous processes per run"),
+        ("--output", "MIB", limits.output // MIB, "limit on standard output per run"),
+    ):
+        add(option, type=at_least(1), default=default, metavar=metavar, help=f"{description} (default: {default})")
+    add("--user", metavar="NAME", help="run submissions as this user (requires root)")
+    add("--no-namespaces", action="store_true", help="don't give each run a private network and file system")
+    add(
+        "--jobs",
+        type=at_least(1),
+        default=os.cpu_count() or 1,
+        metavar="N",
+        help="run N programs in parallel (default: one per core)",
+    )
+
+
+def _add_output_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("results", "A FILE of - replaces the text on standard output.").add_argument
+    for form, description in FORMATS.items():
+        add(f"--{form}", metavar="FILE", help=description)
+    add(
+        "--gradebook",
+        type=Path,
+        metavar="CSV",
+        help="write a copy of the Canvas or Moodle --class file with the grades filled in, ready to upload",
+    )
+    add("--column", metavar="ASSIGNMENT", help="the title or id of the Canvas assignment that --gradebook fills in")
+    add("--feedback", type=Path, metavar="DIR", help="write an HTML feedback page for each student")
+    add("--quiet", action="store_true", help="don't print the results as text")
+    add(
+        "--fail-under",
+        type=between(0, 100),
+        default=0,
+        metavar="PERCENT",
+        help="exit with status 1 if any score is below PERCENT",
+    )
 
 
 if __name__ == "__main__":

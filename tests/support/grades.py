@@ -1,49 +1,107 @@
-"""Calling scripts/grade.py and scripts/autograder.py, with small tests and submissions.
-
-May live here: what several files of tests about grading need. May not: any test.
-"""
+"""Runs scripts/grade.py and scripts/autograder.py on small tests and submissions."""
 
 from __future__ import annotations
 
+import io
 import json
 import os
+import shutil
 import subprocess
 import sys
-from collections.abc import Mapping
+import tarfile
+import zipfile
+from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import Any
+
+import pytest
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
 RIGHT = 'print("a:b")\n'
-"""A program in Python that is right for that script."""
+"""A Python program that passes SCRIPT."""
 SHELL = "#!/bin/sh\necho a:b\n"
+"""A shell script that passes SCRIPT."""
+
+Files = Mapping[str, str | bytes]
+
+UNSHARE = ("unshare", "--map-root-user", "--mount", "--uts", "--net")
 
 
-def grade(tests: Path, *options: str | Path, script: str = "grade.py") -> subprocess.CompletedProcess[str]:
-    """Call it; temporary files are beside the folder of tests."""
+def grade(
+    tests: Path, *options: str | Path, script: str = "grade.py", wrapper: Sequence[str] = (), **variables: str
+) -> subprocess.CompletedProcess[str]:
+    """Run the script under the command *wrapper*, with its temporary files beside the folder of tests."""
     return subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / script), str(tests), *map(str, options)],
+        [*wrapper, sys.executable, str(ROOT / "scripts" / script), str(tests), *map(str, options)],
         capture_output=True,
         text=True,
         timeout=LIMIT_SECONDS,
         check=False,
-        env={**os.environ, "TMPDIR": str(tests.parent)},
+        env={**os.environ, "TMPDIR": str(tests.parent), **variables},
     )
 
 
-def marks(tests: Path, *options: str | Path) -> dict[str, Any]:
-    """What the JSON says of each submission, by name."""
-    done = grade(tests, *options, "--json", "-")
-    return {one["name"]: one for one in json.loads(done.stdout)["submissions"]}
+def marks(tests: Path, *options: str | Path, **keywords: Any) -> dict[str, Any]:
+    """Grade, and return the JSON of each submission by name."""
+    done = grade(tests, *options, "--json", "-", **keywords)
+    assert done.stdout, done.stderr
+    return {submission["name"]: submission for submission in json.loads(done.stdout)["submissions"]}
 
 
-def hand_in(folder: Path, files: Mapping[str, str | bytes], executable: bool = True) -> Path:
-    """Write files into a folder, which is returned."""
+def scores(tests: Path, *options: str | Path, **keywords: Any) -> dict[str, float]:
+    """Grade, and return the score of each submission by name."""
+    return {name: submission["score"] for name, submission in marks(tests, *options, **keywords).items()}
+
+
+def hand_in(folder: Path, files: Files, executable: bool = True) -> Path:
+    """Write files into a folder, and return the folder."""
+    folder.mkdir(parents=True, exist_ok=True)
     for name, content in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        path.write_bytes(os.fsencode(content))
         path.chmod(0o755 if executable else 0o644)
     return folder
+
+
+def zipped(files: Files, links: Mapping[str, str] = {}) -> bytes:
+    """Return a zip archive of symbolic links, followed by files."""
+    data = io.BytesIO()
+    with zipfile.ZipFile(data, "w") as archive:
+        for name, target in links.items():
+            link = zipfile.ZipInfo(name)
+            link.external_attr = 0o120777 << 16
+            archive.writestr(link, target)
+        for name, content in files.items():
+            archive.writestr(name, content)
+    return data.getvalue()
+
+
+def tarred(files: Files, links: Mapping[str, str] = {}, compression: str = "gz") -> bytes:
+    """Return a tar archive of symbolic links, followed by files."""
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode=f"w:{compression}") as archive:
+        for name, target in links.items():
+            link = tarfile.TarInfo(name)
+            link.type, link.linkname = tarfile.SYMTYPE, target
+            archive.addfile(link)
+        for name, content in files.items():
+            info = tarfile.TarInfo(name)
+            info.size = len(os.fsencode(content))
+            archive.addfile(info, io.BytesIO(os.fsencode(content)))
+    return data.getvalue()
+
+
+def require_namespaces() -> None:
+    """Skip the test unless the kernel allows namespaces. The check doesn't depend on the grader's own."""
+    if not _has_namespaces():
+        pytest.skip("the kernel forbids namespaces")
+
+
+@cache
+def _has_namespaces() -> bool:
+    command = [*UNSHARE, "--pid", "--fork", "--mount-proc", "true"]
+    return bool(shutil.which("unshare")) and subprocess.run(command, capture_output=True).returncode == 0

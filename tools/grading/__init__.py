@@ -1,1 +1,1 @@
-"""Grading: anybody's master is run with a folder of scripts, and what it prints is judged."""
+"""Grading: runs other implementations of the nine commands on test scripts and scores their output."""

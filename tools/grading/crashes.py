@@ -1,23 +1,22 @@
-"""How a graded program has ended: whether it has crashed or was killed, and which few lines of its stderr say why.
+"""Describes how a graded program ended, and finds the lines of its stderr that explain a failure.
 
-May live here: what counts as a crash, the sentences about an ending, and how interpreters, runtimes and compilers write
-about failures. May not: when a program is killed (tools/grading/sandbox.py), and what that costs (scoring.py).
+A program has *crashed* if a signal killed it, or if it exited with a nonzero status and either shows an uncaught
+exception on stderr or printed nothing. The status alone isn't enough: Daadkvs itself exits with 1 after an error in a
+script, and some programs return arbitrary numbers. An end-of-input exception is not a crash, because the program has
+read the whole script by then.
 
-A program has *crashed* if a signal has ended it, or if its exit status isn't 0 and it shows an uncaught exception on
-stderr or has printed nothing at all. The status alone doesn't tell: Daadkvs itself ends with 1 after an error in a
-script, and some programs end with any number. An exception that only says that there is no more input is no crash:
-whoever meets it has read everything.
-
-| language | what tells | where it happened |
+| language | message | location |
 |---|---|---|
-| Python | the line after the last traceback | the last frame that isn't in a library |
-| Java, Node.js | the line before the stack | the first line of the stack that isn't in a library |
-| Go | `panic:` or `fatal error:` | the first line of the stack that isn't in a library |
-| Rust, C++ | the line that says so, and the next one | in the first |
+| Python | the line after the last traceback | the last frame outside a library |
+| Java, Node.js | the line before the stack trace | the first frame outside a library |
+| Go | `panic:` or `fatal error:` | the first frame outside a library |
+| Rust, C++ | the line that reports the failure, and the next one | in the first of them |
 """
 
 from __future__ import annotations
 
+import errno
+import os
 import re
 
 from tools.grading.case import Case
@@ -33,94 +32,117 @@ _FAILURE = re.compile(
 _IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
 
 _FRAME = re.compile(r'(\s+File "(?!.*/lib/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
-_PLACE = re.compile(r"\s+(at (?!java|jdk|.*\bnode:).*:\d+.*|(?!\S*/src/(runtime|internal|sync)/)\S+\.go:\d+|--> \S+)")
+_STACK_LINE = re.compile(
+    r"\s+(at (?!java|jdk|.*\bnode:).*:\d+.*|(?!\S*/src/(runtime|internal|sync)/)\S+\.go:\d+|--> \S+)"
+)
 
-_PRIVATE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<=') \(\d+\)(?= panicked)")
-"""What is different each time: the folder of a run, and the number of a thread."""
-
-_LONGEST = 200
-
-
-def crash_of(case: Case, ran: RunResult) -> str:
-    """How a program has crashed, in a sentence; empty if it hasn't."""
-    if ran.ending != "ended" or ran.status == 0:
-        return ""
-    if ran.status < 0:
-        return f"It was ended by signal {-ran.status}."
-    if ended_with_input(ran.stderr):
-        return ""
-    if shows_failure(ran.stderr):
-        return f"It crashed, with exit status {ran.status}."
-    if not ran.stdout and not case.settings.errors:
-        return f"It ended with exit status {ran.status}, and had printed nothing."
-    return ""
-
-
-def notes_of_ending(ran: RunResult, crash: str) -> list[str]:
-    """How a program has ended, a sentence each. *crash*: what `crash_of` says."""
-    notes = [crash] if crash else []
-    if ran.ending == "time":
-        notes.append(f"It had not ended after {ran.seconds:.0f} s, and was killed.")
-    elif ran.ending == "output":
-        notes.append("It printed more than it may, and was killed.")
-    elif ran.ending == "processes":
-        notes.append("It forked more processes than it may, and was killed.")
-    elif ran.ending == "memory":
-        notes.append("It used more memory than it may, and was killed.")
-    elif ran.ending == "failed":
-        reasons = {2: "there is no such file", 13: "it is not executable", 8: "it is no program, or lacks its #! line"}
-        notes.append(f"It could not be started: {reasons.get(ran.status, f'error {ran.status}')}.")
-    elif ran.ending == "lost":
-        notes.append("It ended the process that watched over it.")
-    if ran.left:
-        notes.append(f"It left {ran.left} process{'es' if ran.left > 1 else ''} running, which were killed.")
-    return notes
-
-
-def notes_of_stderr(ran: RunResult) -> list[str]:
-    """What it said on stderr, where Python and others say why they have failed."""
-    lines = failure_lines(ran.stderr)
-    return [f"Its last words on stderr: {'; '.join(lines)}"] if lines else []
-
-
-def failure_lines(stderr: bytes) -> list[str]:
-    """The lines that tell why a program has failed, or else the last one; none if there is nothing."""
-    text = _PRIVATE.sub("", stderr.decode("utf-8", "replace"))
-    _, traceback, text = text.rpartition(_TRACEBACK)
-    lines = [line.rstrip() for line in text.splitlines() if line.strip()]
-    tells = re.compile(r"\S") if traceback else _FAILURE
-    place = next((place for place, line in enumerate(lines) if tells.match(line)), None)
-    if place is None:
-        return [line.strip()[:_LONGEST] for line in lines[-1:]]
-    found = [lines[place]]
-    if _IN_TWO_LINES.match(lines[place]):
-        found += [line for line in lines[place + 1 : place + 2] if not line.startswith("note: ")]
-    else:
-        frames = [match[1] for match in map(_FRAME.match, lines[:place]) if match]
-        stack = [match[1] for match in map(_PLACE.match, lines[place:]) if match]
-        causes = [line for line in lines[place:] if line.startswith("Caused by: ")]
-        found += frames[-1:] or stack[:1]
-        found += causes[-1:]
-    return [line.rstrip("{ ").strip()[:_LONGEST] for line in found]
-
+_VOLATILE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<=') \(\d+\)(?= panicked)")
+"""Text that differs from run to run: the run's folder and thread ids."""
 
 _UNCAUGHT = re.compile(
     rb"^(Traceback \(most recent call last\)|(Syntax|Indentation|Tab)Error: |Exception in thread \"|panic: "
     rb"|fatal error: |thread '.*panicked at |Node\.js v|.*Segmentation fault)",
     re.MULTILINE,
 )
-
-
-def shows_failure(stderr: bytes) -> bool:
-    """Whether Python, Java, Go, Rust, Node.js or a shell tells there of a program that has failed."""
-    return _UNCAUGHT.search(stderr) is not None
-
-
-_AT_END = re.compile(
+_END_OF_INPUT = re.compile(
     r"EOFError: EOF when reading a line|Exception .*\.NoSuchElementException: No line found|panic: EOF"
 )
 
+_ENVIRONMENT = re.compile(
+    r"It could not be started|It killed the worker|End of stderr: .*("
+    r"No module named|Cannot find module|UnsupportedClassVersionError|Could not find or load main class|"
+    r"(:|command) not found|error while loading shared libraries|Permission denied|EACCES|Read-only file system|"
+    r"Value too large|No space left|Address already in use|EADDRINUSE|Network is unreachable|"
+    r"Cannot assign requested address|UnknownHostException|gaierror)"
+)
+
+_ENDINGS = {
+    "output": "It exceeded the output limit and was killed.",
+    "processes": "It exceeded the process limit and was killed.",
+    "memory": "It exceeded the memory limit and was killed.",
+    "total memory": "Its processes together exceeded the memory limit and were killed.",
+    "lost": "It killed the worker process that supervised it.",
+}
+
+_START_ERRORS = {
+    errno.ENOENT: "there is no such file",
+    errno.EACCES: "it is not executable",
+    errno.ENOEXEC: "it is not a program, or has no #! line",
+}
+
+_MAX_LINE_LENGTH = 200
+
+
+def crash_of(case: Case, result: RunResult) -> str:
+    """Describe a program's crash in one sentence, or return "" if it didn't crash."""
+    if result.ending != "ended" or result.status == 0:
+        return ""
+    if result.status < 0:
+        return f"It was killed by signal {-result.status}."
+    if ended_with_input(result.stderr):
+        return ""
+    if shows_failure(result.stderr):
+        return f"It crashed with exit status {result.status}."
+    if not result.stdout and not case.settings.errors:
+        return f"It exited with status {result.status} without printing anything."
+    return ""
+
+
+def notes_of_ending(result: RunResult, crash: str) -> list[str]:
+    """Describe anything unusual about the end of a run. *crash* is the result of `crash_of`."""
+    notes = [crash] if crash else []
+    if result.ending == "time":
+        notes.append(f"It timed out after {result.seconds:.0f} s and was killed.")
+        if result.may_buffer:
+            notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
+    elif result.ending == "failed":
+        notes.append(f"It could not be started: {_START_ERRORS.get(result.status) or os.strerror(result.status)}.")
+    elif result.ending in _ENDINGS:
+        notes.append(_ENDINGS[result.ending])
+    if result.left == 1:
+        notes.append("It left 1 process running, which was killed.")
+    elif result.left:
+        notes.append(f"It left {result.left} processes running, which were killed.")
+    return notes
+
+
+def notes_of_stderr(result: RunResult) -> list[str]:
+    """Quote the most informative part of stderr, if there is any."""
+    lines = failure_lines(result.stderr)
+    return [f"End of stderr: {'; '.join(lines)}"] if lines else []
+
+
+def blames_environment(note: str) -> bool:
+    """Check whether one of these notes describes a failure that the grading machine may have caused."""
+    return _ENVIRONMENT.match(note) is not None
+
+
+def failure_lines(stderr: bytes) -> list[str]:
+    """Return the lines that explain a failure, or else the last line, if there is one."""
+    text = _VOLATILE.sub("", stderr.decode("utf-8", "replace"))
+    _, traceback, text = text.rpartition(_TRACEBACK)
+    lines = [line.rstrip() for line in text.splitlines() if line.strip()]
+    message = re.compile(r"\S") if traceback else _FAILURE
+    index = next((index for index, line in enumerate(lines) if message.match(line)), None)
+    if index is None:
+        return [line.strip()[:_MAX_LINE_LENGTH] for line in lines[-1:]]
+    found = [lines[index]]
+    if _IN_TWO_LINES.match(lines[index]):
+        found += [line for line in lines[index + 1 : index + 2] if not line.startswith("note: ")]
+    else:
+        frames = [match[1] for match in map(_FRAME.match, lines[:index]) if match]
+        stack = [match[1] for match in map(_STACK_LINE.match, lines[index:]) if match]
+        causes = [line for line in lines[index:] if line.startswith("Caused by: ")]
+        found += frames[-1:] or stack[:1]
+        found += causes[-1:]
+    return [line.rstrip("{ ").strip()[:_MAX_LINE_LENGTH] for line in found]
+
+
+def shows_failure(stderr: bytes) -> bool:
+    """Check for a fatal error message from Python, Java, Go, Rust, Node.js or a shell."""
+    return _UNCAUGHT.search(stderr) is not None
+
 
 def ended_with_input(stderr: bytes) -> bool:
-    """Whether a program has ended by an exception that says only that there is no more input."""
-    return any(map(_AT_END.match, failure_lines(stderr)[:1]))
+    """Check whether the fatal exception only reports the end of the input."""
+    return any(map(_END_OF_INPUT.match, failure_lines(stderr)[:1]))

@@ -1,32 +1,27 @@
-"""Running one program with a script as its input, so that it can harm nobody and leave nothing behind.
-
-May live here: starting the program, feeding it, the limits, and its end with all that it forked. May not: what its
-output is worth.
+"""Runs one program on a script, enforces its limits, and kills everything that it leaves behind.
 
 Theory of operation
 -------------------
-Each process has one job, and forks the next one:
+Each process has one job and forks the next:
 
-    worker       runs one program after another (workers.py): feeds it, takes what it prints, keeps the time,
-      │          counts processes, and kills whatever is left
-      └ gate     enters namespaces, which the worker can't, since nobody gets out again; then it only waits
-        └ first      is process 1 in there, to whom orphans come, so that the program needn't be; it tells the worker
-          │          how the program has ended, and when it is killed, the kernel kills all of its world
-          └ program      what was handed in, which may fork what it likes
+    worker       runs programs one after another (workers.py): writes the input, collects the output, enforces the
+      │          limits and kills what is left
+      └ gate     enters the namespaces, which the worker could never leave again, and then only waits
+        └ init       is PID 1 inside: it adopts orphans and reports the program's exit status, and when it is killed,
+          │          the kernel kills everything else in the namespace
+          └ program      the submission, which may fork freely
 
-Gate and first are copies of the worker that never execute anything. Where namespaces aren't allowed, there are neither:
-the program is the worker's child, orphans come to the worker, which is a subreaper, and it kills whatever descends from
-it until nothing does.
+Gate and init are forks of the worker that never call exec. Without namespaces, neither exists: the program is the
+worker's child, and the worker, a subreaper, kills its descendants until none is left.
 
-RLIMIT_NPROC, by which the kernel bounds processes, counts all of a user's, and doesn't bind root. So the worker also
-counts, ten times a second, and ends a program that has forked too many.
-
-It also looks at the memory that each process has had resident. The kernel's own limits (RLIMIT_AS, RLIMIT_DATA) count
-what is reserved as well, and a Java virtual machine reserves a share of the machine's memory, whatever it needs.
+RLIMIT_NPROC counts all of a user's processes and doesn't apply to root, so the worker also counts processes itself, ten
+times per second. It checks resident memory at the same time. RLIMIT_AS and RLIMIT_DATA would count reserved memory too,
+and a Java virtual machine reserves a fraction of the machine's memory however little it needs.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import pwd
 import resource
@@ -40,163 +35,163 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from tools.grading import isolation
-from tools.grading.isolation import (
+from tools.grading.filesystem import enter_private_root
+from tools.grading.process_tree import (
+    cpu_seconds,
     descendants,
-    end_descendants,
-    end_with_parent,
-    gain_nothing,
+    exceeds_memory,
     has_children,
-    is_at_work,
-    most_memory,
-    processor_time,
-    stay_dumpable,
+    is_busy,
+    kill_descendants,
+    peak_memory,
 )
+from tools.grading.view import View
 
-_LOOK_SECONDS = 0.1
-"""How often processes are counted, and their memory."""
+_CHECK_SECONDS = 0.1
+"""The interval between checks of the limits."""
 
-_END_SECONDS = 0.002
-"""How often is looked whether a program has ended that prints no more."""
+_EXIT_POLL_SECONDS = 0.002
+"""The interval between checks for the exit of a program that has closed its output."""
 
 _GRACE_SECONDS = 0.25
-"""How long what a program leaves may take to end by itself."""
+"""How long leftover processes get to exit by themselves."""
 
-_MOST_PAUSES = 40
-"""How long an answer is awaited that doesn't come, if lines are fed one by one."""
+_MAX_PAUSES = 40
+"""How many pauses to wait for an answer when input is sent line by line."""
 
 _HELPERS = 2
-"""Gate and first."""
+"""Gate and init."""
 
-_TASKS = 4
-"""How many threads a process may have on average. Counting ends a program before, and says why."""
+_THREADS_PER_PROCESS = 4
+"""The average that RLIMIT_NPROC allows. The worker's own count normally triggers first, with a clearer message."""
 
-_KEPT_STDERR = 64 << 10
+_MAX_SHARED = 20
+"""How many shared folders init reports, so that its message fits into one atomic write."""
+
+_STDERR_TAIL_BYTES = 64 << 10
 _CHUNK_BYTES = 1 << 16
-
-VARIABLES = (
-    *("PATH", "LANG", "LANGUAGE", "LC_ALL", "LC_CTYPE", "TZ", "LD_LIBRARY_PATH", "JAVA_HOME"),
-    *("GOROOT", "GOCACHE", "GOMODCACHE", "RUSTUP_HOME", "CARGO_HOME"),
-)
-"""What a program gets of our environment, which may hold secrets of whoever grades."""
 
 
 class Limits(NamedTuple):
-    """What a program may use. Memory is that of each process; a file may be as large as the output."""
+    """The resources that a program may use. Sizes are in bytes."""
 
     seconds: float = 10.0
     overtime: float = 3.0
-    """How many times as many seconds more it may have if others have the processors."""
+    """Extra time for a program that is starved of CPU, as a multiple of `seconds`."""
     memory: int = 1 << 30
+    """Per process."""
     processes: int = 256
     output: int = 8 << 20
+    """Also limits each file, but to no less than 64 MiB."""
+    total_memory: int | None = None
+    """For all processes together."""
 
 
-Own = Callable[[Sequence[str]], NoReturn]
-"""A program of ours: a function of its arguments, which is called in a forked process instead of executing a file."""
+EntryPoint = Callable[[Sequence[str]], NoReturn]
+"""A function that a forked process calls with the command's arguments, instead of executing a file."""
 
 
 class Program(NamedTuple):
-    """What is run, and how."""
+    """A command and the environment in which it runs."""
 
     command: Sequence[str]
-    folder: Path
-    """Where it starts."""
+    cwd: Path
     variables: Mapping[str, str]
     limits: Limits
-    isolated: bool = False
-    """Whether it runs in namespaces."""
+    view: View | None = None
+    """The files that it sees, or None to run without namespaces."""
     user: str | None = None
-    """Whose rights it has; only root can give it others."""
-    own: Own | None = None
-    """What to run, with the command's arguments, instead of the command."""
-    private: Sequence[str] = ()
-    """Which folders are empty for it, and hold what it writes until its end, if it runs in namespaces."""
-    kept: Sequence[str] = ()
-    """Which folders below those it sees all the same."""
+    """Run as this user, which requires root."""
+    entry_point: EntryPoint | None = None
 
 
 class Input(NamedTuple):
-    """What a program is fed with."""
+    """The standard input of a program."""
 
     lines: Sequence[bytes]
-    """Without their ends."""
+    """Without line endings."""
     pause: float | None = None
-    """Feed one line at a time, the next one when nothing more has been printed for so many seconds."""
+    """Send one line at a time, each after this many seconds without output."""
     awaited: Collection[int] = ()
-    """After these lines, by position, something has to be printed first; that is given up after some pauses."""
+    """The indexes of lines that must be answered. Sending waits longer for output after these."""
 
 
 class RunResult(NamedTuple):
-    """What came of a program."""
+    """What a program printed and how it ended."""
 
     stdout: bytes
     stderr: bytes
-    """The end of it."""
+    """Only the tail."""
     ending: str
-    """"ended" by itself; "time", "output", "processes" or "memory", of which it used too much; or "failed" to begin."""
+    """One of "ended" (by itself), "failed" (to start), "lost" (its worker died), or the limit that it exceeded: "time",
+    "output", "processes", "memory" or "total memory"."""
     status: int = 0
-    """The exit status, or minus the number of the signal; where it didn't begin, the number of the error."""
+    """The exit status, the negated signal number, or the errno of a failed start."""
     seconds: float = 0.0
     left: int = 0
-    """How many processes it left running when it ended by itself."""
+    """How many processes it left running when it exited."""
     shared: tuple[str, ...] = ()
-    """Where it could meet what is another run's: folders for temporary files, and "the network"."""
+    """What it shared with other runs: folders, or "the network"."""
+    may_buffer: bool = False
+    """Whether killing it may have lost output that it had not flushed."""
 
 
 def run(program: Program, given: Input) -> RunResult:
-    """Run a program, and wait for its end; blocks for a little more than its time limit at most.
+    """Run a program until it exits or exceeds a limit.
 
-    The caller must be a subreaper with one thread and no other children: all are ended.
+    The caller must be a single-threaded subreaper with no other children, because all its descendants are killed.
     """
-    running = _Running(program)
+    running = _RunningProgram(program)
     try:
         running.start(program)
         running.feed(given)
-        running.await_end()
+        running.wait_for_exit()
     finally:
-        running.end()
+        running.kill()
     return running.result()
 
 
-def why_not_as(user: str) -> str:
-    """Why programs can't have this user's rights; empty if they can."""
+def user_problem(user: str) -> str:
+    """Explain why programs can't run as this user, or return "" if they can."""
     try:
         account = pwd.getpwnam(user)
     except KeyError:
         return f"there is no user {user}"
-    return "" if os.geteuid() in (0, account.pw_uid) else "only root can give programs the rights of another user"
+    return "" if os.geteuid() in (0, account.pw_uid) else "only root can run programs as another user"
 
 
 # -- in the worker ------------------------------------------------------------------------------------------
 
 
-class _Running:
-    """One program that runs, as its worker sees it."""
+class _RunningProgram:
+    """The worker's side of a run."""
 
     def __init__(self, program: Program) -> None:
         self._limits = program.limits
-        self._helpers = _HELPERS if program.isolated else 0
-        self._child = 0  # the gate, or else the program; 0 before it is forked, and once it has ended
-        self._open: set[int] = set()  # our ends of the pipes to it
-        self._stdin = self._stdout = self._errors = self._news = -1
+        self._helpers = _HELPERS if program.view else 0
+        self._child = 0  # the gate or the program; 0 before the fork and after it is reaped
+        self._open: set[int] = set()  # our ends of the pipes
+        self._stdin = self._stdout = self._stderr = self._reports = -1
         self._output = bytearray()
-        self._size = 0  # of the output, also of what is too much
-        self._stderr = bytearray()
-        self._began = self._ended = time.monotonic()
-        self._deadline = self._began + self._limits.seconds
-        self._next_look = self._began + _LOOK_SECONDS
-        self._ending = ""  # as in `RunResult`; empty while it runs
+        self._output_size = 0  # including what exceeds the limit
+        self._stderr_tail = bytearray()
+        self._started = time.monotonic()
+        self._deadline = self._started + self._limits.seconds
+        self._next_check = self._started + _CHECK_SECONDS
+        self._ending = ""  # as in RunResult; empty while it runs
         self._status = 0
+        self._seconds = 0.0
         self._left = 0
+        self._shared: tuple[str, ...] = ()
 
     def start(self, program: Program) -> None:
-        """Fork it."""
-        bounds = _bounds(program)
+        """Fork the program."""
+        rlimits = _rlimits(program)
         stdin, self._stdin = os.pipe()
         self._stdout, stdout = os.pipe()
-        self._errors, stderr = os.pipe()
-        self._news, news = os.pipe()
-        self._open = {self._stdin, self._stdout, self._errors, self._news}
+        self._stderr, stderr = os.pipe()
+        self._reports, reports = os.pipe()
+        self._open = {self._stdin, self._stdout, self._stderr, self._reports}
         for fd in self._open:
             os.set_blocking(fd, False)
         try:
@@ -204,93 +199,92 @@ class _Running:
             if self._child == 0:
                 for fd in self._open:
                     os.close(fd)
-                _begin(program, bounds, (stdin, stdout, stderr), news)
+                _become_program(program, rlimits, (stdin, stdout, stderr), reports)
         finally:
-            for fd in (stdin, stdout, stderr, news):
+            for fd in (stdin, stdout, stderr, reports):
                 os.close(fd)
 
     def feed(self, given: Input) -> None:
-        """Write all input, unless nobody reads it any more, and close it."""
+        """Write the input, for as long as the program reads it, and close the pipe."""
         lines = [line + b"\n" for line in given.lines]
         if given.pause is None:
             self._write(b"".join(lines))
         else:
-            for place, line in enumerate(lines):
-                before = self._size
+            for index, line in enumerate(lines):
+                before = self._output_size
                 self._write(line)
-                for _ in range(_MOST_PAUSES if place in given.awaited else 1):
-                    self._await_silence(given.pause)
-                    if self._size != before:
+                for _ in range(_MAX_PAUSES if index in given.awaited else 1):
+                    self._wait_for_pause(given.pause)
+                    if self._output_size != before:
                         break
         self._close(self._stdin)
 
-    def await_end(self) -> None:
-        """Wait until it has ended or must be ended."""
+    def wait_for_exit(self) -> None:
+        """Wait until the program exits or exceeds a limit."""
         while not self._ending:
-            self._wait(self._deadline)
+            self._poll(self._deadline)
 
-    def end(self) -> None:
-        """End all that still runs of it, and take what it had printed."""
+    def kill(self) -> None:
+        """Kill all remaining processes and collect the rest of the output."""
         self._close(self._stdin)
-        self._left = self._count_left() if self._left else 0
+        self._left = self._count_leftovers() if self._left else 0
         if self._helpers and self._child:
-            os.kill(self._child, signal.SIGKILL)  # The kernel ends the rest, unless that has only just been forked.
-        end_descendants()
-        for fd in (self._stdout, self._errors):
+            os.kill(self._child, signal.SIGKILL)  # The kernel kills the rest, unless init was only just forked.
+        kill_descendants()
+        for fd in (self._stdout, self._stderr):
             while fd in self._open and self._read(fd):
                 pass
         for fd in [*self._open]:
             self._close(fd)
 
     def result(self) -> RunResult:
-        """What came of it."""
-        seconds = round(self._ended - self._began, 3)
-        return RunResult(bytes(self._output), bytes(self._stderr), self._ending, self._status, seconds, self._left)
+        """Return the result of the finished run."""
+        stdout, stderr = bytes(self._output), bytes(self._stderr_tail)
+        return RunResult(stdout, stderr, self._ending, self._status, self._seconds, self._left, self._shared)
 
     def _write(self, data: bytes) -> None:
-        """Write input, and take output meanwhile."""
+        """Write input while collecting output."""
         rest = memoryview(data)
         while rest and self._stdin in self._open and not self._ending:
-            if self._wait(self._deadline, writing=True):
+            if self._poll(self._deadline, writing=True):
                 try:
                     rest = rest[os.write(self._stdin, rest[:_CHUNK_BYTES]) :]
                 except BlockingIOError:
                     pass
-                except BrokenPipeError:  # it reads no more, but may print yet
+                except BrokenPipeError:  # It has stopped reading, but may still print.
                     self._close(self._stdin)
 
-    def _await_silence(self, pause: float) -> None:
-        """Wait until nothing was printed for so many seconds."""
-        until, before = time.monotonic() + pause, self._size
+    def _wait_for_pause(self, pause: float) -> None:
+        """Wait until nothing has been printed for *pause* seconds."""
+        until, before = time.monotonic() + pause, self._output_size
         while time.monotonic() < until and not self._ending:
-            self._wait(min(until, self._deadline))
-            if self._size != before:
-                until, before = time.monotonic() + pause, self._size
+            self._poll(min(until, self._deadline))
+            if self._output_size != before:
+                until, before = time.monotonic() + pause, self._output_size
 
-    def _wait(self, until: float, writing: bool = False) -> bool:
-        """Wait for something to happen, until a time, and deal with it; whether input can be written."""
+    def _poll(self, until: float, writing: bool = False) -> bool:
+        """Wait for events, at most until the given time, and handle them. Return whether stdin is writable."""
         poller = select.poll()
         for fd in self._open - {self._stdin}:
             poller.register(fd, select.POLLIN)
         if writing:
             poller.register(self._stdin, select.POLLOUT)
-        seconds = min(until, self._next_look) - time.monotonic()
-        if self._is_silent():
-            seconds = min(seconds, _END_SECONDS)
+        seconds = min(until, self._next_check) - time.monotonic()
+        if self._output_is_closed():
+            seconds = min(seconds, _EXIT_POLL_SECONDS)
         ready = {fd for fd, _ in poller.poll(1000 * max(0.0, seconds) + 1)}
         for fd in ready - {self._stdin}:
             self._read(fd)
-        if self._is_silent():
-            self._ask_for_status()
-        self._look()
+        if self._output_is_closed():
+            self._reap()
+        self._check_limits()
         return self._stdin in ready
 
-    def _is_silent(self) -> bool:
-        """Whether nobody can print anything more: the program has ended, as a rule, and has left nobody."""
-        return self._open.isdisjoint((self._stdout, self._errors))
+    def _output_is_closed(self) -> bool:
+        return self._open.isdisjoint((self._stdout, self._stderr))
 
     def _read(self, fd: int) -> bool:
-        """Take what there is; whether there was anything."""
+        """Read what is available from a pipe, and return whether there was anything."""
         try:
             data = os.read(fd, _CHUNK_BYTES)
         except BlockingIOError:
@@ -299,58 +293,64 @@ class _Running:
             self._close(fd)
         elif fd == self._stdout:
             self._output += data[: self._limits.output - len(self._output)]
-            self._size += len(data)
-            if self._size > self._limits.output:
-                self._stop("output")
-        elif fd == self._errors:
-            self._stderr += data
-            del self._stderr[:-_KEPT_STDERR]
+            self._output_size += len(data)
+            if self._output_size > self._limits.output:
+                self._finish("output")
+        elif fd == self._stderr:
+            self._stderr_tail += data
+            del self._stderr_tail[:-_STDERR_TAIL_BYTES]
         else:
-            word, status, left = data.splitlines()[0].split()  # What is told first counts.
-            self._stop(word.decode(), int(status), int(left))
+            for report in map(json.loads, data.splitlines()):
+                if "shared" in report:
+                    self._shared = tuple(report["shared"])
+                else:
+                    self._finish(**report)
         return bool(data)
 
-    def _look(self) -> None:
-        """From time to time, check whether the program has ended, or uses more than it may."""
-        now = time.monotonic()
-        if self._ending or now < min(self._next_look, self._deadline):
+    def _check_limits(self) -> None:
+        """Check, if it is time to, whether the program has exited or exceeded a limit."""
+        now, limits = time.monotonic(), self._limits
+        if self._ending or now < min(self._next_check, self._deadline):
             return
-        self._ask_for_status()
-        found = descendants(os.getpid())
-        if now >= self._deadline and self._is_held_up(found):
-            self._deadline = now + _LOOK_SECONDS
+        self._reap()
+        pids = descendants(os.getpid())
+        programs = pids[self._helpers :]
+        if now >= self._deadline and self._deserves_overtime(pids):
+            self._deadline = now + _CHECK_SECONDS
         if now >= self._deadline:
-            self._stop("time")
-        elif len(found) > self._limits.processes + self._helpers:
-            self._stop("processes")
-        elif any(most_memory(pid) > self._limits.memory for pid in found[self._helpers :]):
-            self._stop("memory")
-        self._next_look = time.monotonic() + _LOOK_SECONDS
+            self._finish("time")
+        elif len(programs) > limits.processes:
+            self._finish("processes")
+        elif any(peak_memory(pid) > limits.memory for pid in programs):
+            self._finish("memory")
+        elif limits.total_memory and exceeds_memory(programs, limits.total_memory):
+            self._finish("total memory")
+        self._next_check = time.monotonic() + _CHECK_SECONDS
 
-    def _is_held_up(self, found: Sequence[int]) -> bool:
-        """Whether it would go on if others hadn't had the processors, of which it has had less than its time limit."""
+    def _deserves_overtime(self, pids: Sequence[int]) -> bool:
+        """Check whether the program is still working and has had less CPU time than its time limit."""
         limits = self._limits
-        if time.monotonic() >= self._began + (1 + limits.overtime) * limits.seconds:
+        if time.monotonic() >= self._started + (1 + limits.overtime) * limits.seconds:
             return False
-        return sum(map(processor_time, found)) < limits.seconds and any(map(is_at_work, found))
+        return sum(map(cpu_seconds, pids)) < limits.seconds and any(map(is_busy, pids))
 
-    def _ask_for_status(self) -> None:
-        """Look whether our child has ended."""
+    def _reap(self) -> None:
+        """Collect our child's exit status if it has exited."""
         pid, status = os.waitpid(self._child, os.WNOHANG) if self._child else (0, 0)
         if pid:
             self._child = 0
-            if self._news in self._open:
-                self._read(self._news)
-            self._stop("ended", os.waitstatus_to_exitcode(status), not self._helpers and has_children())
+            if self._reports in self._open:
+                self._read(self._reports)
+            self._finish("ended", os.waitstatus_to_exitcode(status), not self._helpers and has_children())
 
-    def _stop(self, ending: str, status: int = 0, left: int = 0) -> None:
-        """Note how it has ended, or why it must. *left*: whether it may have left processes."""
+    def _finish(self, ending: str, status: int = 0, has_leftovers: bool = False) -> None:
+        """Record why the run is over. The first reason wins."""
         if not self._ending:
-            self._ending, self._status, self._left = ending, status, left
-            self._ended = time.monotonic()
+            self._ending, self._status, self._left = ending, status, int(has_leftovers)
+            self._seconds = round(time.monotonic() - self._started, 3)
 
-    def _count_left(self) -> int:
-        """How many processes it has left, which are not about to end anyway."""
+    def _count_leftovers(self) -> int:
+        """Count the processes that are still running after the grace period."""
         until = time.monotonic() + _GRACE_SECONDS
         while (left := len(descendants(os.getpid())) - self._helpers) > 0 and time.monotonic() < until:
             time.sleep(0.01)
@@ -362,24 +362,24 @@ class _Running:
             os.close(fd)
 
 
-def _bounds(program: Program) -> dict[int, int]:
-    """What the kernel holds the program to, by the kind of limit."""
+def _rlimits(program: Program) -> dict[int, int]:
+    """Return the limits that the kernel enforces."""
     limits = program.limits
-    others = _HELPERS if program.isolated else _count_processes(program.user)
+    others = _HELPERS if program.view else _count_processes(program.user)
     return {
         resource.RLIMIT_FSIZE: max(limits.output, 64 << 20),
-        resource.RLIMIT_NPROC: _TASKS * (limits.processes + others),  # threads count
+        resource.RLIMIT_NPROC: _THREADS_PER_PROCESS * (limits.processes + others),
         resource.RLIMIT_CORE: 0,
     }
 
 
 @lru_cache
 def _count_processes(user: str | None) -> int:
-    """How many processes a user, or else ours, had when this was first asked for."""
+    """Count the processes of a user (by default the current one), as of the first call."""
     owner = pwd.getpwnam(user).pw_uid if user else os.geteuid()
     count = 0
     for name in os.listdir("/proc"):
-        with suppress(OSError):  # it has just ended
+        with suppress(OSError):  # It has just exited.
             count += name.isdigit() and os.stat(f"/proc/{name}").st_uid == owner
     return count
 
@@ -387,92 +387,96 @@ def _count_processes(user: str | None) -> int:
 # -- in the forked processes --------------------------------------------------------------------------------
 
 
-def _begin(program: Program, bounds: Mapping[int, int], streams: Sequence[int], news: int) -> NoReturn:
-    """Become the program, or tell why that can't be. *news*: where to write how it has ended: a word, two numbers."""
+def _become_program(program: Program, rlimits: Mapping[int, int], streams: Sequence[int], reports: int) -> NoReturn:
+    """Set up the sandbox and execute the program. Failures are reported on the pipe *reports*."""
     try:
         for number, fd in enumerate(streams):
             os.dup2(fd, number)
             os.close(fd)
         os.setsid()
         for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGPIPE, signal.SIGXFSZ):
-            signal.signal(signum, signal.SIG_DFL)  # what Python or a worker does about them isn't its business
-        _give_up_rights(program.user)
-        if program.isolated:
-            _enter_namespaces(program, news)
+            signal.signal(signum, signal.SIG_DFL)
+        _drop_privileges(program.user)
+        if program.view:
+            _enter_namespaces(program.view, program.limits, reports)
         else:
-            end_with_parent()
-        for kind, most in bounds.items():
-            hard = resource.getrlimit(kind)[1]
-            most = most if hard == resource.RLIM_INFINITY else min(most, hard)
-            resource.setrlimit(kind, (most, most))
-        os.chdir(program.folder)
+            isolation.die_with_parent()
+        with suppress(OSError):  # If memory runs out between two checks, the kernel should spare the grader.
+            Path("/proc/self/oom_score_adj").write_bytes(b"1000")
+        for kind, limit in rlimits.items():
+            _, hard = resource.getrlimit(kind)
+            limit = limit if hard == resource.RLIM_INFINITY else min(limit, hard)
+            resource.setrlimit(kind, (limit, limit))
+        os.chdir(program.cwd)
         _execute(program)
     except OSError as error:
-        os.write(news, b"failed %d 0\n" % (error.errno or 1))
+        _report(reports, ending="failed", status=error.errno or 1)
     finally:
         os._exit(127)
 
 
-def _give_up_rights(user: str | None) -> None:
-    """Have the rights of a user, if one is given, and never gain others."""
+def _report(reports: int, **fields: object) -> None:
+    os.write(reports, json.dumps(fields).encode() + b"\n")
+
+
+def _drop_privileges(user: str | None) -> None:
     account = pwd.getpwnam(user) if user else None
     if account is not None and account.pw_uid != os.geteuid():
+        for fd in range(3):  # Only the owner of a pipe can reopen it as /dev/stdin or /dev/stdout.
+            os.fchown(fd, account.pw_uid, account.pw_gid)
         os.setgroups([])
         os.setgid(account.pw_gid)
         os.setuid(account.pw_uid)
-        stay_dumpable()
-    gain_nothing()
+        isolation.stay_dumpable()
+    isolation.forbid_new_privileges()
 
 
-def _enter_namespaces(program: Program, news: int) -> None:
-    """Fork the first process and the program, and return in the program alone."""
+def _enter_namespaces(view: View, limits: Limits, reports: int) -> None:
+    """Fork init and the program. Only the program returns."""
     isolation.enter()
-    first = os.fork()
-    if first:
-        _be_gate(first)
-    end_with_parent()
+    if init := os.fork():
+        _run_gate(init)
+    isolation.die_with_parent()
     isolation.mount_proc()
-    isolation.mount_empty(program.private, program.kept, program.limits.memory)
-    pid = os.fork()
-    if pid:
-        _be_first(pid, news)
+    _report(reports, shared=enter_private_root(view, limits.memory)[:_MAX_SHARED])
+    if program := os.fork():
+        _run_init(program, reports)
 
 
-def _be_gate(first: int) -> NoReturn:
-    end_with_parent()
+def _run_gate(init: int) -> NoReturn:
+    isolation.die_with_parent()
     _close_streams()
-    os.waitpid(first, 0)
+    os.waitpid(init, 0)
     os._exit(0)
 
 
-def _be_first(program: int, news: int) -> NoReturn:
-    """Wait for the program and tell of its end; then wait for the orphans, until we are killed."""
+def _run_init(program: int, reports: int) -> NoReturn:
+    """Report the program's exit, and reap orphans until the worker kills us."""
     _close_streams()
     while True:
         pid, status = os.wait()
         if pid == program:
-            os.write(news, b"ended %d %d\n" % (os.waitstatus_to_exitcode(status), has_children()))
+            _report(reports, ending="ended", status=os.waitstatus_to_exitcode(status), has_leftovers=has_children())
             while has_children(wait=True):
                 pass
             signal.pause()
 
 
 def _close_streams() -> None:
-    """Close the standard streams, so that whoever reads the output sees its end while this helper still runs."""
+    """Close the standard streams, so that this helper doesn't keep the worker from seeing end of file."""
     for fd in range(3):
         os.close(fd)
 
 
 def _execute(program: Program) -> NoReturn:
-    variables = {name: os.environ[name] for name in VARIABLES if name in os.environ} | dict(program.variables)
-    if program.own is None:
-        os.execvpe(program.command[0], list(program.command), variables)
+    if program.entry_point is None:
+        os.execvpe(program.command[0], list(program.command), program.variables)
     for name in os.listdir("/dev/fd"):
         if int(name) > 2:
-            with suppress(OSError):  # the folder's own is closed already
+            with suppress(OSError):  # The listing's own descriptor is already closed.
                 os.close(int(name))
     os.environ.clear()
-    os.environ.update(variables)
+    os.environ.update(program.variables)
     for signum in (signal.SIGPIPE, signal.SIGXFSZ):
-        signal.signal(signum, signal.SIG_IGN)  # as an interpreter does when it starts
-    program.own(program.command[1:])
+        signal.signal(signum, signal.SIG_IGN)  # as a new interpreter would
+    program.entry_point(program.command[1:])

@@ -1,49 +1,70 @@
-"""Submissions: what somebody has handed in, how it is started, and whose it is.
+"""Prepares submissions for running: copies each one, finds its program, builds it and works out its command.
 
-May live here: building submissions, finding the program in a folder, a zip file or a file, its command, and why it
-can't be started; the list of a class. May not: its settings (tools/grading/case.py), how it is run
-(tools/grading/workers.py), and what it is worth (tools/grading/scoring.py).
+A step that fails records a `problem` in the submission, and the later steps skip it.
 """
 
 from __future__ import annotations
 
-import csv
-import io
 import os
 import re
 import shlex
 import shutil
-import sys
-import zipfile
-import zlib
-from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+import tempfile
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from glob import glob
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
+from formats.text import listed
+from tools.grading import folders
+from tools.grading.archives import ArchiveError
 from tools.grading.crashes import failure_lines
+from tools.grading.interpreters import base_python, execution_problem, imported_packages, interpreter_of, own_packages
+from tools.grading.locator import PROGRAMS, Location, Locator, abbreviate, actual_name
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.settings import Rules
 from tools.grading.workers import ROOT, Job, Workers
 
 T = TypeVar("T")
 
-PROGRAMS = ("master", "master.py")
-"""What is started in a folder, unless there is a command."""
-
 _SOURCE = re.compile(r"[\w./+@~-]+\.(py|pyz|jar|java|js|mjs|cjs|ts|rb|pl|php|lua|sh)")
-"""What an interpreter is given to run, in a command."""
+"""An argument that names the file for an interpreter to run."""
 
-_MOST_UNPACKED = 1 << 30
-_DEEPEST = 5
-_MOST_NAMED = 4
-_KEPT_CHARACTERS = 20_000
+_MISSING_TOOL = re.compile(
+    r"^/bin/sh: (?:.*: )?([\w.+-]+): (?:(?:command )?not found|Permission denied)$", re.MULTILINE
+)
+
+_ACCESS_CHECK = 'case $1 in /*) test -r "$1" || test -x "$1" ;; *) command -v "$1" ;; esac'
+
+_BUILD_LOG_CHARACTERS = 20_000
+
+
+class Fault(Enum):
+    """The kind of problem that keeps a submission from being graded."""
+
+    SUBMISSION = auto()
+    """It can't be read, built or started, or its program is ambiguous."""
+    EMPTY = auto()
+    """There is nothing to run. That is a mark of 0, not an error."""
+    SETUP = auto()
+    """The grading machine lacks something. It is reported once, however many submissions it affects."""
 
 
 class SubmissionError(Exception):
-    """There is nothing to grade; the text says why."""
+    """A submission can't be graded."""
+
+    def __init__(self, message: str, fault: Fault = Fault.SUBMISSION) -> None:
+        super().__init__(message)
+        self.fault = fault
+
+
+class Account(NamedTuple):
+    """A student or a team, as named in a Canvas or Moodle download."""
+
+    name: str
+    id: str
 
 
 @dataclass(frozen=True)
@@ -52,323 +73,266 @@ class Submission:
 
     name: str
     origin: Path | None = None
-    """What was handed in: a folder, a zip file, or another file."""
+    """The folder, archive or single file that was handed in."""
     rules: Rules = field(default_factory=Rules)
-    folder: Path | None = None
-    """Where it lies, ready to be started; each run gets a copy, and starts there. None: that is an empty folder."""
-    command: tuple[str, ...] = ()
-    warm: bool = False
-    """Whether it is our own master, which the workers have imported already."""
-    notes: tuple[str, ...] = ()
-    """What was put right so that it could be started, a sentence each."""
-    built: str = ""
-    """What building it has printed."""
-    problem: str = ""
-    """Why it can't be started; empty if it can."""
     as_is: bool = False
     """Start in a plain copy of `origin`, without unpacking archives or searching for the program."""
+    aliases: tuple[str, ...] = ()
+    """Other names by which a class list or tests.toml may refer to it."""
+    account: Account | None = None
+
+    folder: Path | None = None
+    """The prepared files, of which each run gets a copy. None means an empty folder."""
+    cwd: Path = Path()
+    """Where it is built and started, relative to `folder`."""
+    programs: tuple[str, ...] = PROGRAMS
+    """The files to try if the rules have no command."""
+    command: tuple[str, ...] = ()
+    packages: tuple[str, ...] = ()
+    """Folders with the Python packages that it borrows from Daadkvs."""
+    warm: bool = False
+    """Whether it is our own master, which the workers preload."""
+
+    notes: tuple[str, ...] = ()
+    """Sentences about what was adjusted to make it run."""
+    doubts: tuple[str, ...] = ()
+    """Guesses that the teacher should check."""
+    built: str = ""
+    """The output of its build."""
+    problem: str = ""
+    """Why it can't be started, or "" if it can."""
+    fault: Fault = Fault.SUBMISSION
+    """The kind of `problem`."""
 
     def job(self, token: object, given: Input, limits: Limits) -> Job:
         """Return a job that runs this submission once."""
-        return Job(token, self.command, self.folder, self.origin and self.origin.resolve(), given, limits, self.warm)
+        origin = self.origin and self.origin.resolve()
+        return Job(
+            token, self.command, self.folder, origin, given, limits, self.warm, cwd=self.cwd, packages=self.packages
+        )
+
+    def with_note(self, note: str) -> Submission:
+        """Return a copy with one more note, unless that is empty."""
+        return replace(self, notes=(*self.notes, note)) if note else self
+
+
+def choose_python(name: str) -> str:
+    """Find the interpreter for submissions, and put its virtual environment on PATH. Raises SubmissionError."""
+    python = shutil.which(name)
+    if not python:
+        raise SubmissionError(f"{name}: there is no such Python")
+    folder = Path(python).absolute().parent
+    if (folder.parent / "pyvenv.cfg").exists():
+        os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
+    return str(folder / Path(python).name)
 
 
 def by_command(text: str, python: str | None = None) -> Submission:
-    """The program that a command starts, in which paths count from the current folder. Raises SubmissionError."""
-    words = _words(text)
-    found = [os.path.abspath(word) if os.path.exists(word) else word for word in words]
-    found[0] = words[0] if shutil.which(words[0]) and "/" not in words[0] else os.path.abspath(words[0])
-    program = Path(found[0])
-    if not shutil.which(found[0]):
-        if not program.is_file():
+    """Make a submission from a command whose paths are relative to the current folder. Raises SubmissionError."""
+    first, *arguments = argv = _split(text)
+    program = first if shutil.which(first) and "/" not in first else os.path.abspath(first)
+    command = [program, *(os.path.abspath(word) if os.path.exists(word) else word for word in arguments)]
+    if not shutil.which(program):
+        if not os.path.isfile(program):
             raise SubmissionError("no such program")
-        if program.suffix != ".py":
-            raise SubmissionError(f"it is not executable; chmod +x {shlex.quote(words[0])} makes it so")
-        found = [python or plain_python(), *found]
-    elif "/" in found[0] and (why := _why_not(program)):
-        raise SubmissionError(f"it can't be started: {why}")
-    named = [word for word in words if os.path.exists(word)] or words
-    own = [os.path.realpath(os.path.join(ROOT, name)) for name in ("master", "master.py")]
-    is_own = os.path.realpath(found[0]) in own  # our own master starts warm, in less than half of the time
-    return Submission(Path(named[0]).name, command=tuple(found), warm=is_own)
+        if not program.endswith(".py"):
+            raise SubmissionError(f"it is not executable; run chmod +x {shlex.quote(first)}")
+        command.insert(0, python or base_python())
+    elif "/" in program and (problem := execution_problem(Path(program))):
+        raise SubmissionError(f"it can't be started: {problem}")
+    name = Path(next(filter(os.path.exists, argv), first)).name
+    # Our own master starts warm, in less than half the time.
+    is_own = os.path.realpath(command[0]) in [os.path.realpath(ROOT / own) for own in PROGRAMS]
+    submission = Submission(name, command=tuple(command), warm=is_own)
+    sources = [Path(word) for word in command if word.endswith(".py") and Path(word).resolve().parent != ROOT]
+    return submission if python else _lend_packages(submission, sources)
 
 
 def prepare(
     submissions: Sequence[Submission], workers: Workers, limits: Limits, python: str | None = None
 ) -> list[Submission]:
-    """Make what was handed in ready to be started, each in a copy; one that can't be has a problem.
+    """Prepare a copy of each submission. Those that can't be started come back with a `problem`.
 
-    *limits*: those of a run. *python*: the interpreter that runs `master.py`.
+    *limits* are those of a test run. *python* runs `master.py`; without it, programs may import our own packages.
     """
-    folder = workers.folder / "submissions"
-    folder.mkdir(mode=0o700)
-    found = [_after(_received, one, folder / str(number)) for number, one in enumerate(submissions)]
-    jobs = [_building(one, number, limits) for number, one in enumerate(found) if one.rules.build and not one.problem]
-    for job, ran in workers.run(jobs):
-        found[job.token] = _after(_built, found[job.token], ran)
-    return [_after(_ready, one, python) for one in found]
+    prepared = [_attempt(_unpack, submission, workers.folder) for submission in submissions]
+    builds = [
+        _build_job(submission, index, limits)
+        for index, submission in enumerate(prepared)
+        if submission.rules.build and not submission.problem
+    ]
+    for job, result in workers.run(builds):
+        prepared[job.token] = _attempt(_record_build, prepared[job.token], result)
+    return check_access([_attempt(_choose_command, submission, python) for submission in prepared], workers)
 
 
-def _after(step: Callable[[Submission, T], Submission], submission: Submission, given: T) -> Submission:
-    """A submission after a step, which is left out if there is a problem already."""
+def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Submission]:
+    """Try out whether the sandbox's user can reach the interpreters, and record a setup problem where it can't."""
+    needs = [_needs(submission) for submission in submissions]
+    probes = [
+        Job(path, ("/bin/sh", "-c", _ACCESS_CHECK, "sh", path), None, None, Input(()), Limits())
+        for path in {path for paths in needs for path in paths}
+    ]
+    who = f"user {workers.user}" if workers.user else "the sandbox"
+    problems = {}
+    for job, result in workers.run(probes):
+        if result.ending == "failed":
+            reason = os.strerror(result.status)
+            problems[job.token] = f"{who} can't run programs in the temporary folder {workers.folder.parent}: {reason}"
+        elif result.status:
+            path = shutil.which(job.token) or job.token
+            problems[job.token] = f"{who} can't access {path}; change its permissions, or use another installation"
+    checked = []
+    for submission, paths in zip(submissions, needs, strict=True):
+        problem = next(filter(None, map(problems.get, paths)), "")
+        checked.append(replace(submission, problem=problem, fault=Fault.SETUP) if problem else submission)
+    return checked
+
+
+def _needs(submission: Submission) -> list[str]:
+    """List the programs and files outside a submission that it needs in order to start."""
+    if submission.problem or submission.warm:
+        return []
+    program, *arguments = submission.command
+    cwd = (submission.folder or Path()) / submission.cwd
+    programs = [program, interpreter_of(cwd / program) if "/" in program else ""]
+    needs = [name for name in programs if name and (os.path.isabs(name) or "/" not in name)]
+    needs += [argument for argument in arguments if os.path.isabs(argument) and os.path.exists(argument)]
+    if submission.folder and imported_packages([*submission.folder.rglob("*.py")], submission.packages):
+        needs += submission.packages
+    return needs or ["/bin/sh"]
+
+
+def _attempt(step: Callable[[Submission, T], Submission], submission: Submission, argument: T) -> Submission:
     if submission.problem:
         return submission
     try:
-        return step(submission, given)
+        return step(submission, argument)
     except SubmissionError as error:
+        return replace(submission, problem=str(error), fault=error.fault)
+    except ArchiveError as error:
         return replace(submission, problem=str(error))
+    except OSError as error:
+        return replace(submission, problem=f"{Path(error.filename or 'it').name} can't be read: {error.strerror}")
+    except RecursionError:
+        return replace(submission, problem="its folders are nested too deeply")
 
 
-def _received(submission: Submission, folder: Path) -> Submission:
-    """Copy and unpack it."""
-    path, rules = submission.origin, submission.rules
-    if path is None or not path.exists():
+def _unpack(submission: Submission, scratch: Path) -> Submission:
+    """Copy a submission into a new folder below *scratch*, and find the folder of its program."""
+    origin, rules = submission.origin, submission.rules
+    if origin is None or not origin.exists():
         raise SubmissionError("no such submission")
-    _copy(path, folder)
+    root = Path(tempfile.mkdtemp(dir=scratch), "copy")
+    root.mkdir()
+    if origin.is_dir():
+        entries = folders.visible_entries(origin)
+        if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # The search doesn't follow links.
+            folders.copy(entries[0].resolve(), root / entries[0].name, exclude=scratch)
+        else:
+            folders.copy(origin.resolve(), root, exclude=scratch)
+    elif origin.is_file():
+        shutil.copy2(origin, root)
+    location = Location(root)
     if not submission.as_is:
-        folder = _opened(folder, " ".join((rules.master, rules.build, *rules.files)))
-    missing = [name for name in rules.files if not glob(name, root_dir=folder)]
+        locator = Locator(root, rules)
+        if locator.is_empty():
+            raise SubmissionError("the submission is empty", Fault.EMPTY)
+        root, location = locator.root, locator.locate()
+    if location.problem:
+        raise SubmissionError(location.problem)
+    cwd = location.folder.relative_to(root)
+    levels = [root / level for level in (cwd, *cwd.parents)]
+    missing = [name for name in rules.files if not any(glob(name, root_dir=level) for level in levels)]
     if missing:
-        raise SubmissionError(f"it lacks {' and '.join(missing)}")
-    return replace(submission, folder=folder)
+        raise SubmissionError(f"it is missing {listed(missing)}")
+    programs = (location.program,) if location.program else PROGRAMS
+    return replace(submission, folder=root, cwd=cwd, programs=programs).with_note(location.note)
 
 
-def _building(submission: Submission, number: int, limits: Limits) -> Job:
-    """What builds it, with as much memory as compilers may need."""
+def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
+    """Return the job that builds a submission, with limits that suit a compiler."""
     rules = submission.rules
-    memory = max(limits.memory, 4 << 30)
-    limits = limits._replace(seconds=rules.build_timeout, memory=memory, output=256 << 20)
+    limits = limits._replace(seconds=rules.build_timeout, memory=max(limits.memory, 4 << 30), output=256 << 20)
     command = ("/bin/sh", "-c", f"exec 2>&1\n{rules.build}")
-    return Job(number, command, submission.folder, None, Input(()), limits, builds=True)
+    return submission.job(index, Input(()), limits)._replace(command=command, builds=True)
 
 
-def _built(submission: Submission, ran: RunResult) -> Submission:
-    """Look at how building it has ended."""
-    submission = replace(submission, built=ran.stdout.decode("utf-8", "replace")[-_KEPT_CHARACTERS:])
-    if ran.ending == "ended" and ran.status == 0:
+def _record_build(submission: Submission, result: RunResult) -> Submission:
+    build = submission.rules.build
+    submission = replace(submission, built=result.stdout.decode("utf-8", "replace")[-_BUILD_LOG_CHARACTERS:])
+    if result.ending == "ended" and result.status == 0:
         return submission
-    endings = {"ended": f"failed with exit status {ran.status}", "time": f"had not ended after {ran.seconds:.0f} s"}
-    why = endings.get(ran.ending, "used more than it may")
-    said = "; ".join(failure_lines(ran.stdout))
-    return replace(submission, problem=f"its build ({submission.rules.build}) {why}{said and ': '}{said}")
+    if result.ending == "failed":
+        raise SubmissionError(f"the build ({build}) can't be started: {os.strerror(result.status)}", Fault.SETUP)
+    if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():
+        problem = f"the build ({build}) needs {tool[1]}, which is not installed or not accessible"
+        return replace(submission, problem=problem, fault=Fault.SETUP)
+    endings = {"ended": f"failed with exit status {result.status}", "time": f"timed out after {result.seconds:.0f} s"}
+    ending = endings.get(result.ending, "exceeded a resource limit")
+    details = "; ".join(failure_lines(result.stdout))
+    return replace(submission, problem=f"its build ({build}) {ending}{details and ': '}{details}")
 
 
-def _ready(submission: Submission, python: str | None) -> Submission:
-    """Find out how it is started."""
-    words = _words(submission.rules.master) if submission.rules.master else ()
-    folder = submission.folder or Path()
-    if words and "/" not in words[0] and not shutil.which(words[0]):
-        raise SubmissionError(f"there is no program {words[0]} on this machine")
-    wanted = _wanted(folder, words)
+def _choose_command(submission: Submission, python: str | None) -> Submission:
+    assert submission.folder
+    cwd = submission.folder / submission.cwd
+    argv = _split(submission.rules.master) if submission.rules.master else ()
+    if argv and ("/" not in argv[0] or os.path.isabs(argv[0])) and not shutil.which(argv[0]):
+        raise SubmissionError(f"there is no program {argv[0]} on this machine", Fault.SETUP)
+    if not python:
+        submission = _lend_packages(submission, [*submission.folder.rglob("*.py")])
+    wanted = _files_to_run(argv) if argv else _default_files(cwd, submission.programs)
     if not wanted:
-        return replace(submission, command=words)
-    found, meant = next(((found, name) for name in wanted if (found := _spelled(folder, name))), ("", ""))
-    if not found:
-        raise SubmissionError(_missing(submission.origin, folder, wanted))
-    notes = [] if found == meant else [f"{found} was taken for {meant}."]
-    if words and words[0] not in wanted:  # an interpreter runs it
-        command = [found if word in wanted else word for word in words]
-    elif found.endswith(".py") and (python or not _starts(folder / found)):
-        command = [python or plain_python(), found, *words[1:]]
+        return replace(submission, command=argv)
+    for name in wanted:
+        if program := actual_name(cwd, name):
+            break
     else:
-        if why := _why_not(folder / found):
-            raise SubmissionError(f"{found} can't be started: {why}")
-        if not os.access(folder / found, os.X_OK) and not (folder / found).is_symlink():
-            (folder / found).chmod(0o755)
-            notes.append(f"{found} is not executable, and was started all the same.")
-        command = [f"./{found.removeprefix('./')}", *words[1:]]
-    return replace(submission, command=tuple(command), notes=tuple(notes))
+        missing = " or ".join(name.removeprefix("./") for name in wanted)
+        present = abbreviate([path.name for path in folders.visible_entries(cwd)])
+        raise SubmissionError(f"there is no {missing} in it{present and ', only '}{present}")
+    if program != name:
+        submission = submission.with_note(f"{program} was used as {name}.")
+    if argv and argv[0] != name:  # An interpreter runs it.
+        return replace(submission, command=tuple(program if word == name else word for word in argv))
+    path = cwd / program
+    problem, is_executable = execution_problem(path), os.access(path, os.X_OK)
+    if program.lower().endswith(".py") and (python or problem or not is_executable):
+        return replace(submission, command=(python or base_python(), program, *argv[1:]))
+    if problem:
+        raise SubmissionError(f"{program} can't be started: {problem}")
+    if not is_executable and path.resolve().is_relative_to(submission.folder or cwd):
+        path.chmod(0o755)
+        submission = submission.with_note(f"{program} is not executable, but was started anyway.")
+    return replace(submission, command=(f"./{program.removeprefix('./')}", *argv[1:]))
 
 
-# -- making them ready --------------------------------------------------------------------------------------
+def _files_to_run(argv: Sequence[str]) -> Sequence[str]:
+    """Return the file of the submission that a command executes or interprets, if it names one."""
+    named = argv[:1] if "/" in argv[0] else [word for word in argv if _SOURCE.fullmatch(word)][:1]
+    return [word for word in named if not os.path.isabs(word)]
 
 
-def _words(text: str) -> tuple[str, ...]:
+def _default_files(cwd: Path, programs: Sequence[str]) -> Sequence[str]:
+    """Return the files to try without a command. A file that was handed in alone is run whatever its name."""
+    entries = folders.visible_entries(cwd)
+    return [entries[0].name] if len(entries) == 1 and entries[0].is_file() else programs
+
+
+def _lend_packages(submission: Submission, sources: Sequence[Path]) -> Submission:
+    """Let a submission import the packages that Daadkvs is installed with, and note those that it uses."""
+    submission = replace(submission, packages=own_packages())
+    if names := listed(imported_packages(sources, submission.packages)):
+        return submission.with_note(f"It imports {names}; on Gradescope, that needs `autograder --requirements`.")
+    return submission
+
+
+def _split(command: str) -> tuple[str, ...]:
     try:
-        words = tuple(shlex.split(text))
+        argv = tuple(shlex.split(command))
     except ValueError as error:
-        raise SubmissionError(f"the command {text!r}: {error}") from None
-    if not words:
-        raise SubmissionError("the command is empty")
-    return words
-
-
-def choose_python(name: str) -> str:
-    """The path of an interpreter for submissions. If it is in a virtual environment, that is activated for them.
-
-    Raises SubmissionError.
-    """
-    found = shutil.which(name)
-    if not found:
-        raise SubmissionError(f"{name}: there is no such Python")
-    folder = Path(found).absolute().parent
-    if (folder.parent / "pyvenv.cfg").exists():
-        os.environ["PATH"] = f"{folder}:{os.environ['PATH']}"
-    return str(folder / Path(found).name)
-
-
-def plain_python() -> str:
-    """The Python that ours was made from, if that is a virtual environment: it lacks the packages of Daadkvs."""
-    found = Path(sys.base_prefix, "bin", f"python{sys.version_info.major}.{sys.version_info.minor}")
-    return str(found) if found.exists() else sys.executable
-
-
-# -- finding the program ------------------------------------------------------------------------------------
-
-
-def _copy(path: Path, folder: Path) -> None:
-    try:
-        if path.is_dir():
-            shutil.copytree(path, folder, symlinks=True)
-        else:
-            folder.mkdir()
-            shutil.copy2(path, folder)
-    except shutil.Error as error:
-        raise SubmissionError(f"not all of it can be read: {error.args[0][0][0]}") from error
-    except OSError as error:
-        raise SubmissionError(f"it can't be read: {error.strerror}") from error
-
-
-def _opened(folder: Path, named: str) -> Path:
-    """The folder with the program: one that holds nothing but a zip file or a folder, unless that is *named*."""
-    for _ in range(_DEEPEST):
-        there = _visible(folder)
-        if len(there) != 1 or re.search(rf"(?<![\w.-]){re.escape(there[0].name)}(?![\w.-])", named):
-            break
-        if there[0].is_dir():
-            folder = there[0]
-        elif there[0].suffix.lower() == ".zip":
-            folder = _unpacked(there[0], folder / "__unpacked")
-        else:
-            break
-    return folder
-
-
-def _visible(folder: Path) -> list[Path]:
-    """What somebody has put into a folder, without what systems leave there."""
-    return sorted(path for path in folder.iterdir() if not path.name.startswith((".", "__")))
-
-
-def _unpacked(path: Path, folder: Path) -> Path:
-    try:
-        with zipfile.ZipFile(path) as archive:
-            files = archive.infolist()
-            if sum(file.file_size for file in files) > _MOST_UNPACKED:
-                raise SubmissionError(f"{path.name} would unpack to more than {_MOST_UNPACKED >> 20} MiB")
-            folder.mkdir()
-            for file in files:
-                made = Path(archive.extract(file, folder))
-                mode = file.external_attr >> 16 & 0o777  # which Windows doesn't write
-                made.chmod(0o755 if made.is_dir() or not mode else mode | 0o600)
-    except (zipfile.BadZipFile, zlib.error, NotImplementedError, RuntimeError, OSError) as error:
-        raise SubmissionError(f"{path.name} can't be unpacked: {error}") from error
-    return folder
-
-
-def _wanted(folder: Path, words: Sequence[str]) -> tuple[str, ...]:
-    """The files of which the first that is there is started, or run by an interpreter."""
-    if words:
-        named = words[:1] if "/" in words[0] else [word for word in words if _SOURCE.fullmatch(word)][:1]
-        return tuple(word for word in named if not word.startswith("/"))
-    there = _visible(folder)
-    return (there[0].name,) if len(there) == 1 and there[0].is_file() else PROGRAMS
-
-
-def _spelled(folder: Path, name: str) -> str | None:
-    """How a file is really called there, which may have another letter case; None if there is none."""
-    if (folder / name).is_file():
-        return name
-    parent = (folder / name).parent
-    for path in sorted(parent.iterdir()) if parent.is_dir() else ():
-        if path.is_file() and path.name.lower() == Path(name).name.lower():
-            return str(path.relative_to(folder))
-    return None
-
-
-def _missing(given: Path | None, folder: Path, wanted: Sequence[str]) -> str:
-    """What was looked for, and what there is instead."""
-    names = {Path(name).name.lower() for name in wanted}
-    lacks = f"there is no {' or '.join(name.removeprefix('./') for name in wanted)} in it"
-    below = [str(path.relative_to(folder)) for path in sorted(folder.rglob("*")) if path.name.lower() in names]
-    if len(below) == 1:
-        return f"{lacks}, but there is {below[0]}"
-    there = [path.name for path in _visible(folder)]
-    if len({Path(path).parts[0] for path in below}) > 1 or sum(name.lower().endswith(".zip") for name in there) > 1:
-        return f"{lacks}; if it is a folder of submissions, give {given}/*"
-    more = f" and {len(there) - _MOST_NAMED} more" if len(there) > _MOST_NAMED else ""
-    return f"{lacks}, only {', '.join(there[:_MOST_NAMED])}{more}" if there else f"{lacks}: it is empty"
-
-
-# -- whether a file can be started --------------------------------------------------------------------------
-
-
-def _starts(program: Path) -> bool:
-    return os.access(program, os.X_OK) and not _why_not(program)
-
-
-def _why_not(program: Path) -> str:
-    """Why the system can't start a file, even if it is executable; empty if it can, as far as its beginning tells."""
-    with program.open("rb") as file:
-        start = file.read(512)
-    if start.startswith(b"#!"):
-        return _why_not_by(program.parent, os.fsdecode(start[2:].split(b"\n")[0]))
-    if start.startswith((b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")):
-        return "it was built for macOS"
-    return "" if b"\0" in start else "it is no program, and has no first line such as #!/bin/sh"
-
-
-def _why_not_by(folder: Path, line: str) -> str:
-    """The same for a script, by its first line."""
-    first, *words = line.split() or [""]
-    if Path(first).name == "env":
-        first = next((word for word in words if not word.startswith("-") and "=" not in word), first)
-    if line.endswith("\r"):
-        return f"its first line ends as on Windows (CR LF), and the system takes the CR for a part of {first!r}"
-    if shutil.which(first) or ("/" in first and (folder / first).exists()):
-        return ""
-    return f"its first line names {first!r}, which is not on this machine"
-
-
-# -- the class ---------------------------------------------------------------------------------------------
-
-
-class RosterError(Exception):
-    """The file can't be used; the text says why."""
-
-
-def names_of(paths: Sequence[Path]) -> dict[Path, str]:
-    """What each submission is called: as its file or folder, or by that part of its path that others don't have."""
-    places = [Path(os.path.abspath(path)) for path in dict.fromkeys(paths)]
-    while len(places) > 1 and len({place.name for place in places}) == 1:
-        places = [place.parent for place in places]
-    short = [place.stem if place.is_file() else place.name for place in places]
-    for depth in range(1, max(len(place.parts) for place in places) + 1):
-        longer = ["/".join(place.parts[-depth:]) for place in places]
-        count = Counter(short)
-        short = [name if count[name] == 1 else other for name, other in zip(short, longer, strict=True)]
-    return dict(zip(dict.fromkeys(paths), short, strict=True))
-
-
-def read_class(path: Path) -> dict[str, str]:
-    """The names of students by what their submissions are called, from a CSV file. Raises RosterError."""
-    from formats.text import NotTextError, clean  # not at the top: Gradescope doesn't have it
-
-    try:
-        text = clean(path.read_bytes()).decode()
-    except OSError as error:
-        raise RosterError(f"{path}: {error.strerror}") from error
-    except (NotTextError, UnicodeDecodeError) as error:
-        raise RosterError(f"{path}: it is no CSV file in UTF-8") from error
-    header = text.partition("\n")[0]
-    rows = csv.DictReader(io.StringIO(text), delimiter=max(",;\t", key=header.count))
-    if not {"submission", "name"} <= set(rows.fieldnames or ()):
-        raise RosterError(f"{path}: it needs columns named submission and name in its first line")
-    return {row["submission"]: row["name"] or row["submission"] for row in rows if row["submission"]}
-
-
-def in_class(submissions: Sequence[Submission], names: Mapping[str, str]) -> list[Submission]:
-    """Submissions in the order of a class, with the names of students; those who handed in nothing are there, too."""
-    found = {one.name: one for one in submissions}
-    missing = "nothing was handed in"
-    listed = [replace(found.pop(key, Submission(key, problem=missing)), name=name) for key, name in names.items()]
-    return [*listed, *found.values()]
+        raise SubmissionError(f"the command {command!r}: {error}", Fault.SETUP) from None
+    if not argv:
+        raise SubmissionError("the command is empty", Fault.SETUP)
+    return argv

@@ -1,4 +1,4 @@
-"""Wrong: it prints what is no text."""
+"""Incorrect: prints binary data."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Right, but it greets, and decorates each answer, as many programs do."""
+"""Correct, but prints a greeting and decorates each answer, as many programs do."""
 
 from __future__ import annotations
 

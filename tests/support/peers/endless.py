@@ -1,4 +1,4 @@
-"""Wrong: it prints for ever."""
+"""Incorrect: prints forever."""
 
 from __future__ import annotations
 

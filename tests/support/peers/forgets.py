@@ -1,4 +1,4 @@
-"""Wrong: its gossip moves what one server lacks, and forgets what it has newer itself."""
+"""Incorrect: its gossip overwrites newer values with older ones."""
 
 from __future__ import annotations
 

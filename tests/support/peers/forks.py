@@ -1,14 +1,14 @@
-"""Wrong: it forks processes that never end. A bound, far above every limit, keeps the machine safe all the same."""
+"""Incorrect: forks many processes that never exit. Their number is bounded, in case the grader doesn't stop it."""
 
 from __future__ import annotations
 
 import os
 import signal
 
-MOST = 200
+MAX_FORKS = 200
 
 if __name__ == "__main__":
-    for _ in range(MOST):
+    for _ in range(MAX_FORKS):
         if os.fork() == 0:
             break
     while True:

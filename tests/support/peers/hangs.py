@@ -1,4 +1,4 @@
-"""Wrong: it answers until the first stabilize, never returns from that one, and doesn't heed SIGTERM."""
+"""Incorrect: hangs in the first stabilize and ignores SIGTERM."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Right, but each of its servers has a process that is forked twice, leaves the session, and never ends."""
+"""Correct, but each server leaves a daemon process running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Wrong: its sessions don't remember what they have written, so there is no Read Your Writes."""
+"""Incorrect: sessions forget their own writes, which violates Read Your Writes."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Another implementation of the nine commands, in one process: what grading is tried on.
+"""A correct single-process implementation of the nine commands, without gossip, for testing the grader.
 
-It keeps to the contract without gossip. The wrong ones beside it are this one with one mistake each.
+The other programs in this folder each add one bug or quirk to it.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import sys
 from collections.abc import Callable, Iterator
 
 Version = tuple[int, bytes]
-"""A number, the larger the later, and the value."""
+"""A timestamp and a value."""
 
 
-class Fault(Exception):
-    """The command can't be carried out."""
+class CommandError(Exception):
+    """The command can't be executed."""
 
 
 class Peer:
@@ -60,7 +60,7 @@ class Peer:
         self.links.add(frozenset((one, other)))
 
     def stabilize(self) -> None:
-        for _ in self.running:  # as many rounds as the longest way has hops
+        for _ in self.running:  # as many rounds as the longest path has hops
             for one, other in map(sorted, self.links):
                 self.exchange(self.stores[one], self.stores[other])
 
@@ -84,7 +84,7 @@ class Peer:
                 return
         yield key + b":ERR_DEP"
 
-    # -- what the wrong ones do otherwise ------------------------------------------------------------------
+    # -- hooks for the incorrect variants ------------------------------------------------------------------
 
     def version(self, client: int, server: int, key: bytes, value: bytes) -> Version:
         return self.puts, value
@@ -105,7 +105,7 @@ class Peer:
 
     def require(self, condition: bool) -> None:
         if not condition:
-            raise Fault
+            raise CommandError
 
     def do(self, line: bytes) -> None:
         name, *words = line.split(None, 3)
@@ -114,7 +114,7 @@ class Peer:
         try:
             for printed in command(*map(int, words[:ids]), *words[ids:]) or ():
                 sys.stdout.buffer.write(printed + b"\n")
-        except Fault:
+        except CommandError:
             print("error:", line, file=sys.stderr)
 
 

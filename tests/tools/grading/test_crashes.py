@@ -1,4 +1,4 @@
-"""The lines of stderr that say why a program has failed, as the usual languages write them."""
+"""Finding the cause of a failure in the stderr of common languages."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ terminate called after throwing an instance of 'std::out_of_range'
   what():  vector::_M_range_check: __n (which is 3) >= this->size() (which is 0)
 """
 
-SAYS = {
+SAMPLES = {
     "Java": (
         JAVA,
         [
@@ -80,14 +80,14 @@ SAYS = {
         ["master.c:3:12: error: 'x' undeclared"],
     ),
     "another program": ("server 0 starts\nno such server: 3\n\n", ["no such server: 3"]),
-    "silence": ("\n", []),
+    "empty": ("\n", []),
 }
 
 
-@pytest.mark.parametrize("who", SAYS)
-def test_what_tells_is_found(who: str) -> None:
-    stderr, told = SAYS[who]
-    assert failure_lines(stderr.encode()) == told
+@pytest.mark.parametrize("source", SAMPLES)
+def test_failure_lines(source: str) -> None:
+    stderr, message = SAMPLES[source]
+    assert failure_lines(stderr.encode()) == message
 
 
 def python(folder: Path, program: str) -> bytes:
@@ -97,14 +97,14 @@ def python(folder: Path, program: str) -> bytes:
     return done.stderr.replace(str(path).encode(), b"master.py")
 
 
-def test_the_last_traceback_counts_and_the_last_line_of_the_program_itself(tmp_path: Path) -> None:
-    said = python(tmp_path, "import json\ntry:\n    {}['a']\nexcept KeyError:\n    json.loads('{')\n")
-    told, place = failure_lines(said)
-    assert told.startswith("json.decoder.JSONDecodeError: Expecting")
+def test_last_traceback_and_own_frame(tmp_path: Path) -> None:
+    stderr = python(tmp_path, "import json\ntry:\n    {}['a']\nexcept KeyError:\n    json.loads('{')\n")
+    message, place = failure_lines(stderr)
+    assert message.startswith("json.decoder.JSONDecodeError: Expecting")
     assert place == 'File "master.py", line 5'
 
 
-def test_the_end_of_the_input_is_told_from_other_ends(tmp_path: Path) -> None:
+def test_end_of_input(tmp_path: Path) -> None:
     assert ended_with_input(python(tmp_path, "while True: input()"))
     assert ended_with_input(
         b'Exception in thread "main" java.util.NoSuchElementException: No line found\n\tat A.b(A:1)'

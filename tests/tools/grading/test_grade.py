@@ -1,4 +1,4 @@
-"""Grading programs of others: each gets the marks that it should, or one clear line; nothing is left running."""
+"""`daadkvs grade` from end to end, with the sample programs in support/peers."""
 
 from __future__ import annotations
 
@@ -12,16 +12,15 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
+from support.grades import grade
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
-from tools.grading.allowed import Allowed
-from tools.grading.isolation import _LISTS_CHILDREN, descendants
-from tools.grading.suite import SuiteError, read_suite
 
 PEERS = ROOT / "tests" / "support" / "peers"
 
@@ -45,7 +44,7 @@ printStore 0
 """
 
 CONFLICT = """\
-# Client 5 puts last, at the smaller server.
+# Client 5 puts last, at the server with the lower id.
 joinServer 0
 joinServer 1
 joinClient 5 0
@@ -70,7 +69,7 @@ MARKS = {
     "endless.py": (0, 2),
     "forks.py": (0, 2),
 }
-"""What each peer deserves for both scripts."""
+"""The expected score and maximum of each sample program."""
 
 
 @pytest.fixture
@@ -83,33 +82,21 @@ def tests(tmp_path: Path) -> Path:
 
 
 @pytest.fixture(autouse=True)
-def nothing_is_left(tmp_path: Path) -> Iterator[None]:
+def no_leftovers(tmp_path: Path) -> Iterator[None]:
     yield
     wait_until(lambda: not [title for title in titles().values() if str(tmp_path) in title], "the end of all programs")
     assert not list(tmp_path.glob("daadkvs-grade-*"))
 
 
-def grade(tests: Path, *options: str, script: str = "grade.py", **more: Any) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / script), str(tests), *options],
-        capture_output=True,
-        text=True,
-        timeout=LIMIT_SECONDS,
-        check=False,
-        env={**os.environ, "TMPDIR": str(tests.parent)},
-        **more,
-    )
-
-
 def results(tests: Path, *options: str) -> dict[str, Any]:
-    """By submission."""
+    """Grade without errors, and return the JSON of each submission by name."""
     done = grade(tests, *options, "--json", "-")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0, done.stderr
     return {one["name"]: one for one in json.loads(done.stdout)["submissions"]}
 
 
 def hand_in(folder: Path, peer: str) -> Path:
-    """A submission with this peer, in a folder that has its name."""
+    """Make a submission folder from a sample program."""
     submission = folder / peer
     submission.mkdir(parents=True)
     shutil.copy(PEERS / peer, submission / "master.py")
@@ -117,63 +104,47 @@ def hand_in(folder: Path, peer: str) -> Path:
     return submission
 
 
-# -- processes ---------------------------------------------------------------------------------------------
-
-
-def test_descendants_are_found_with_the_kernel_s_list_of_children_and_without(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    script = "import os\nfor _ in range(3): os.fork()\nprint(1, flush=True)\nos.read(0, 1)"
-    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        assert process.stdin and process.stdout
-        assert [process.stdout.readline() for _ in range(8)] == [b"1\n"] * 8
-        found = []
-        for lists in {_LISTS_CHILDREN, False}:
-            monkeypatch.setattr("tools.grading.isolation._LISTS_CHILDREN", lists)
-            found.append(sorted(descendants(process.pid)))
-        assert len(found[0]) == 7
-        assert found[-1] == found[0]
-        process.stdin.write(b"-" * 8)
-
-
 # -- marks -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("namespaces", [True, False], ids=["namespaces", "no-namespaces"])
-def test_each_peer_gets_the_marks_that_it_should(tests: Path, tmp_path: Path, namespaces: bool) -> None:
-    class_ = [str(hand_in(tmp_path / "in", peer)) for peer in MARKS]
-    options = ["--submissions", *class_, "--timeout", "5", "--processes", "40", "--output", "1"]
+def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
+    submissions = [str(hand_in(tmp_path / "in", peer)) for peer in MARKS]
+    options = ["--submissions", *submissions, "--timeout", "5", "--processes", "40", "--output", "1"]
     found = results(tests, *options, *([] if namespaces else ["--no-namespaces"]))
     scores = {name: (one["score"], one["max_score"]) for name, one in found.items()}
     assert scores == MARKS
     notes = {name: one["tests"][0]["notes"] for name, one in found.items()}
     assert notes["right.py"] == []
     assert notes["orphans.py"] == ["It left 2 processes running, which were killed."]
-    assert notes["hangs.py"][0] == "It had not ended after 5 s, and was killed."
+    assert notes["hangs.py"][0] == "It timed out after 5 s and was killed."
     assert notes["binary.py"][0] == "It printed bytes that are no text."
-    assert notes["endless.py"][0] == "It printed more than it may, and was killed."
-    assert notes["forks.py"][0] == "It forked more processes than it may, and was killed."
+    assert notes["endless.py"][0] == "It exceeded the output limit and was killed."
+    assert notes["forks.py"][0] == "It exceeded the process limit and was killed."
 
 
-def test_a_difference_is_explained(tests: Path) -> None:
+def test_difference_is_explained(tests: Path) -> None:
     found = results(tests, "--only", "sessions", "--master", f"{sys.executable} {PEERS / 'rereads.py'}")
     (difference,) = found[Path(sys.executable).name]["tests"][0]["differences"]
     assert (difference["line"], difference["command"]) == (11, "get 5 a")
     assert (difference["expected"], difference["came"]) == (["a:ERR_DEP"], "a:old")
     why = " ".join(difference["why"])
-    assert "Client 5 had itself put a = new in line 8." in why
-    assert "Server 1 had old, put by client 5 in line 5. This value is older, so the server must not answer." in why
+    assert "Client 5 wrote a = new in line 8." in why
+    assert (
+        "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp, so the server must not return it."
+        in why
+    )
 
 
-def test_our_own_master_gets_full_marks(tests: Path) -> None:
+def test_own_master_gets_full_marks(tests: Path) -> None:
     command = shlex.join([sys.executable, str(ROOT / "master.py"), "--gossip-interval", "0"])
     done = grade(tests, "--master", command, "--fail-under", "100")
     assert (done.returncode, done.stderr) == (0, "")
     assert "2 of 2 points" in done.stdout
 
 
-def test_settings_of_tests(tests: Path, tmp_path: Path) -> None:
+def test_settings(tests: Path, tmp_path: Path) -> None:
     """Points, runs, free conflicts, and patterns, from tests.toml and from headers."""
     pattern = r"^\[.*\] (?P<key>\S+) = (?P<value>.*)$"
     (tests / "tests.toml").write_text(
@@ -193,72 +164,22 @@ def test_line_by_line(tests: Path) -> None:
     assert found["score"] == 2
 
 
-def test_an_expected_output_counts(tests: Path) -> None:
+def test_expected_output_file(tests: Path) -> None:
     (tests / "conflict.out").write_text("k:first\nk:first\n")
     (found,) = results(tests, "--master", f"{sys.executable} {PEERS / 'by_id.py'}").values()
     assert found["tests"][0]["passed"]
 
 
-@pytest.mark.parametrize(
-    "name", ["conflict.ans", "conflict.expected", "conflict.txt.out", "conflict.OUT", "conflict_expected.txt"]
-)
-def test_an_expected_output_may_have_other_names(tests: Path, name: str) -> None:
-    (tests / name).write_text("k:first\nk:first\n")
-    suite = read_suite(tests)
-    assert ([case.name for case in suite.cases], suite.problems) == (["conflict", "sessions"], ())
-    assert suite.cases[0].allowed == Allowed.only([{b"k": b"k:first"}] * 2)
-
-
-def test_a_script_is_no_expected_output_whatever_its_name(tests: Path) -> None:
-    (tests / "conflict_out.txt").write_text(SESSIONS)
-    (tests / "time-out.txt").write_text(SESSIONS)
-    suite = read_suite(tests)
-    assert [case.name for case in suite.cases] == ["conflict", "conflict_out", "sessions", "time-out"]
-    assert suite.problems == ()
-
-
-def test_expected_outputs_that_cannot_be_used_are_named(tests: Path) -> None:
-    (tests / "conflict.out").write_text("k:first\nk:first\n")
-    (tests / "conflict.ans").write_text("k:last\nk:last\n")
-    (tests / "conflcit.out").write_text("")
-    (tests / "output").mkdir()
-    suite = read_suite(tests)
-    assert [case.name for case in suite.cases] == ["sessions"]
-    assert [problem.replace(f"{tests}/", "") for problem in suite.problems] == [
-        "conflcit.out: there is no script for this expected output",
-        "output: not used; an expected output stands beside its script, as NAME.out",
-        "conflict.txt: it has several expected outputs: conflict.ans, conflict.out",
-    ]
-
-
-def test_folders_of_inputs_and_outputs_are_named(tests: Path) -> None:
-    (tests.parent / "output").mkdir()
-    scripts = tests.rename(tests.parent / "input")
-    assert read_suite(scripts).problems == (
-        f"{tests.parent}/output: not used; an expected output stands beside its script, as NAME.out",
-    )
-    with pytest.raises(SuiteError, match=f"is it {scripts} that you mean?"):
-        read_suite(tests.parent)
-
-
-def test_settings_count_in_whatever_letter_case_their_file_is_named(tests: Path) -> None:
-    (tests / "Tests.toml").write_text("[defaults]\npoints = 3\n")
-    assert [case.settings.points for case in read_suite(tests).cases] == [3, 3]
-    (tests / "tests.toml").write_text("[defaults]\npoints = 2\n")
-    with pytest.raises(SuiteError, match=r"there are Tests.toml and tests.toml, but only one can count"):
-        read_suite(tests)
-
-
 # -- formats -----------------------------------------------------------------------------------------------
 
 
-def test_all_formats_say_the_same(tests: Path, tmp_path: Path) -> None:
-    class_ = [str(hand_in(tmp_path / "in", peer)) for peer in ("right.py", "by_id.py")]
+def test_formats_agree(tests: Path, tmp_path: Path) -> None:
+    submissions = [str(hand_in(tmp_path / "in", peer)) for peer in ("right.py", "by_id.py")]
     files = {name: str(tmp_path / f"out.{name}") for name in ("csv", "tap", "summary")}
-    if "junitparser" in sys.modules or _has_junitparser():
+    if find_spec("junitparser"):
         files["junit"] = str(tmp_path / "out.junit")
     options = [word for name, path in files.items() for word in (f"--{name}", path)]
-    done = grade(tests, "--submissions", *class_, *options, "--fail-under", "90")
+    done = grade(tests, "--submissions", *submissions, *options, "--fail-under", "90")
     assert (done.returncode, done.stderr) == (1, "")
     assert re.findall(r"^\S.*points$", done.stdout, re.MULTILINE) == [
         "right.py: 2 of 2 points",
@@ -276,16 +197,10 @@ def test_all_formats_say_the_same(tests: Path, tmp_path: Path) -> None:
         assert [(one.get("name"), one.get("failures")) for one in suites] == [("right.py", "0"), ("by_id.py", "1")]
 
 
-def _has_junitparser() -> bool:
-    from importlib.util import find_spec
-
-    return find_spec("junitparser") is not None
-
-
 # -- bad input ---------------------------------------------------------------------------------------------
 
 
-def test_what_cannot_be_graded_is_named_and_the_others_are_graded(tests: Path, tmp_path: Path) -> None:
+def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     (tests / "wrong.txt").write_text("joinServer 0\njump 1\n")
     (tests / "later.txt").write_text("joinServer 0\nkillServer 3\n")
     right = hand_in(tmp_path / "in", "right.py")
@@ -303,10 +218,10 @@ def test_what_cannot_be_graded_is_named_and_the_others_are_graded(tests: Path, t
     ]
     assert "right.py: 2 of 2 points" in done.stdout
     assert "idle: 0 of 2 points" in done.stdout
-    assert "master is not executable, and was started all the same." in done.stdout
+    assert "master is not executable, but was started anyway." in done.stdout
 
 
-def test_a_program_may_be_named_as_the_path_finds_it(tests: Path) -> None:
+def test_program_on_path(tests: Path) -> None:
     done = grade(tests, "--master", "true")
     assert (done.stderr, done.returncode) == ("", 0)
     assert done.stdout.startswith("true: ")
@@ -314,7 +229,7 @@ def test_a_program_may_be_named_as_the_path_finds_it(tests: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("options", ["", " --gossip-interval 0", " --no-such-option"])
-def test_our_own_master_starts_warm_and_is_graded_like_any_other(tests: Path, options: str) -> None:
+def test_warm_start_gives_same_marks(tests: Path, options: str) -> None:
     own = str(ROOT / "master.py")
     (warm,) = results(tests, "--master", f"{own}{options}").values()
     (cold,) = results(tests, "--master", f"{sys.executable} {own}{options}").values()
@@ -323,7 +238,7 @@ def test_our_own_master_starts_warm_and_is_graded_like_any_other(tests: Path, op
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("files", "options", "told"),
+    ("files", "options", "message"),
     [
         ({}, ["--master", "true"], "no scripts there"),
         ({"a.txt": "stabilize\n"}, [], "there is nothing to grade"),
@@ -346,7 +261,7 @@ def test_our_own_master_starts_warm_and_is_graded_like_any_other(tests: Path, op
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_one_clear_line_each(tmp_path: Path, files: dict[str, str], options: list[str], told: str) -> None:
+def test_bad_input_is_one_error(tmp_path: Path, files: dict[str, str], options: list[str], message: str) -> None:
     folder = tmp_path / "tests"
     folder.mkdir()
     for name, text in files.items():
@@ -354,11 +269,11 @@ def test_one_clear_line_each(tmp_path: Path, files: dict[str, str], options: lis
     done = grade(folder, *options)
     assert done.returncode == 2
     (line,) = done.stderr.splitlines()
-    assert line.startswith("error: ") and told in line
+    assert line.startswith("error: ") and message in line
 
 
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda signum: signum.name)
-def test_a_grader_that_is_ended_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signals) -> None:
+def test_signal_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signals) -> None:
     peer = hand_in(tmp_path / "in", "hangs.py")
     mark = f"--mark={tmp_path}"
     command = [sys.executable, str(ROOT / "scripts" / "grade.py"), str(tests), "--submissions", str(peer)]
@@ -377,7 +292,7 @@ def test_a_grader_that_is_ended_leaves_nothing(tests: Path, tmp_path: Path, sign
 
 
 @pytest.mark.long
-def test_each_command_of_the_manual_runs(tmp_path: Path) -> None:
+def test_commands_in_manual(tmp_path: Path) -> None:
     manual = (ROOT / "docs" / "grading.md").read_text()
     commands = re.findall(r"^    \$ (.*)$", manual, re.MULTILINE)
     assert len(commands) == 8

@@ -1,4 +1,4 @@
-"""Programs in each language of docs/grading.md are built and started as it says."""
+"""The build and start commands in docs/grading.md work, even for a project in a subfolder."""
 
 from __future__ import annotations
 
@@ -79,16 +79,17 @@ TABLE = (
 )
 
 
-def test_all_languages_of_the_manual_are_tried() -> None:
+def test_every_language_is_covered() -> None:
     assert [row[1] for row in ROW.finditer(TABLE)] == list(PROGRAMS)
 
 
 @pytest.mark.parametrize("language", PROGRAMS)
-def test_a_program_is_built_and_started(language: str, tmp_path: Path) -> None:
+def test_build_and_run(language: str, tmp_path: Path) -> None:
     if not shutil.which(NEEDS[language]):
         pytest.skip(f"needs {NEEDS[language]}")
     build, master = next(row.groups("")[1:] for row in ROW.finditer(TABLE) if row[1] == language)
     settings = f"[defaults]\ntimeout = 100\nbuild = '{build}'\nmaster = '{master}'\n"
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "tests.toml": settings})
-    (found,) = marks(tests, "--submissions", hand_in(tmp_path / "ann", PROGRAMS[language])).values()
+    hand_in(tmp_path / "ann" / "kvs", PROGRAMS[language])
+    (found,) = marks(tests, "--submissions", hand_in(tmp_path / "ann", {"report.pdf": "%PDF"})).values()
     assert found["score"] == 1, found

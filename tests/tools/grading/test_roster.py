@@ -1,12 +1,21 @@
-"""Submissions have names by which a teacher knows them, in the marks of a class and in spreadsheets."""
+"""Reading class lists and matching their students with submissions."""
 
 from __future__ import annotations
 
-import csv
 from pathlib import Path
 
 import pytest
-from support.grades import RIGHT, SCRIPT, grade, hand_in, marks
+from support.grades import (
+    RIGHT,
+    SCRIPT,
+    SHELL,
+    grade,
+    hand_in,
+    zipped,
+)
+
+from tools.grading.roster import RosterError, read_roster
+from tools.grading.submissions import Account, Submission
 
 
 @pytest.fixture
@@ -14,66 +23,92 @@ def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
+def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nZoë,team\nEve,eve\nAnn,ann.zip\nMax,\nJo,team\n"})
+    folder = hand_in(tmp_path / "in", {"ann.zip": zipped({"master.py": RIGHT}), "guest.py": RIGHT, "team.py": RIGHT})
+    options = ["--class", tmp_path / "class.csv", "--csv", tmp_path / "marks.csv"]
+    done = grade(tests, "--submissions", *folder.iterdir(), *options)
+    assert done.returncode == 0
+    assert done.stderr == f"warning: {tmp_path}/class.csv: no row matches the submission 'guest'\n"
+    assert done.stdout.endswith("Needs your attention:\n  guest: it matches no row of the class list\n")
+    assert (tmp_path / "marks.csv").read_text("utf-8-sig").splitlines() == [
+        "submission,score,one,problem",
+        "(points),1.0,1.0,",
+        "Zoë,1.0,1.0,",
+        "Eve,0,0,nothing was handed in",
+        "Ann,1.0,1.0,",
+        "Max,0,0,nothing was handed in",
+        "Jo,1.0,1.0,",
+        "guest,1.0,1.0,",
+    ]
+
+
+def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nAnn Lee,ann\n"})
+    folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "ann.sh": SHELL})
+    done = grade(tests, "--submissions", *sorted(folder.iterdir()), "--class", tmp_path / "class.csv")
+    assert done.returncode == 2
+    assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout
+
+
+def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> list[tuple[str, list[int]]]:
+    roster = read_roster(hand_in(tmp_path, {"class.csv": content}) / "class.csv")
+    return [(student.name, indexes) for student, indexes in roster.match(submissions).items()]
+
+
 @pytest.mark.parametrize(
-    ("paths", "names"),
+    ("cell", "indexes"),
     [
-        (("ann/kvs/master.py", "bob/kvs/master.py"), ("ann", "bob")),
-        (("ann/kvs/master.py", "bob/kvs/master.py", "eve/store/master.py"), ("ann/kvs", "bob/kvs", "store")),
+        ("ann.zip", [0]),
+        ("Ann", [0]),
+        ("ann ", [0]),
+        ("ANN.tar.gz", [0]),
+        ("ann.lee", []),
+        ("Bob", [2]),
+        ("BOB", [1, 2]),
+        ("zoë", [3]),
     ],
-    ids=["all alike", "two alike"],
 )
-def test_submissions_of_one_name_are_told_apart(
-    tests: Path, tmp_path: Path, paths: tuple[str, ...], names: tuple[str, ...]
-) -> None:
-    hand_in(tmp_path / "in", dict.fromkeys(paths, RIGHT))
-    folders = [(tmp_path / "in" / path).parent for path in paths]
-    assert tuple(marks(tests, "--submissions", *folders)) == names
+def test_loose_matching(tmp_path: Path, cell: str, indexes: list[int]) -> None:
+    submissions = map(Submission, ("ann", "bob", "Bob", "zoe\u0308"))
+    assert matches(tmp_path, f"submission,name\n{cell},X\n", *submissions) == [("X", indexes)]
 
 
-def test_files_of_one_name_are_told_apart_by_their_endings(tests: Path, tmp_path: Path) -> None:
-    folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "ann.sh": "#!/bin/sh\n", "bob.py": RIGHT})
-    assert list(marks(tests, "--submissions", *sorted(folder.iterdir()))) == ["ann.py", "ann.sh", "bob"]
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("delimiter", ",;\t")
+def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> None:
+    text = "Distributed systems, spring\r\n\r\nid| Name |SUBMISSION\r\n||\r\n1|Zoë Š|zoe\r\n\r\n2|Eve\r\n"
+    content = text.replace("|", delimiter).encode(encoding)
+    assert matches(tmp_path, content, Submission("zoe")) == [("Zoë Š", [0]), ("Eve", [])]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_a_class_list_gives_names_and_an_order(tests: Path, tmp_path: Path, encoding: str) -> None:
-    listed = tmp_path / "class.csv"
-    listed.write_text("id;name;submission\r\n1;Zoë Ångström;zoe\r\n2;Eve;eve\r\n3;Ann;ann\r\n", encoding, newline="")
-    class_ = [hand_in(tmp_path / name, {"master.py": RIGHT}) for name in ("ann", "guest", "zoe")]
-    done = grade(tests, "--submissions", *class_, "--class", listed, "--csv", tmp_path / "marks.csv")
-    assert (done.returncode, done.stderr) == (0, "")
-    with (tmp_path / "marks.csv").open(encoding="utf-8-sig") as file:
-        rows = [(row["submission"], float(row["score"]), row["problem"]) for row in csv.DictReader(file)]
-    assert rows[1:] == [("Zoë Ångström", 1, ""), ("Eve", 0, "nothing was handed in"), ("Ann", 1, ""), ("guest", 1, "")]
+def test_canvas_namesakes_and_logins(tmp_path: Path) -> None:
+    content = "LastName,FirstName,ID,SIS Login ID\nLee,Ann,1,al1\nLee,Ann,2,al2\nDoe,Jo,3,jd@example.com\n"
+    submissions = Submission("leeann", account=Account("leeann", "2")), Submission("JD")
+    assert matches(tmp_path, content, *submissions) == [("Lee, Ann", []), ("Lee, Ann", [0]), ("Doe, Jo", [1])]
 
 
-def test_a_class_list_that_cannot_be_used_is_one_error(tests: Path, tmp_path: Path) -> None:
-    hand_in(tmp_path, {"class.csv": "login,student\nann,Ann\n"})
-    done = grade(tests, "--submissions", tests, "--class", tmp_path / "class.csv")
-    told = "it needs columns named submission and name in its first line"
-    assert (done.returncode, done.stderr) == (2, f"error: {tmp_path}/class.csv: {told}\n")
+def test_moodle_team_id_is_not_a_participant(tmp_path: Path) -> None:
+    content = "Identifier,Full name,Group,Grade\nParticipant 1,A,T_1,\nParticipant 2,B,T_1,\nParticipant 3,C,T_2,\n"
+    team = Submission("T 1", account=Account("T 1", "3"))
+    assert matches(tmp_path, content, team) == [("A", [0]), ("B", [0]), ("C", [])]
 
 
-def test_names_stay_as_they_are_in_a_spreadsheet(tests: Path, tmp_path: Path) -> None:
-    """The apostrophe keeps it from taking them for numbers, dates and formulas."""
-    names = ["007", "3-4", "12", "1e5", "Mar1", "mark1", "=1+1", "202300001234567"]
-    class_ = [hand_in(tmp_path / "in" / name, {"master.py": RIGHT}) for name in names]
-    grade(tests, "--submissions", *class_, "--csv", tmp_path / "marks.csv", "--feedback", tmp_path / "pages")
-    with (tmp_path / "marks.csv").open() as file:
-        written = [row[0] for row in csv.reader(file)][2:]
-    assert written == ["'007", "'3-4", "12", "'1e5", "'Mar1", "mark1", "'=1+1", "'202300001234567"]
-    assert sorted(path.stem for path in (tmp_path / "pages").iterdir()) == sorted(names)
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("login,student\nann,Ann\n", "needs columns named submission and name"),
+        (zipped({"xl/workbook.xml": ""}), "export the class list as CSV"),
+        ("submission,name\n" + "x" * 200_000, "not valid CSV"),
+        ("submission,name\n" + "a,b\n" * 100_000, "more than 100,000 lines"),
+    ],
+    ids=["columns", "xlsx", "long cell", "many rows"],
+)
+def test_unusable_list(tmp_path: Path, content: str | bytes, message: str) -> None:
+    with pytest.raises(RosterError, match=message):
+        matches(tmp_path, content)
 
 
-def test_a_summary_on_github_is_never_too_long(tests: Path, tmp_path: Path) -> None:
-    """It would be dropped as a whole; so the marks are there, and as many explanations as there is room for."""
-    hand_in(tests, {f"{number}.txt": SCRIPT for number in range(4)})
-    class_ = [hand_in(tmp_path / "in" / name, {"master.py": "print('a:c')\n"}) for name in ("ann", "bob")]
-    summary = tmp_path / "summary.md"
-    summary.write_text("x" * ((1024 << 10) - 2_500))
-    grade(tests, "--submissions", *class_, "--summary", summary)
-    text = summary.read_text().lstrip("x")
-    assert summary.stat().st_size <= 1024 << 10
-    assert "## ann: 0 of 5 points" in text and "## bob: 0 of 5 points" in text
-    assert text.endswith(" explanations are left out: GitHub shows 1,024 KB.\n")
-    assert text.count("<details>") == text.count("</details>") > 0
+def test_oversized_list_is_one_error(tests: Path) -> None:
+    done = grade(tests, "--submissions", tests, "--class", "/dev/zero")
+    assert (done.returncode, done.stderr) == (2, "error: /dev/zero: the file is larger than the limit of 16 MiB\n")

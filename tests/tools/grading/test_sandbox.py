@@ -1,71 +1,32 @@
-"""Runs of graded programs share nothing, and are held to the memory that they use, not to what they reserve."""
+"""The standard streams, user and limits of a graded program."""
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
+from support.grades import (
+    RIGHT,
+    SCRIPT,
+    SHELL,
+    grade,
+    hand_in,
+    marks,
+    scores,
+)
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT
-from tools.grading import isolation
+from tools.dev.driver import ROOT
 from tools.grading.sandbox import Input, Limits
 from tools.grading.workers import Job, Workers
-
-SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
-
-PLACES = ("/tmp", "/var/tmp", "/dev/shm")
-
-needs_namespaces = pytest.mark.skipif(not isolation.are_allowed(), reason="the kernel forbids namespaces")
-
-KEEPS = """\
-import os, pathlib, sys
-print("a:b")
-for place in {places}:
-    path = pathlib.Path(place, "{name}")
-    if path.exists():
-        print("found", path)
-    path.write_text("state")
-"""
-"""A program that is right once, and then finds what it had left."""
 
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:
-    folder = tmp_path / "tests"
-    folder.mkdir()
-    for name in ("one", "two"):
-        (folder / f"{name}.txt").write_text(SCRIPT)
-    return folder
-
-
-def grade(tests: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / "grade.py"), str(tests), "--jobs", "1", *options],
-        capture_output=True,
-        text=True,
-        timeout=LIMIT_SECONDS,
-        check=False,
-        env={**os.environ, "TMPDIR": str(tests.parent), **variables},
-    )
-
-
-def results(tests: Path, *options: str, **variables: str) -> list[dict[str, Any]]:
-    done = grade(tests, *options, "--json", "-", **variables)
-    assert (done.returncode, done.stderr) == (0, "")
-    found: list[dict[str, Any]] = json.loads(done.stdout)["submissions"]
-    return found
-
-
-def hand_in(path: Path, program: str) -> str:
-    path.parent.mkdir(exist_ok=True)
-    path.write_text(program)
-    return str(path)
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
 FORKED_AND_STARTED = """\
@@ -80,87 +41,92 @@ def fork(_):
     os._exit(0)
 
 for own in (fork, None):
-    print(run(Program([sys.executable, "-c", SAY], Path("."), {}, Limits(), own=own), Input([])).stdout.decode())
+    print(run(Program([sys.executable, "-c", SAY], Path("."), {}, Limits(), entry_point=own), Input([])).stdout.decode())
 """
 
 
-def test_our_own_program_ignores_the_signals_that_any_program_in_python_ignores() -> None:
-    """It is forked, not started. A server that dies of SIGPIPE where it has lost a connection costs marks."""
+def test_warm_start_ignores_sigpipe() -> None:
+    """A forked master must ignore the same signals as a new interpreter, or a lost connection kills a server."""
     done = subprocess.run([sys.executable, "-c", FORKED_AND_STARTED], capture_output=True, text=True, cwd=ROOT)
     forked, started = done.stdout.split("\n\n", 1)
     assert forked.startswith("SigIgn:")
     assert forked.strip() == started.strip()
 
 
-# -- folders for temporary files ----------------------------------------------------------------------------
-
-
-@needs_namespaces
-def test_no_run_finds_what_another_has_left(tests: Path, tmp_path: Path) -> None:
-    program = KEEPS.format(places=PLACES, name=f"{tmp_path.name}.state")
-    class_ = [hand_in(tmp_path / "in" / f"{name}.py", program) for name in ("ann", "bob")]
-    assert [one["score"] for one in results(tests, "--submissions", *class_)] == [2, 2]
-    assert not [place for place in PLACES if Path(place, f"{tmp_path.name}.state").exists()]
-
-
-def test_without_namespaces_the_output_says_once_what_is_shared(tests: Path, tmp_path: Path) -> None:
-    program = hand_in(tmp_path / "in" / "ann.py", 'print("a:b")\n')
-    done = grade(tests, "--submissions", program, "--no-namespaces")
-    assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network, ") == 1
-
-
-@needs_namespaces
-def test_with_namespaces_nothing_is_said(tests: Path, tmp_path: Path) -> None:
-    program = hand_in(tmp_path / "in" / "ann.py", 'print("a:b")\n')
-    assert "shared" not in grade(tests, "--submissions", program).stdout
-
-
-@pytest.mark.parametrize("how", ["beside it", "its interpreter", "on the path", "a link", "in a shell", "with a blank"])
-def test_a_program_finds_what_it_needs_below_tmp(tests: Path, tmp_path: Path, how: str) -> None:
-    """All of this lies in tmp_path, which is below /tmp as a rule."""
-    folder = tmp_path / ("a program" if how == "with a blank" else "program")
-    main = Path(hand_in(folder / "main.py", f"#!{sys.executable}\nimport answer\n"))
-    (folder / "answer.py").write_text('print("a:b")\n')
-    main.chmod(0o755)
-    options = ["--master", f"{sys.executable} '{main}'"]
-    variables = {}
-    if how == "its interpreter":
-        (folder / "python").symlink_to(sys.executable)
-        handed_in = Path(hand_in(tmp_path / "in" / "ann", f'#!{folder / "python"}\nprint("a:b")\n'))
-        handed_in.chmod(0o755)
-        options = ["--submissions", str(handed_in)]
-    elif how == "on the path":
-        options, variables = ["--master", "main.py"], {"PATH": f"{folder}:{os.environ['PATH']}"}
-    elif how == "a link":
-        (tmp_path / "link").symlink_to(main)
-        options = ["--master", str(tmp_path / "link")]
-    elif how == "in a shell":
-        options = ["--master", f"sh -c 'cd {folder}&&./main.py'"]
-    (found,) = results(tests, *options, **variables)
-    assert found["score"] == 2, found
-
-
-# -- the end of the input -----------------------------------------------------------------------------------
-
-
-def test_an_exception_at_the_end_of_the_input_costs_nothing(tests: Path, tmp_path: Path) -> None:
-    (tests / "two.txt").write_text("joinServer 0\nprintStore 0\n")  # is answered by silence
+def test_end_of_input_exception_is_free(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"two.txt": "joinServer 0\nprintStore 0\n"})  # The correct output is empty.
     reads = "while True:\n    if input().startswith('get'):\n        print('a:b')\n"
-    class_ = [hand_in(tmp_path / "in" / name, text) for name, text in (("reads.py", reads), ("fails.py", "{}['a']"))]
-    reader, failure = results(tests, "--submissions", *class_)
-    assert [(one["passed"], one["notes"]) for one in reader["tests"]] == [(True, []), (True, [])]
-    assert failure["score"] == 0
+    folder = hand_in(tmp_path / "in", {"reads.py": reads, "fails.py": "{}['a']"})
+    results = marks(tests, "--submissions", *folder.iterdir())
+    assert [(test["passed"], test["notes"]) for test in results["reads"]["tests"]] == [(True, []), (True, [])]
+    assert results["fails"]["score"] == 0
 
 
-# -- time ---------------------------------------------------------------------------------------------------
+@pytest.mark.long
+def test_buffered_answers_of_hanging_program(tests: Path, tmp_path: Path) -> None:
+    hang = "import signal\nsignal.pause()\n"
+    programs = {
+        "text.py": RIGHT + hang,
+        "binary.py": "import sys\nsys.stdout.buffer.write(b'a:b\\n')\n" + hang,
+        "other.sh": "#!/bin/sh\n(echo a:b; sleep 100) | sort\n",
+    }
+    folder = hand_in(tmp_path / "in", programs)
+    results = marks(tests, "--submissions", *folder.iterdir(), "--timeout", "1", "--jobs", "3")
+    hinted = {name: (result["score"], "flush" in str(result["tests"][0]["notes"])) for name, result in results.items()}
+    assert hinted == {"text": (1, False), "binary": (1, False), "other": (0, True)}
+
+
+def test_python_writes_whole_lines() -> None:
+    """Otherwise a server's log line could land in the middle of an answer."""
+    program = "import os; print('a', end=':'); os.write(1, b'log\\n'); print('b')"
+    with Workers(1) as workers:
+        ((_, result),) = workers.run([Job(None, (sys.executable, "-c", program), None, None, Input(()), Limits())])
+    assert result.stdout == b"log\na:b\n"
+
+
+def test_worker_ignores_current_folder(tests: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    modules = dict.fromkeys(("signal.py", "pathlib.py", "linecache.py"), "raise SystemExit(9)\n")
+    monkeypatch.chdir(hand_in(tmp_path / "here", modules))
+    assert scores(tests, "--master", "echo a:b") == {"echo": 1}
+
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change the user")
+
+
+@needs_root
+@pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["namespaces", "no-namespaces"])
+def test_other_user_reopens_streams(tests: Path, tmp_path: Path, options: list[str]) -> None:
+    program = "#!/bin/sh\ncat /dev/stdin > /dev/stderr && echo a:b > /dev/stdout\n"
+    ann = hand_in(tmp_path / "ann", {"master": program})
+    assert scores(tests, "--submissions", ann, "--user", "nobody", *options, TMPDIR="/tmp") == {"ann": 1}
+
+
+@needs_root
+def test_unreachable_interpreter(tests: Path, tmp_path: Path) -> None:
+    python = tmp_path / "private" / "python"
+    python.parent.mkdir(mode=0o700)
+    python.symlink_to(sys.executable)
+    folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "bob.py": RIGHT, "eve.sh": SHELL})
+    done = grade(tests, "--submissions", *folder.iterdir(), "--user", "nobody", "--python", python, TMPDIR="/tmp")
+    (error,) = done.stderr.splitlines()
+    assert error.startswith(f"error: user nobody can't access {python};")
+    assert done.returncode == 2
+    assert "eve: 1 of 1" in done.stdout
+
+
+@needs_root
+def test_unreachable_temporary_folder(tests: Path, tmp_path: Path) -> None:
+    tmp_path.chmod(0o700)
+    done = grade(tests, "--master", "echo a:b", "--user", "nobody")
+    error = f"error: user nobody can't run programs in the temporary folder {tmp_path}: Permission denied\n"
+    assert (done.returncode, done.stderr) == (2, error)
+
 
 BUSY = "import time\nwhile time.process_time() < {seconds}: pass\nprint('a:b')\n"
 
 
 @pytest.mark.long
-def test_time_in_which_others_have_the_processor_does_not_count() -> None:
-    """So a program gets the same marks on a machine that is busy."""
+def test_overtime_on_busy_machine() -> None:
     allowed = os.sched_getaffinity(0)
     ended = []
     with subprocess.Popen([sys.executable, "-c", BUSY.format(seconds=1_000)]) as other:
@@ -179,50 +145,28 @@ def test_time_in_which_others_have_the_processor_does_not_count() -> None:
     assert ended == [("time", b""), ("ended", b"a:b\n")]
 
 
-# -- memory -------------------------------------------------------------------------------------------------
-
-
-def test_memory_counts_that_is_used(tests: Path, tmp_path: Path) -> None:
+def test_only_resident_memory_counts(tests: Path, tmp_path: Path) -> None:
     reserves = "import mmap, time\nkept = mmap.mmap(-1, 1 << 30, mmap.MAP_PRIVATE)\ntime.sleep(0.3)\nprint('a:b')\n"
     uses = "import time\nprint('a:b', flush=True)\nkept = b'x' * (200 << 20)\ntime.sleep(9)\n"
-    class_ = [hand_in(tmp_path / "in" / name, text) for name, text in (("reserves.py", reserves), ("uses.py", uses))]
-    right, wrong = results(tests, "--submissions", *class_, "--memory", "100")
-    assert (right["score"], right["tests"][0]["notes"]) == (2, [])
-    assert not wrong["tests"][0]["passed"]
-    assert "It used more memory than it may, and was killed." in wrong["tests"][0]["notes"]
+    folder = hand_in(tmp_path / "in", {"reserves.py": reserves, "uses.py": uses})
+    results = marks(tests, "--submissions", *folder.iterdir(), "--memory", "100")
+    (reserving,), (using,) = results["reserves"]["tests"], results["uses"]["tests"]
+    assert (reserving["passed"], reserving["notes"]) == (True, [])
+    assert not using["passed"]
+    assert "It exceeded the memory limit and was killed." in using["notes"]
+
+
+def test_shared_pages_count_once() -> None:
+    program = "import os, time; kept = b'x' * (40 << 20); os.fork(); os.fork(); time.sleep(0.4)"
+    job = Job(None, (sys.executable, "-c", program), None, None, Input(()), Limits(total_memory=120 << 20))
+    with Workers(1) as workers:
+        ((_, result),) = workers.run([job])
+    assert (result.ending, result.status) == ("ended", 0)
 
 
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("java"), reason="needs Java")
-def test_java_may_reserve_what_it_likes(tests: Path, tmp_path: Path) -> None:
+def test_java_may_reserve_memory(tests: Path, tmp_path: Path) -> None:
     program = 'class Main { public static void main(String[] words) { System.out.println("a:b"); } }\n'
-    source = hand_in(tmp_path / "in" / "Main.java", program)
-    (found,) = results(tests, "--master", f"java -Xms2g {source}", "--memory", "512")
-    assert found["score"] == 2, found
-
-
-LOCKED_FOLDERS = """\
-import os, tempfile
-from pathlib import Path
-from tools.grading.workers import remove
-
-if os.geteuid() == 0:  # to whom no folder is closed
-    os.setuid(65534)
-with tempfile.TemporaryDirectory(dir="/tmp") as top:
-    other, inner = Path(top, "other"), Path(top, "run", "outer", "inner")
-    other.mkdir()
-    other.chmod(0o755)
-    inner.mkdir(parents=True)
-    (inner / "link").symlink_to(other)
-    for folder in (inner, *inner.parents[:2]):
-        folder.chmod({mode})
-    remove(Path(top, "run"))
-    print(os.listdir(top), oct(other.stat().st_mode & 0o777))
-"""
-
-
-@pytest.mark.parametrize("mode", [0o000, 0o300, 0o400, 0o500], ids=oct)
-def test_folders_that_a_program_has_locked_are_removed_and_nothing_else_is_changed(mode):
-    program = LOCKED_FOLDERS.format(mode=mode)
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=ROOT)
-    assert (done.stdout, done.stderr) == ("['other'] 0o755\n", "")
+    source = hand_in(tmp_path / "in", {"Main.java": program}) / "Main.java"
+    assert scores(tests, "--master", f"java -Xms2g {source}", "--memory", "512") == {"Main.java": 1}

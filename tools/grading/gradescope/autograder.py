@@ -1,11 +1,6 @@
-"""The autograder for Gradescope: the zip file that a teacher uploads, and what it does there with each submission.
+"""Grades one submission on Gradescope, using only the standard library.
 
-May live here: what is in the file, that its tests fit into the time that there is, Gradescope's folders, and what
-results.json says, by gradescope-autograders.readthedocs.io ("Autograder Specifications"). May not: anything that needs
-more than Python itself.
-
-Everything is worked out beforehand, on the teacher's machine: what each script may print, and why. So Gradescope needs
-Python and nothing else, and no time is lost there.
+The folder layout and results.json follow "Autograder Specifications" at gradescope-autograders.readthedocs.io.
 """
 
 from __future__ import annotations
@@ -14,90 +9,106 @@ import json
 import os
 import pwd
 import unicodedata
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from formats.text import printable
 from tools.grading.case import Case
-from tools.grading.reporters import mistakes, printable, summary
+from tools.grading.reporters import mistakes, summary
 from tools.grading.sandbox import Limits
-from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect
+from tools.grading.scoring import CaseResult, Grader
 from tools.grading.settings import Rules
-from tools.grading.submissions import Submission, choose_python, prepare
+from tools.grading.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.workers import Workers
 
-# -- on Gradescope ---------------------------------------------------------------------------------------
-
 PREPARED = "prepared.json"
-"""The cases and limits, beside the program."""
+"""The file in the zip that holds the cases, rules and limits."""
 
-STUDENT = "student"
-"""The user whose rights submissions have, where there is one: they can then read neither cases nor results."""
+_STUDENT = "student"
+"""Submissions run as this user, if it exists, and then can't read the cases or the results."""
 
 
 def main(source: Path, root: Path) -> int:
-    """Grade the submission below a *root*, which is laid out as Gradescope does it; returns the exit status.
+    """Grade the submission in Gradescope's folder *root*, and return the exit status.
 
-    No program can read there what is expected in hidden tests: results.json is written when none runs any more, and the
-    metadata, which have the results of earlier submissions, are closed before the first.
+    results.json is replaced after every test, so the points so far survive if the autograder is killed. It reveals the
+    answers of hidden tests, as do the earlier results in the metadata, so both are made private before anything runs.
     """
-    path, metadata = root / "results" / "results.json", root / "submission_metadata.json"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    for place, mode in ((path.parent, 0o700), (metadata, 0o600)):
-        if place.exists():
-            place.chmod(mode)
+    results, metadata = root / "results" / "results.json", root / "submission_metadata.json"
+    results.parent.mkdir(parents=True, exist_ok=True)
+    results.parent.chmod(0o700)
+    if metadata.exists():
+        metadata.chmod(0o600)
     prepared = json.loads((source / PREPARED).read_text("utf-8"))
-    cases = [Case.from_dict(plain) for plain in prepared["cases"]]
+    cases = [Case.from_dict(case) for case in prepared["cases"]]
     limits, rules = Limits(**prepared["limits"]), Rules().changed(prepared["rules"])
-    students = _students(metadata)
-    for name, given in prepared["exceptions"].items():
-        rules = rules.changed(given if name.casefold() in students else {})
-    python = root / "python" / "bin" / "python3"  # which setup.sh has made if there are requirements
-    own = choose_python(str(python)) if python.exists() else None
-    with Workers(1, user=_student()) as workers:
-        submissions = prepare([Submission("submission", root / "submission", rules)], workers, limits, own)
-        (result,) = collect(submissions, Grader(cases, workers, limits).grade(submissions), cases)
+    submitters = _submitters(metadata)
+    for name, overrides in prepared["exceptions"].items():
+        if name.casefold() in submitters:
+            rules = rules.changed(overrides)
+    environment = root / "python" / "bin" / "python3"  # setup.sh creates it if there are requirements.
+    python = choose_python(str(environment)) if environment.exists() else None
+    submission = Submission("submission", root / "submission", rules)
+    finished: dict[int, CaseResult] = {}
+    _save(results, submission, cases, finished)
+    with Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata]) as workers:
+        (submission,) = prepare([submission], workers, limits, python)
+        _save(results, submission, cases, finished)
+        for _, result in Grader(cases, workers, limits).grade([submission]):
+            finished[result.number] = result
+            _save(results, submission, cases, finished)
     if workers.sharing:
-        print(workers.sharing)  # which Gradescope shows to instructors alone
-    path.write_text(json.dumps(_results(result), indent=1), "utf-8")
+        print(workers.sharing)  # Only instructors see stdout.
     return 0
 
 
-def _students(metadata: Path) -> set[str]:
-    """The names and e-mail addresses of those who have handed this in, without regard to letter case."""
+def _submitters(metadata: Path) -> set[str]:
+    """Return the case-folded names and email addresses of the students who handed this in."""
     users = json.loads(metadata.read_text("utf-8")).get("users", ()) if metadata.exists() else ()
-    return {unicodedata.normalize("NFC", user.get(one) or "").casefold() for user in users for one in ("name", "email")}
+    return {unicodedata.normalize("NFC", user.get(key) or "").casefold() for user in users for key in ("name", "email")}
 
 
-def _student() -> str | None:
+def _student_user() -> str | None:
     try:
-        return pwd.getpwnam(STUDENT).pw_name if os.geteuid() == 0 else None
+        return pwd.getpwnam(_STUDENT).pw_name if os.geteuid() == 0 else None
     except KeyError:
         return None
 
 
-def _results(result: SubmissionResult) -> dict[str, Any]:
-    """What results.json says; the score is the sum of the tests'."""
-    return {
-        "execution_time": result.seconds,
-        "output": "\n".join([*result.notes, result.problem]).strip(),
+def _save(path: Path, submission: Submission, cases: Sequence[Case], finished: Mapping[int, CaseResult]) -> None:
+    """Replace results.json atomically. Gradescope adds up the scores of the tests."""
+    output = [*submission.notes, submission.problem]
+    if submission.fault is Fault.SETUP:
+        output.append("This is a problem with the autograder, not with your program. Please tell your instructor.")
+    results = {
+        "execution_time": round(sum(result.seconds for result in finished.values()), 3),
+        "output": "\n".join(output).strip(),
         "output_format": "text",
         "visibility": "visible",
         "stdout_visibility": "hidden",
-        "tests": [_test(one) for one in result.cases],
-        **({} if result.cases else {"score": 0}),
+        "tests": [_test(number, case, finished.get(number)) for number, case in enumerate(cases, 1)],
     }
+    if submission.problem:
+        results |= {"tests": [], "score": 0}
+    draft = path.with_suffix(".tmp")
+    draft.write_text(json.dumps(results, indent=1), "utf-8")
+    draft.replace(path)
 
 
-def _test(result: CaseResult) -> dict[str, Any]:
-    settings = result.case.settings
+def _test(number: int, case: Case, result: CaseResult | None) -> dict[str, Any]:
+    if result is None:
+        output = ["The autograder was stopped before this test finished, possibly because it ran out of memory."]
+    else:
+        output = [summary(result), *(() if result.passed else mistakes(result))]
     return {
-        "name": printable(result.case.name),
-        "number": str(result.number),
-        "score": result.score,
-        "max_score": settings.points,
-        "status": "passed" if result.passed else "failed",
-        "output": "\n".join([summary(result), *(() if result.passed else mistakes(result))]),
+        "name": printable(case.name, 500),
+        "number": str(number),
+        "score": result.score if result else 0,
+        "max_score": case.settings.points,
+        "status": "passed" if result and result.passed else "failed",
+        "output": "\n".join(output),
         "output_format": "text",
-        "tags": list(settings.tags),
-        "visibility": settings.visibility,
+        "tags": list(case.settings.tags),
+        "visibility": case.settings.visibility,
     }

@@ -1,0 +1,144 @@
+"""Nothing that a run writes reaches another run or stays on the disk."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    RIGHT,
+    SCRIPT,
+    SHELL,
+    UNSHARE,
+    grade,
+    hand_in,
+    marks,
+    require_namespaces,
+    scores,
+)
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+
+
+def stateful(*paths: str | Path) -> str:
+    """Return a program that is correct only if it can create these files, and none of them exists."""
+    return f"#!/bin/sh\nset -eC\nfor path in {' '.join(map(str, paths))}; do echo state > $path; done\necho a:b\n"
+
+
+def twins(folder: Path, program: str) -> list[str | Path]:
+    """Return the options for grading two identical submissions, one after the other."""
+    return ["--jobs", "1", "--submissions", *(hand_in(folder / name, {"master": program}) for name in ("ann", "bob"))]
+
+
+def machine(tmp_path: Path, setup: str = "", unshare: tuple[str, ...] = UNSHARE) -> list[str]:
+    """Return a wrapper that grades in private namespaces, where /srv is tmp_path/disk and holds the home folders."""
+    require_namespaces()
+    accounts = "root:x:0:0::/srv/home:/bin/sh\nteacher:x:54321:54321::/srv/staff/teacher:/bin/sh\n"
+    hand_in(tmp_path, {"passwd": accounts, "disk/home/old": "old\n"})
+    mounts = f"cd {tmp_path}; mount --bind disk /srv; mount --bind passwd /etc/passwd"
+    return [*unshare, "sh", "-ec", f'{mounts}\n{setup}\nexec "$@"', "sh"]
+
+
+def test_writes_are_discarded(tests: Path, tmp_path: Path) -> None:
+    temporary = [Path(folder, f"daadkvs-{os.getpid()}.state") for folder in ("/tmp", "/var/tmp", "/dev/shm")]
+    relative = ["data", "../data", "../../data", "../../../data", "$HOME/data"]
+    program = stateful(*temporary, *relative, "/srv/data", "~root/data", "'/srv/a,b:c/data'", "/srv/mounted/data")
+    setup = "mkdir /srv/a,b:c /srv/mounted; mount -t tmpfs tmpfs /srv/mounted"
+    options = twins(tmp_path, program + "rm ~root/old\n")
+    done = grade(tests, *options, "--fail-under", "100", wrapper=machine(tmp_path, setup))
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    assert "shared" not in done.stdout
+    assert not [*filter(Path.exists, temporary), *tmp_path.rglob("data")]
+    assert (tmp_path / "disk" / "home" / "old").exists()
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can change the user")
+@pytest.mark.parametrize("mode", [0o755, 0o711], ids=oct)
+def test_home_of_ordinary_user(tests: Path, tmp_path: Path, mode: int) -> None:
+    home = hand_in(tmp_path / "disk" / "staff" / "teacher", {})
+    os.chown(home, 54321, 54321)
+    home.parent.chmod(mode)
+    wrapper = machine(tmp_path, "mkdir /srv/staff/other; mount -t tmpfs tmpfs /srv/staff/other", ("unshare", "--mount"))
+    options = [*twins(tmp_path, stateful("/srv/staff/teacher/data", "/srv/staff/other/data")), "--user", "teacher"]
+    assert scores(tests, *options, wrapper=wrapper, TMPDIR="/tmp") == {"ann": 1, "bob": 1}
+    assert not [*home.iterdir()]
+
+
+def test_fallback_without_overlays(tests: Path, tmp_path: Path) -> None:
+    """The kernel stacks at most two overlays, so it refuses the grader's on /srv."""
+    setup = """
+        mkdir layers; mount -t tmpfs tmpfs layers; cd layers; mkdir -p lower/home middle u1 w1 u2 w2
+        mount -t overlay overlay -o lowerdir=lower,upperdir=u1,workdir=w1,userxattr middle
+        mount -t overlay overlay -o lowerdir=middle,upperdir=u2,workdir=w2,userxattr /srv
+    """
+    options = twins(tmp_path, stateful("../../data", "~root/data"))
+    done = grade(tests, *options, "--fail-under", "100", "--quiet", wrapper=machine(tmp_path, setup))
+    assert (done.returncode, done.stderr) == (0, "note: the runs shared /srv, so they could affect each other\n")
+
+
+@pytest.mark.parametrize("forbidden", [False, True], ids=["by option", "by the kernel"])
+def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: bool) -> None:
+    wrapper = machine(tmp_path, "echo 0 > /proc/sys/user/max_user_namespaces") if forbidden else []
+    options = twins(tmp_path, stateful("data", "../data", "$HOME/data")) + ([] if forbidden else ["--no-namespaces"])
+    done = grade(tests, *options, "--fail-under", "100", wrapper=wrapper)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network") == 1
+
+
+def test_builds_share_their_cache(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'echo built >> $GOCACHE/log'\n"})
+    cache = hand_in(tmp_path / "cache", {})
+    assert scores(tests, *twins(tmp_path, SHELL), GOCACHE=str(cache)) == {"ann": 1, "bob": 1}
+    assert (cache / "log").read_text() == "built\nbuilt\n"
+
+
+def lab_machine(tmp_path: Path, hosts: str = "192.0.2.7 lab7.example.com lab7\n") -> list[str]:
+    """Return a `machine` without a network whose host name is not a loopback address."""
+    hand_in(tmp_path, {"hosts": f"127.0.0.1 localhost\n{hosts}"})
+    return machine(tmp_path, "mount --bind hosts /etc/hosts; hostname lab7")
+
+
+@pytest.mark.parametrize("hosts", ["192.0.2.7 lab7.example.com lab7\n", ""], ids=["listed", "unlisted"])
+def test_host_name_works(tests: Path, tmp_path: Path, hosts: str) -> None:
+    program = """\
+import socket
+for name in socket.gethostname(), socket.getfqdn():
+    server = socket.create_server((name, 0))
+    socket.create_connection(server.getsockname())
+"""
+    ann = hand_in(tmp_path / "ann", {"master.py": program + RIGHT})
+    assert scores(tests, "--submissions", ann, wrapper=lab_machine(tmp_path, hosts)) == {"ann": 1}
+
+
+JAVA = """\
+import java.nio.file.*;
+import java.rmi.registry.LocateRegistry;
+
+public class Master {
+    public static void main(String[] arguments) throws Exception {
+        Files.createFile(Path.of(System.getProperty("user.home"), "data"));
+        if (arguments.length > 0) {
+            var registry = LocateRegistry.createRegistry(1099);
+            LocateRegistry.getRegistry().rebind("store", registry);
+        }
+        System.out.println("a:b");
+        System.exit(0);
+    }
+}
+"""
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not shutil.which("javac"), reason="needs Java")
+@pytest.mark.parametrize("options", [["java Master rmi"], ["java Master", "--no-namespaces"]], ids=["rmi", "fallback"])
+def test_java_home_folder_and_rmi(tests: Path, tmp_path: Path, options: list[str]) -> None:
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'javac *.java'\nruns = 2\n"})
+    ann = hand_in(tmp_path / "ann", {"src/Master.java": JAVA, "README": "text"})
+    result = marks(tests, "--submissions", ann, "--master", *options, wrapper=lab_machine(tmp_path))["ann"]
+    assert result["score"] == 1, result
+    assert not [*tmp_path.rglob("data")]

@@ -1,0 +1,74 @@
+"""Writing grades back into Canvas and Moodle exports."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    RIGHT,
+    SCRIPT,
+    grade,
+    hand_in,
+    zipped,
+)
+
+from tools.grading.gradebook import Gradebook
+from tools.grading.roster import RosterError, read_roster
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+
+
+CANVAS = """\
+Student,ID,SIS User ID,SIS Login ID,Section,Quiz (70),Store (71),Current Score
+,,,,,,Manual Posting,
+    Points Possible,,,,,5.00,20.00,(read only)
+"Doe, Jo",104,007,jdoe,A,4.00,{correct},80.00
+"Lee, Ann",105,008,alee,A,,{missing},
+"Ambiguous, Al",106,009,al,A,,,
+"Excused, Eve",107,010,eve,A,,EX,
+"Graded, Gus",108,011,gus,A,,12.00,
+"""
+
+MOODLE = """\
+\ufeffIdentifier,Full name,Email address,Status,Grade,Maximum Grade,Last modified (grade),Feedback comments\r
+Participant 11,Zoë Doe,zoe@example.com,Submitted for grading,{correct},"100,00",-,"Good, thanks"\r
+Participant 12,Ann Lee,ann@example.com,No submission,{missing},"100,00",-,\r
+"""
+
+
+def filled(tests: Path, template: str, download: dict[str, str], *options: str) -> str:
+    folder = hand_in(tests.parent, {"in.csv": template.format(correct="", missing=""), "all.zip": zipped(download)})
+    files = ["--submissions", folder / "all.zip", "--class", folder / "in.csv", "--gradebook", folder / "out.csv"]
+    assert "scaled from 1 to " in grade(tests, *files, *options).stdout
+    return (folder / "out.csv").read_bytes().decode()
+
+
+def test_canvas_round_trip(tests: Path) -> None:
+    uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
+    written = filled(tests, CANVAS, dict.fromkeys(uploads, RIGHT), "--column", "store")
+    assert written == CANVAS.format(correct="20.00", missing="0.00")
+
+
+def test_moodle_round_trip(tests: Path) -> None:
+    written = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": RIGHT})
+    assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
+
+
+@pytest.mark.parametrize(
+    ("content", "column", "message"),
+    [
+        (CANVAS, None, r"--column; it has 'Quiz \(70\)' and 'Store \(71\)'"),
+        (CANVAS, "Current Score", "choose one assignment"),
+        ("Student,ID\n", None, "it has no assignment"),
+        ("Identifier,Grade,Scale\n", None, "must be graded in points"),
+        ("submission,name\n", None, "needs a Canvas gradebook"),
+    ],
+    ids=["several", "unknown", "none", "scale", "plain"],
+)
+def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
+    with pytest.raises(RosterError, match=message):
+        Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), column)

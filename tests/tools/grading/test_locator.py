@@ -1,0 +1,88 @@
+"""Finding the program in a submission, however it was packaged."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    RIGHT,
+    SCRIPT,
+    SHELL,
+    grade,
+    hand_in,
+    marks,
+    scores,
+    tarred,
+    zipped,
+)
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+
+
+PROGRAM = {"master.py": "import store\n", "store.py": RIGHT}
+
+FOUND = {
+    "wrapped": ({"kvs-main/master": SHELL, "__MACOSX/x": "", ".DS_Store": ""}, ""),
+    "letter case": ({"Master.py": RIGHT, "README": ""}, "Master.py was used as master.py."),
+    "single file": ({"kvs.py": RIGHT}, ""),
+    "single program": ({"kvs.py": RIGHT, "report.pdf": "%PDF"}, "kvs.py was used."),
+    "crlf": ({"master.py": "#!/usr/bin/env python3\r\n" + RIGHT}, ""),
+    "src": ({"src/master.py": "print(open('../README').read())", "README": "a:b"}, "src/master.py was used."),
+    "shallowest": ({"src/master.py": RIGHT, "old/v1/master.py": "1 / 0"}, "src/master.py was used."),
+    "desktop": ({"kvs/master.py": RIGHT, "desktop.ini": "x"}, "kvs/master.py was used."),
+    "zip": ({"kvs.zip": zipped(PROGRAM)}, ""),
+    "zip and report": ({"kvs.zip": zipped(PROGRAM), "report.pdf": "%PDF"}, "kvs.zip/master.py was used."),
+    "corrupt extra": ({"kvs.zip": zipped(PROGRAM), "logs.zip": "PK"}, "kvs.zip/master.py was used."),
+    "backslashes": ({"kvs.zip": zipped({"k\\": "", "k\\master.py": "import lib.a", "k\\lib\\a.py": RIGHT})}, ""),
+    "symlink": ({"kvs.zip": zipped({"src/main.py": RIGHT}, {"master.py": "src/main.py"})}, ""),
+    "tar": ({"kvs.tar": tarred(PROGRAM, compression="")}, ""),
+    "nested": ({"kvs.ZIP": zipped({"kvs.tar.gz": tarred(PROGRAM)})}, ""),
+}
+
+
+def test_program_is_found(tests: Path, tmp_path: Path) -> None:
+    results = marks(tests, "--submissions", *(hand_in(tmp_path / name, files) for name, (files, _) in FOUND.items()))
+    assert {name: (result["score"], " ".join(result["notes"])) for name, result in results.items()} == {
+        name: (1, note) for name, (_, note) in FOUND.items()
+    }
+
+
+def test_ambiguity_names_candidates(tests: Path, tmp_path: Path) -> None:
+    ann = hand_in(tmp_path / "ann", {"new/master.py": RIGHT, "old.zip": zipped(PROGRAM)})
+    bob = hand_in(tmp_path / "bob", {"kvs.py": RIGHT, "util.py": ""})
+    done = grade(tests, "--submissions", ann, bob, hand_in(tmp_path / "eve", PROGRAM))
+    assert done.returncode == 2
+    assert "eve: 1 of 1" in done.stdout
+    assert done.stdout.splitlines()[-3:] == [
+        "Needs your attention:",
+        "  ann: the program is ambiguous: the candidates are new/master.py and old.zip/master.py",
+        "  bob: the program is ambiguous: the candidates are kvs.py and util.py",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("settings", "files"),
+    [
+        ("master = 'sh src/run.sh'\nfiles = ['*.pdf', 'src']", {"kvs/src/run.sh": SHELL}),
+        ("build = 'make'", {"kvs/Makefile": "master:\n\tcp source master\n", "kvs/source": SHELL}),
+        ("build = 'cd src && cp *.sh ../master'", {"src/kvs.sh": SHELL}),
+        (f"master = '{sys.executable} -m kvs.main'", {"project/kvs/main.py": RIGHT}),
+    ],
+    ids=["command", "makefile", "named folder", "module"],
+)
+def test_search_follows_commands(tests: Path, tmp_path: Path, settings: str, files: dict[str, str]) -> None:
+    hand_in(tests, {"tests.toml": f"[defaults]\n{settings}\n"})
+    assert scores(tests, "--submissions", hand_in(tmp_path / "ann", files | {"report.pdf": "%PDF"})) == {"ann": 1}
+
+
+def test_linked_folder(tests: Path, tmp_path: Path) -> None:
+    ann = hand_in(tmp_path / "ann", {})
+    (ann / "kvs").symlink_to(hand_in(tmp_path / "elsewhere", {"kvs.zip": zipped(PROGRAM)}))
+    assert scores(tests, "--submissions", ann) == {"ann": 1}
+    assert os.listdir(tmp_path / "elsewhere") == ["kvs.zip"]

@@ -1,0 +1,123 @@
+"""Finds, measures and kills the descendants of a process, using Linux's /proc.
+
+An orphan is adopted by its nearest *subreaper* ancestor (prctl(2)). A program that forks twice and leaves its session
+and process group therefore still descends from the worker that started it.
+
+Any process may exit while it is being inspected. It then has no children and uses no memory or CPU time.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+_KERNEL_LISTS_CHILDREN = os.path.exists(f"/proc/self/task/{os.getpid()}/children")
+
+
+class _Stat(NamedTuple):
+    """The fields of /proc/PID/stat that are used here. The defaults describe a process that is gone."""
+
+    state: bytes = b"X"
+    parent: int = 0
+    cpu_ticks: int = 0
+
+
+def descendants(ancestor: int, scan: bool = not _KERNEL_LISTS_CHILDREN) -> list[int]:
+    """List the live descendants of a process, parents first. One that is forked meanwhile may be missed.
+
+    With *scan*, read the parent of every process instead of the lists of children, which some kernels lack.
+    """
+    children = _children_by_parent().__getitem__ if scan else _children
+    pids, generation = [], [ancestor]
+    while generation:
+        generation = [child for parent in generation for child in children(parent)]
+        pids += generation
+    return [pid for pid in pids if _stat(pid).state not in b"ZX"]
+
+
+def peak_memory(pid: int) -> int:
+    """Return the peak resident set size of a process, in bytes."""
+    return _size(f"{pid}/status", b"VmHWM")
+
+
+def exceeds_memory(pids: Sequence[int], limit: int) -> bool:
+    """Check whether the processes together use more than *limit* bytes, counting shared pages once."""
+    if sum(_size(f"{pid}/status", b"VmRSS") for pid in pids) <= limit:  # an upper bound that is much cheaper to read
+        return False
+    return sum(_size(f"{pid}/smaps_rollup", b"Pss") or _size(f"{pid}/status", b"VmRSS") for pid in pids) > limit
+
+
+def cpu_seconds(pid: int) -> float:
+    """Return the CPU time of a process and of the children that it has reaped."""
+    return _stat(pid).cpu_ticks / os.sysconf("SC_CLK_TCK")
+
+
+def is_busy(pid: int) -> bool:
+    """Check whether any thread of a process is running, runnable or waiting for a disk."""
+    return any(_stat(thread).state in b"RD" for thread in _threads(pid))
+
+
+def has_children(wait: bool = False) -> bool:
+    """Reap the children that have exited, and check whether any remain. With *wait*, first block until one exits."""
+    try:
+        while os.waitpid(-1, 0 if wait else os.WNOHANG)[0]:
+            wait = False
+        return True
+    except ChildProcessError:
+        return False
+
+
+def kill_descendants() -> None:
+    """Kill and reap all descendants of this process, which must be a subreaper.
+
+    Each round stops its processes before killing them, to limit further forks. The next round catches the rest.
+    """
+    while has_children():
+        pids = descendants(os.getpid())
+        for signum in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signum)
+        has_children(wait=True)
+
+
+def _children(parent: int) -> list[int]:
+    return [int(child) for thread in _threads(parent) for child in _read(f"{thread}/children").split()]
+
+
+def _children_by_parent() -> defaultdict[int, list[int]]:
+    children: defaultdict[int, list[int]] = defaultdict(list)
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        children[_stat(name).parent].append(int(name))
+    return children
+
+
+def _threads(pid: int) -> list[str]:
+    """List the folders of a process's threads, relative to /proc."""
+    try:
+        return [f"{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task")]
+    except OSError:
+        return []
+
+
+def _stat(task: int | str) -> _Stat:
+    fields = _read(f"{task}/stat").rpartition(b")")[2].split()
+    return _Stat(fields[0], int(fields[1]), sum(map(int, fields[11:15]))) if fields else _Stat()
+
+
+def _size(path: str, field: bytes) -> int:
+    """Read a line such as `VmRSS: 12 kB`, and return bytes."""
+    _, _, rest = _read(path).partition(b"\n" + field + b":")
+    return int(rest.split(maxsplit=1)[0]) << 10 if rest else 0
+
+
+def _read(path: str) -> bytes:
+    try:
+        with open(f"/proc/{path}", "rb", buffering=0) as file:
+            return file.readall()
+    except OSError:
+        return b""
