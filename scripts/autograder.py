@@ -93,9 +93,8 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
     parser = parser_of(
         program,
         "Pack a folder of test scripts as a Gradescope autograder.",
-        "mkdir homework",
-        "daadkvs generate --operations 9 > homework/one.txt",
-        "daadkvs autograder homework",
+        "daadkvs assignment homework",
+        "daadkvs autograder homework/tests",
         more="Upload the zip file as the autograder of a programming assignment.",
     )
     add = parser.add_argument

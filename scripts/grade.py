@@ -34,6 +34,7 @@ from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
 from tools.grading.feedback import write_pages
 from tools.grading.gradebook import Gradebook
+from tools.grading.locator import AMBIGUOUS
 from tools.grading.marksheet import Marksheet
 from tools.grading.reporters import FORMATS, text, write
 from tools.grading.roster import RosterError, read_roster
@@ -150,7 +151,12 @@ def _prepare_class(options: argparse.Namespace, suite: Suite, workers: Workers) 
         unused.discard(name)
         submissions.append(replace(submission, rules=suite.rules_of(name, options.master)))
     _report("warning", (f"{options.tests / FILE}: there is no submission {name!r}" for name in sorted(unused)))
-    return prepare(submissions, workers, _limits(options), options.python)
+    submissions = prepare(submissions, workers, _limits(options), options.python)
+    first, *others = submissions
+    if not others and first.problem.startswith(AMBIGUOUS) and options.submissions[0].is_dir():
+        hint = f"if it is a folder of submissions, give {options.submissions[0]}/*"
+        return [replace(first, problem=f"{first.problem}; {hint}")]
+    return submissions
 
 
 def _problems(submissions: Sequence[Submission], scratch: Path) -> list[str]:
@@ -224,9 +230,8 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
         "Grade programs that implement the nine commands, in any language. Each program reads each test script on "
         "stdin. Its output is compared with the test's expected output or, if there is none, with every output that "
         "a correct store could print.",
-        "mkdir homework",
-        "daadkvs generate --operations 9 > homework/one.txt",
-        "daadkvs grade homework --master daadkvs",
+        "daadkvs assignment homework",
+        "daadkvs grade homework/tests --master daadkvs",
         usage="%(prog)s TESTS (--master COMMAND | --submissions PATH ... | --init) [options]",
         more="Exit status: 0 if everything was graded, whatever the scores; 1 if a score is below --fail-under; "
         "2 if a test or a submission could not be graded.",

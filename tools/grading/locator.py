@@ -27,6 +27,8 @@ from tools.grading.view import shebang
 PROGRAMS = ("master", "master.py")
 """The default programs, in order of preference."""
 
+AMBIGUOUS = "the program is ambiguous"
+
 _BUILD_FILES = {
     "make": ("Makefile", "GNUmakefile"),
     "cmake": ("CMakeLists.txt",),
@@ -85,7 +87,7 @@ class Locator:
             return Location(self.root, problem=next(iter(self._errors), ""))
         names = [str(candidate.path.relative_to(self.root)).replace(_UNPACKED, "") for candidate in candidates]
         if len(candidates) > 1:
-            return Location(self.root, problem=f"the program is ambiguous: the candidates are {abbreviate(names)}")
+            return Location(self.root, problem=f"{AMBIGUOUS}: the candidates are {abbreviate(names)}")
         ((folder, path),) = candidates
         is_obvious = folder == self.root and (not any_name or len(visible_entries(folder)) == 1)
         return Location(folder, path.name if any_name else "", "" if is_obvious else f"{names[0]} was used.")

@@ -73,13 +73,17 @@ class Marksheet:
                 yield f"{row.name}: {'; '.join(filter(None, reasons))}"
 
     def scores(self) -> dict[Student, float | None]:
-        """Return the students' scores, with None for an empty or missing submission. Ungraded ones are left out."""
+        """Return the students' scores, with None for an empty or missing submission.
+
+        Students who could not be graded are left out. So are those without a submission if an unmatched one may be
+        theirs.
+        """
         scores: dict[Student, float | None] = {}
         for row in self._rows:
             submission = self.submissions[row.submission]
             if row.student and not submission.problem:
                 scores[row.student] = self._results[row.submission].score
-            elif row.student and submission.fault is Fault.EMPTY and not submission.doubts:
+            elif row.student and submission.fault is Fault.EMPTY and not submission.doubts and not self.unmatched:
                 scores[row.student] = None
         return scores
 

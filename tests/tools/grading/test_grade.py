@@ -18,7 +18,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from support.grades import grade
+from support.grades import grade, zipped
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
 
@@ -119,7 +119,7 @@ def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
     assert notes["right.py"] == []
     assert notes["orphans.py"] == ["It left 2 processes running, which were killed."]
     assert notes["hangs.py"][0] == "It timed out after 5 s and was killed."
-    assert notes["binary.py"][0] == "It printed bytes that are no text."
+    assert notes["binary.py"][0] == "It printed binary data."
     assert notes["endless.py"][0] == "It exceeded the output limit and was killed."
     assert notes["forks.py"][0] == "It exceeded the process limit and was killed."
 
@@ -131,10 +131,7 @@ def test_difference_is_explained(tests: Path) -> None:
     assert (difference["expected"], difference["came"]) == (["a:ERR_DEP"], "a:old")
     why = " ".join(difference["why"])
     assert "Client 5 wrote a = new in line 8." in why
-    assert (
-        "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp, so the server must not return it."
-        in why
-    )
+    assert "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp" in why
 
 
 def test_own_master_gets_full_marks(tests: Path) -> None:
@@ -210,9 +207,9 @@ def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     missing = tmp_path / "in" / "nobody"
     done = grade(tests, "--submissions", *map(str, (right, idle, missing)))
     assert done.returncode == 2
-    wanted = "a test that wants it says `errors = true`"
+    wanted = "set `errors = true` if that is intended"
     assert [line.replace(f"{tmp_path}/", "") for line in done.stderr.splitlines()] == [
-        f"error: tests/later.txt: line 2 is an error (it can't be carried out); {wanted}",
+        f"error: tests/later.txt: line 2 is an error (it can't be executed); {wanted}",
         f"error: tests/wrong.txt: line 2 is an error (unknown command: jump); {wanted}",
         "error: in/nobody: no such submission",
     ]
@@ -246,16 +243,16 @@ def test_warm_start_gives_same_marks(tests: Path, options: str) -> None:
         (
             {"a.txt": "stabilize\n", "tests.toml": "[defaults]\npoints = 'x'\n"},
             ["--master", "true"],
-            "points is a number",
+            "points must be a number",
         ),
         ({"a.txt": "stabilize\n", "tests.toml": "[[[\n"}, ["--master", "true"], "tests.toml: "),
         (
             {"a.txt": "stabilize\n", "tests.toml": "[defaults]\npoints\u00a0= 2\n"},
             ["--master", "true"],
-            "; it contains U+00A0 (no-break space), which nobody sees",
+            "; it contains U+00A0 (no-break space), which is invisible",
         ),
         ({"a.txt": "#: points\n"}, ["--master", "true"], "its header is not TOML"),
-        ({"a.txt": "stabilize\n", "a.out": "k:v\n"}, ["--master", "true"], "a.out doesn't fit it"),
+        ({"a.txt": "stabilize\n", "a.out": "k:v\n"}, ["--master", "true"], "a.out doesn't match the script"),
         ({"a.txt": "stabilize\n"}, ["--master", "true", "--only", "b"], "there is no test 'b'"),
         ({"a.txt": "stabilize\n"}, ["--master", "true", "--user", "nobody-like-that"], "there is no user"),
     ],
@@ -294,10 +291,11 @@ def test_signal_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signa
 @pytest.mark.long
 def test_commands_in_manual(tmp_path: Path) -> None:
     manual = (ROOT / "docs" / "grading.md").read_text()
-    commands = re.findall(r"^    \$ (.*)$", manual, re.MULTILINE)
-    assert len(commands) == 8
+    commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
-    (tmp_path / "scripts").symlink_to(ROOT / "scripts")
+    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nJo,104,\n")
+    (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
+    launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"
     master.write_text(f'#!/bin/sh\nexec {sys.executable} {ROOT / "master.py"} "$@"\n')
     master.chmod(0o755)
@@ -308,9 +306,17 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
     for command in commands:
         done = subprocess.run(
-            command, shell=True, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=60, check=False
+            launcher + command,
+            shell=True,
+            cwd=tmp_path,
+            env=variables,
+            capture_output=True,
+            text=True,
+            timeout=3 * LIMIT_SECONDS,
+            check=False,
         )
         assert (done.returncode, done.stderr) == (0, ""), command
     assert (tmp_path / "autograder.zip").exists()
+    assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,1.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()

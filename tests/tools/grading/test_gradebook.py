@@ -72,3 +72,8 @@ def test_moodle_round_trip(tests: Path) -> None:
 def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
     with pytest.raises(RosterError, match=message):
         Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), column)
+
+
+def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
+    written = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": RIGHT})
+    assert written == MOODLE.format(correct="", missing="")

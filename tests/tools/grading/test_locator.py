@@ -86,3 +86,8 @@ def test_linked_folder(tests: Path, tmp_path: Path) -> None:
     (ann / "kvs").symlink_to(hand_in(tmp_path / "elsewhere", {"kvs.zip": zipped(PROGRAM)}))
     assert scores(tests, "--submissions", ann) == {"ann": 1}
     assert os.listdir(tmp_path / "elsewhere") == ["kvs.zip"]
+
+
+def test_hint_for_folder_of_submissions(tests: Path, tmp_path: Path) -> None:
+    folder = hand_in(tmp_path / "in", {"ann/master.py": RIGHT, "bob/master.py": RIGHT})
+    assert grade(tests, "--submissions", folder).stderr.endswith(f"a folder of submissions, give {folder}/*\n")

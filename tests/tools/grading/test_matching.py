@@ -161,7 +161,7 @@ def test_every_correct_output_works_without_keys() -> None:
 def test_answers_before_a_timeout_count() -> None:
     result = marked(CORRECT, ending="time")
     assert (result.correct, result.gained) == (False, 6)
-    assert result.notes == ("It had not ended after 0 s, and was killed.",)
+    assert result.notes == ("It timed out after 0 s and was killed.",)
 
 
 # -- programs that crash ------------------------------------------------------------------------------------
@@ -193,7 +193,7 @@ def test_exit_status_alone_is_not_a_crash() -> None:
 
 def test_exit_status_is_noted_for_missing_answers() -> None:
     result = crashed(b"a:red\nb:big\n", SCRIPT, 3, b"a key needs a value\n")
-    assert result.notes == ("It exited with status 3.", "Its last words on stderr: a key needs a value")
+    assert result.notes == ("It exited with status 3.", "End of stderr: a key needs a value")
     assert "It exited with status 3." not in crashed(CORRECT.replace(b"red", b"blue"), SCRIPT, 3, b"").notes
 
 
@@ -201,8 +201,8 @@ def test_answers_before_a_crash_count() -> None:
     result = crashed(CORRECT, SCRIPT)
     assert (result.correct, result.gained, result.total) == (False, 6, 6)
     assert result.notes == (
-        "It crashed, with exit status 1.",
-        "Its last words on stderr: KeyError: 'a'; File \"master.py\", line 1",
+        "It crashed with exit status 1.",
+        "End of stderr: KeyError: 'a'; File \"master.py\", line 1",
     )
     assert crashed(b"a:red\nb:big\n", SCRIPT).gained == 2
 

@@ -34,14 +34,14 @@ import os, sys
 from pathlib import Path
 from tools.grading.sandbox import Input, Limits, Program, run
 
-SAY = "print(*(line for line in open('/proc/self/status') if line.startswith('SigIgn')), flush=True)"
+CODE = "print(*(line for line in open('/proc/self/status') if line.startswith('SigIgn')), flush=True)"
 
 def fork(_):
-    exec(SAY)
+    exec(CODE)
     os._exit(0)
 
 for own in (fork, None):
-    print(run(Program([sys.executable, "-c", SAY], Path("."), {}, Limits(), entry_point=own), Input([])).stdout.decode())
+    print(run(Program([sys.executable, "-c", CODE], Path(), {}, Limits(), entry_point=own), Input([])).stdout.decode())
 """
 
 
