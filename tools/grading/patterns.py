@@ -44,7 +44,10 @@ def candidate_patterns(runs: Sequence[tuple[Case, bytes]]) -> Iterator[str]:
         lines = read_lines(stdout)
         if len(stdout) > _MAX_OUTPUT_BYTES or any(len(line) > _MAX_LINE_BYTES for line in lines):
             return
-        layouts.update(filter(None, (_layout(case, line) for line in lines[:_MAX_SAMPLED_LINES])))
+        for line in lines[:_MAX_SAMPLED_LINES]:
+            has_several_answers = len(_find_all(case.keys, line)) > 1 and len(_find_all(case.values, line)) > 1
+            if not has_several_answers and (layout := _layout(case, line)):
+                layouts[layout] += 1
     common = [_PLAIN, *(layout for layout, _ in layouts.most_common(_MAX_LAYOUTS) if layout != _PLAIN)]
     for size in range(1, len(common) + 1):
         for chosen in combinations(common, size):
@@ -82,9 +85,13 @@ def _layout(case: Case, line: bytes) -> _Layout | None:
     return _Layout(_generalize(prompt), _generalize(to_text(separator)), _generalize(to_text(line[value.end() :])))
 
 
-def _find_last(words: Iterable[bytes], line: bytes) -> re.Match[bytes] | None:
+def _find_all(words: Iterable[bytes], line: bytes) -> list[re.Match[bytes]]:
     present = sorted((word for word in words if word in line), key=len, reverse=True)
-    matches = [*re.finditer(rb"(?<!\w)(?:%s)(?!\w)" % b"|".join(map(re.escape, present)), line)] if present else []
+    return [*re.finditer(rb"(?<!\w)(?:%s)(?!\w)" % b"|".join(map(re.escape, present)), line)] if present else []
+
+
+def _find_last(words: Iterable[bytes], line: bytes) -> re.Match[bytes] | None:
+    matches = _find_all(words, line)
     return matches[-1] if matches else None
 
 
