@@ -356,7 +356,7 @@ class Generations:
         Raises StorageError if the log could not be synced.
         """
         self._yield_to_snapshot(source, incoming)
-        has_garbage = self.total_bytes() > source.live_bytes
+        has_garbage = self.total_bytes() - source.live_bytes > SLACK_BYTES // 4  # enough to be worth a rewrite
         if has_garbage and self._reaches_threshold(source, incoming) and not self._is_compacting():
             self._retry_at = self.total_bytes() + incoming + SLACK_BYTES  # reset if the snapshot succeeds
             self._start_compaction(source)

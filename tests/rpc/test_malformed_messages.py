@@ -351,7 +351,7 @@ def test_pipelined_calls(host: Host) -> None:
         sent = []
         for number in range(count):
             sent.append(caller.send("execute", packed(Operation(b"k%d" % number, b"v", 2 + number, None))))
-        answered = [msgpack.unpackb(pending.wait()[1])[0] for pending in reversed(sent)]
+        answered = [msgpack.unpackb(pending.wait())[1] for pending in reversed(sent)]
     assert [timestamp for timestamp, *_ in answered] == list(reversed(range(2, 2 + count)))
     counters = [counter for _, _, _, counter, _ in answered]
     assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
@@ -366,7 +366,7 @@ def test_references_are_refused(host: Host, method: str) -> None:
         called_back: list[Any] = []
         connection._dispatch_request = lambda *request: called_back.append(request)
         trap = bytearray(b"\x90")
-        part = (*GET[:2], trap)
+        part = (b"", b"", trap)
         for arguments in ((trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)):
             reported = refused(partial(connection.sync_request, 8, proxy, method, arguments))
             assert "a reference to an object" in reported or "wrong arguments" in reported

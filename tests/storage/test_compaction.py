@@ -19,7 +19,7 @@ from support.incarnations import TIME, Folders, Incarnation, assert_heals, files
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
-from formats.messages import Operation, pack_columns
+from formats.messages import Operation
 from model import Model
 from server import Options, Server
 from tools.dev.driver import LIMIT_SECONDS
@@ -214,6 +214,12 @@ def test_growing_store_is_rarely_rewritten(eager: None, folders: Folders) -> Non
     assert snapshots in ([], ["snapshot.1"])
 
 
+def test_large_first_put_does_not_compact(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", bytes(2 * storage.SLACK_BYTES)))
+    assert files(replica.folder).keys() == {"log.0"}
+
+
 def test_snapshot_context_excludes_later_writes(eager: None, folders: Folders) -> None:
     background = Background()
     replica, written = folders.start(executor=background), []
@@ -313,6 +319,6 @@ def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, mon
     deadline = time.monotonic() + LIMIT_SECONDS
     while ("snapshot.2.part", False) not in syncs:
         assert time.monotonic() < deadline, f"no second snapshot was synced in the background: {syncs}"
-        answers = server.execute(pack_columns([Operation(b"hot", b"v" * 100, next(TIME), None)]))
+        answers = server.execute(Operation(b"hot", b"v" * 100, next(TIME), None))
         assert not isinstance(answers, str), "the reason of a refusal"
         assert ("snapshot.1.part", True) not in syncs

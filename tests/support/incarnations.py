@@ -63,7 +63,7 @@ class Incarnation:
         operations = [Operation(key, value, next(TIME), None) for key, value in pairs]
         decision = self.model.decide(operations)
         self.storage.append(pack_delta(decision.writes), self.model, batch)
-        self.model.take(decision)
+        self.model.commit(decision)
         return decision.writes
 
     def pull_from(self, peer: Model) -> None:
@@ -72,7 +72,7 @@ class Incarnation:
         while not pull.done:
             delta = pull.receive(peer.answer(pull.request()))
             writes, context = unpack_delta(delta)
-            if self.model.is_news(writes, context):
+            if self.model.would_change(writes, context):
                 self.storage.append(delta, self.model)
                 self.model.apply(writes, context)
 
