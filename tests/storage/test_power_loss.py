@@ -24,7 +24,7 @@ from vector_clock import Replica
 
 pytestmark = pytest.mark.long
 
-State = tuple[list[Write], list[object]]
+State = tuple[list[Write], object]
 TIME = itertools.count(1 << 40)
 
 
@@ -172,7 +172,7 @@ def test_repeated_power_loss(eager: None, folders: Folders, seed: int) -> None:
     rng = Random(seed)
     root = folders.new()
     root.mkdir()
-    before: list[State] = [([], [[], []])]
+    before: list[State] = [([], ([], []))]
     for turn in range(1, 40):
         disk = PowerLossDisk(root)
         with disk:

@@ -31,7 +31,7 @@ from vector_clock import Replica
 def test_empty_folder(folders: Folders) -> None:
     replica = folders.start()
     assert replica.corruptions == []
-    assert replica.state() == ([], [[], []])
+    assert replica.state() == ([], ([], []))
 
 
 @pytest.mark.parametrize("fsync", ["always", "interval", "never"])

@@ -28,7 +28,7 @@ from vector_clock import Replica, dot_of
 TIME = itertools.count(1)
 
 
-State = tuple[list[Write], list[object]]
+State = tuple[list[Write], object]
 """A replica's writes, and its context in wire form."""
 
 
