@@ -1,4 +1,4 @@
-"""`daadkvs play` as a user starts it, and requests to it."""
+"""Start `daadkvs play` as a user does, and send it requests."""
 
 from __future__ import annotations
 
@@ -10,69 +10,65 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
+from tools.play.live_script import DONE, WAITING
+
+PLAY = (sys.executable, str(ROOT / "scripts" / "play.py"))
+
+INITIAL_LINES = 8
+"""The length of a new script, with its header."""
 
 
-class Played:
-    """A running `play`."""
+class HttpReply(NamedTuple):
+    status: int
+    headers: dict[str, str]
+    body: bytes
 
-    def __init__(self, process: subprocess.Popen[str], folder: Path) -> None:
+
+class PlayProcess:
+    """A running `daadkvs play`."""
+
+    def __init__(self, process: subprocess.Popen[str]) -> None:
         self.process = process
-        self.folder = folder
         assert process.stdout is not None
         assert select.select([process.stdout], [], [], LIMIT_SECONDS)[0], "no address"
         self.address = process.stdout.readline().strip()
         parts = urlsplit(self.address)
-        self.host, self.secret = parts.netloc, parts.fragment
-        self.news: dict[str, Any] = {"revision": 0}
-        self.entries: dict[str, Any] = {}
+        self.host, self.port, self.secret = parts.netloc, parts.port, parts.fragment
 
-    def request(self, method: str, path: str, body: Any = None, **headers: str) -> tuple[int, dict[str, str], bytes]:
-        """What comes of a request, with these headers alone: status, headers and body."""
-        connection = http.client.HTTPConnection(self.host, timeout=LIMIT_SECONDS)
+    def request(self, method: str, path: str, body: Any = None, **headers: str) -> HttpReply:
+        """Send a request with only these headers."""
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        connection.request(method, path, data, {name.replace("_", "-"): value for name, value in headers.items()})
-        response = connection.getresponse()
-        found = response.status, dict(response.getheaders()), response.read()
-        connection.close()
-        return found
+        with closing(http.client.HTTPConnection(self.host, timeout=LIMIT_SECONDS)) as connection:
+            connection.request(method, path, data, {name.replace("_", "-"): value for name, value in headers.items()})
+            response = connection.getresponse()
+            return HttpReply(response.status, dict(response.getheaders()), response.read())
 
-    def ask(self, path: str, body: Any = None) -> dict[str, Any]:
-        """What the page would be answered."""
-        _, _, answer = self.request("POST", f"/{path}", {} if body is None else body, Daadkvs_Secret=self.secret)
-        found: dict[str, Any] = json.loads(answer)
-        return found
+    def post(self, path: str, **fields: Any) -> Any:
+        """Send a request as the page does, and return the reply."""
+        return json.loads(self.request("POST", f"/{path}", fields, Daadkvs_Secret=self.secret).body)
 
-    def hear(self) -> None:
-        """Wait until there is something new."""
-        self.news = self.ask("news", {"seen": self.news["revision"], "wait": True})
-        self.entries |= self.news["entries"]
+    def until_done(self, count: int | None = None) -> list[dict[str, Any]]:
+        """Wait until no line is queued or running, and return the executed entries, or the first *count* of them."""
+        while True:
+            update = self.post("news", seen=0)
+            entries = update["entries"].values()
+            if all(entry["state"] in (WAITING, DONE) for entry in entries):
+                return [entry for entry in entries if entry["state"] == DONE][:count]
+            assert self.post("news", seen=update["revision"], wait=True)["revision"] > update["revision"], "stuck"
 
-    def forget(self) -> None:
-        """Hear everything anew, as a page does that is opened now."""
-        self.news, self.entries = {"revision": 0}, {}
-
-    def until_done(self, count: int) -> list[dict[str, Any]]:
-        """Wait until so many lines are done; returns them."""
-
-        def is_done() -> bool:
-            return all(self.entries.get(str(index), {}).get("state") == 3 for index in range(count))
-
-        def is_done_after_news() -> bool:
-            self.hear()
-            return is_done()
-
-        if not is_done():
-            wait_until(is_done_after_news, f"{count} lines")
-        return [self.entries[str(index)] for index in range(count)]
+    def do(self, *lines: str, after: int | None = None) -> list[dict[str, Any]]:
+        """Execute lines, and return all executed entries."""
+        assert self.post("do", lines=lines, after=after) == {}
+        return self.until_done()
 
     def cluster(self) -> Path:
-        """The folder of the run that is under way."""
+        """Return the run directory of the current cluster."""
         children = subprocess.run(["ps", "-A", "-o", "ppid=,pid="], capture_output=True, text=True, check=True).stdout
         pairs = [line.split() for line in children.splitlines()]
         (found,) = filter(None, [run_directory(int(pid)) for parent, pid in pairs if int(parent) == self.process.pid])
@@ -80,42 +76,19 @@ class Played:
 
 
 @contextmanager
-def played(folder: Path, *options: str, program: str = "", command: Sequence[str] = ()) -> Iterator[Played]:
-    """Start `play`, without a browser, with a folder for its temporary files; at the end, nothing may be left of it.
-
-    *program*: in Python, what starts it in another way. *command*: that as a command.
-    """
-    usual = [sys.executable, "-c", program] if program else [sys.executable, f"{ROOT}/scripts/play.py", "--no-browser"]
-    process = subprocess.Popen(
-        [*(command or usual), *options],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        text=True,
-        cwd=ROOT,
-        env={**os.environ, "TMPDIR": str(folder)},
-    )
-    with process:
+def played(
+    folder: Path, *options: str, command: Sequence[str] = (*PLAY, "--no-browser"), cwd: Path = ROOT
+) -> Iterator[PlayProcess]:
+    """Run play with its temporary files in the empty *folder*. Assert that it leaves no file and prints no error."""
+    pipe, environment = subprocess.PIPE, {**os.environ, "TMPDIR": str(folder)}
+    with subprocess.Popen(
+        [*command, *options], stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=environment
+    ) as process:
         try:
-            yield Played(process, folder)
-            if process.poll() is None:
-                process.send_signal(signal.SIGINT)
+            yield PlayProcess(process)
+            process.send_signal(signal.SIGINT)
             _, errors = process.communicate(timeout=LIMIT_SECONDS)
             assert errors.strip() == ""
         finally:
             process.kill()
     wait_until(lambda: not any(folder.iterdir()), "the end of the cluster")
-
-
-@contextmanager
-def visited(browser: Any, play: Played, **options: Any) -> Iterator[Any]:
-    """Open the page. Any message on its console is a failure. *options*: as for Playwright's `Browser.new_context`."""
-    context = browser.new_context(**{"viewport": {"width": 1280, "height": 800}, **options})
-    page = context.new_page()
-    page.set_default_timeout(LIMIT_SECONDS * 1000)
-    complaints: list[str] = []
-    page.on("console", lambda message: complaints.append(f"{message.type}: {message.text}"))
-    page.on("pageerror", lambda error: complaints.append(f"error: {error}"))
-    page.goto(play.address)
-    yield page
-    assert not complaints
-    context.close()

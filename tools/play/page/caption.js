@@ -91,7 +91,8 @@ export class Caption {
     const total = steps.findLastIndex(({ question, answer }) => question || answer);
     const topic = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
     const fallback = index > total ? "The lesson is over. Keep experimenting, or try an exercise." : "";
-    const content = { step, topic, sentence: step.question || fallback, facts: outputs(step) };
+    const caveat = status.gossip ? " · gossip may change the answers" : "";
+    const content = { step, topic: topic + caveat, sentence: step.question || fallback, facts: outputs(step) };
     if (isFinished(step) && step.answer) Object.assign(content, { context: step.question, sentence: step.answer });
 
     if (playback.rewound !== null) return content;

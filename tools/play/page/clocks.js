@@ -36,8 +36,8 @@ export class ClockFormat {
   get legend() {
     const columns = this.isSparse ? "{server: counter}" : `[${this.columns.map(heading).join(", ")}]`;
     const restarts = this.columns.some((replica) => !replica.endsWith(".0")) ? "; ′ marks a restart" : "";
-    const meaning = this.isComplete ? "one counter per server" : "all other entries are 0";
-    return this.columns.length ? `Clocks: ${columns}, ${meaning}${restarts}` : "";
+    const omitted = this.isComplete ? "" : "; other entries are 0";
+    return this.columns.length ? `Vector clocks: ${columns}${omitted}${restarts}` : "";
   }
 
   text(clock, limit = MAX_SPARSE_ENTRIES) {

@@ -86,7 +86,7 @@ function exchange(view, { from, to, vector, writes, conflicts }) {
   return {
     title: `Server ${to} pulls from server ${from}`,
     body: [
-      sentence("Its version vector is ", clock(vector), ", so it is sent:"),
+      sentence("Version vector ", clock(vector), ", so it is sent:"),
       element("ul", {}, sent.map(item), more > 0 && element("li", {}, `and ${more} more`)),
       conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one)),
     ],

@@ -7,6 +7,7 @@ import { between, convexHull, distance, pathThrough } from "./geometry.js";
 const EASING_MS = 110; // the time constant with which nodes approach their positions
 const MAX_BROKEN_LINKS = 3; // within a partition, more than this would hide the working ones
 const MIN_LABELLED_SCALE = 0.42;
+const CHARACTER_WIDTH = 7.5; // on average, in a clock
 const CORNER_RADIUS = 28; // of a partition
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
@@ -78,7 +79,11 @@ export class Picture {
   render(view) {
     const { state, format, showsClocks } = view;
     const isSameTopology = ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]);
-    const clockWidth = format.isSparse ? 170 : 22 * format.columns.length;
+    const clocks = [
+      ...state.running.map((id) => serverLook(view, id).clock),
+      ...[...state.clients.keys()].map((id) => clientLook(view, id).clock),
+    ].filter(Boolean);
+    const clockWidth = CHARACTER_WIDTH * Math.max(...[{}, ...clocks].map((clock) => format.text(clock).length));
     this.view = view;
     this.label = { width: Math.max(96, showsClocks ? clockWidth : 0), height: LINE_HEIGHT * (showsClocks ? 2 : 1) };
     ({ positions: this.targets, scale: this.scale } = layOut(state, this.size, this.label));

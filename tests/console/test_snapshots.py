@@ -1,0 +1,99 @@
+"""The `snapshot` command."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Iterator
+from typing import Any
+
+import jsonschema
+import pytest
+from support.programs import SCHEMA
+
+from daadkvs import Run
+from tools.dev.driver import wait_until
+
+
+class Observer:
+    """Runs commands and takes incremental snapshots."""
+
+    def __init__(self, cluster: Run) -> None:
+        self.run = cluster
+        self._number = 0
+
+    def after(self, *lines: str | bytes) -> dict[str, Any]:
+        """Return the changes made by these commands, checked against the schema."""
+        for line in lines:
+            self.run.command(line)
+        snapshot = self.run.snapshot(self._number)
+        jsonschema.validate(snapshot, SCHEMA)
+        self._number = snapshot["number"]
+        return snapshot
+
+
+@pytest.fixture
+def chain() -> Iterator[Observer]:
+    """Start the chain 0-1-2, with client 5 at one end and client 6 at the other."""
+    with Run("--seed=1", gossip_interval=0) as cluster:
+        cluster.script("joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2\njoinClient 5 0\njoinClient 6 2")
+        yield Observer(cluster)
+
+
+def counters(clock: list[list[int]]) -> list[tuple[int, int]]:
+    return [(server_id, counter) for server_id, _, counter in clock]
+
+
+def clocks(nodes: list[dict[str, Any]]) -> dict[tuple[int, str], list[tuple[int, int]]]:
+    return {(node["id"], one["key"]): counters(one["clock"]) for node in nodes for one in node["versions"]}
+
+
+def test_only_changes_are_reported(chain: Observer) -> None:
+    first = chain.after()
+    assert [server["links"] for server in first["status"]["servers"]] == [[1], [0, 2], [1]]
+    assert first["stores"] == [{"id": server_id, "whole": True, "entries": []} for server_id in range(3)]
+    put = chain.run.put(5, "k", "red")
+    assert put.line == 7  # a snapshot is not a line
+    entries = [["k", "red", put.timestamp, 3]]
+    assert chain.after()["stores"] == [{"id": 0, "entries": entries}]
+    stable = chain.after("stabilize")
+    assert stable["stores"] == [{"id": server_id, "entries": entries} for server_id in (1, 2)]
+    assert [(hop["from"], hop["to"], hop["keys"]) for hop in stable["told"]] == [(0, 1, ["k"]), (1, 2, ["k"])]
+    assert chain.after().keys() == {"type", "number", "time", "took"}
+    assert chain.after("killServer 0", "joinServer 0")["stores"] == [{"id": 0, "whole": True, "entries": entries}]
+    everything = chain.run.snapshot(0)
+    assert [store["entries"] for store in everything["stores"]] == [entries] * 3
+    assert everything["told"] == stable["told"]
+
+
+def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
+    written = chain.after("put 5 k red", "put 6 k blue")
+    assert clocks(written["clocks"]) == {(0, "k"): [(0, 1)], (2, "k"): [(2, 1)]}
+    assert clocks(written["sessions"]) == {(5, "k"): [(0, 1)], (6, "k"): [(2, 1)]}
+    *_, last = chain.after("stabilize")["exchanges"]
+    assert (last["from"], last["to"], counters(last["vector"])) == (1, 0, [(0, 1)])
+    assert last["versions"] == written["clocks"][2]["versions"]
+    assert clocks(chain.after("get 5 k")["sessions"]) == {(5, "k"): [(0, 1), (2, 1)]}
+    chain.run.script("put 5 a 1\nput 5 b 2\nput 6 c 3")  # a batch
+    assert clocks(chain.after()["sessions"]) == {(5, "a"): [(0, 2)], (5, "b"): [(0, 3)], (6, "c"): [(2, 2)]}
+
+
+@pytest.mark.long
+def test_lost_messages(chain: Observer) -> None:
+    chain.after("shapeConnection 5 0 1ms 0ms 80%")
+    lost = chain.after("put 5 k v", "get 5 k")["lost"]
+    assert {(message["from"], message["to"]) for message in lost} == {(5, 0), (0, 5)}
+
+
+def test_truncation_keeps_whole_characters(chain: Observer) -> None:
+    cases = {"x" + "ä" * 60: "x" + "ä" * 49, "€" * 34: "€" * 33, "\udc80" * 101: "\udc80" * 100}
+    for text, expected in cases.items():
+        value = text.encode("utf-8", "surrogateescape")
+        ((_, truncated, _, size),) = chain.after(b"put 5 k " + value)["stores"][0]["entries"]
+        assert (truncated, size) == (expected, len(value))
+
+
+def test_death_is_noticed_without_a_command(chain: Observer) -> None:
+    os.kill(chain.after()["status"]["servers"][0]["pid"], signal.SIGKILL)
+    wait_until(lambda: "status" in chain.after(), "the death")
+    assert chain.run.events == [("died", "server 0 died", (0,))]

@@ -1,0 +1,69 @@
+"""Operate the page of `daadkvs play` in a browser."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+
+from tools.dev.driver import LIMIT_SECONDS
+
+LECTURE = {"width": 1280, "height": 800}
+PHONE = {"width": 390, "height": 780}
+
+
+@contextmanager
+def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
+    """Open the page at its highest speed, and fail on any script error. *options* go to `Browser.new_context`."""
+    with closing(browser.new_context(**{"viewport": LECTURE, **options})) as context:
+        page = context.new_page()
+        page.set_default_timeout(LIMIT_SECONDS * 1000)
+        messages: list[str] = []
+        page.on("console", lambda message: messages.append(message.text))
+        page.on("pageerror", lambda error: messages.append(str(error)))
+        page.goto(address)
+        page.select_option("#speed", "4")
+        yield page
+        assert [text for text in messages if not text.startswith("Failed to load resource")] == []
+
+
+def shown(page: Any, line: int | None = None) -> None:
+    """Wait until nothing moves, and the picture shows the cluster after *line* if one is given."""
+    page.locator(f"html[data-shown{f'={str(line)!r}' if line else ''}] #stage[data-still=true]").wait_for()
+
+
+def expect(page: Any, selector: str, text: str) -> None:
+    """Wait for a visible element that contains *text*."""
+    page.locator(selector, has_text=text).first.wait_for()
+
+
+def texts(page: Any, selector: str) -> list[str]:
+    """Return the text of each matching element."""
+    return list(page.locator(selector).all_text_contents())
+
+
+def rows(page: Any, selector: str) -> list[str]:
+    """Return the rows of the first table in an element, with single spaces between cells."""
+    return [" ".join(row.split()) for row in page.locator(f"{selector} table").first.locator("tr").all_inner_texts()]
+
+
+def centre(page: Any, node_id: int) -> tuple[float, float]:
+    """Scroll the picture into view, and return the position of a server or client."""
+    page.locator("#stage").scroll_into_view_if_needed()
+    box = page.locator(f'[data-id="{node_id}"] .body').bounding_box()
+    return box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
+
+
+def enter(page: Any, *lines: str) -> None:
+    """Type commands into the command field."""
+    for line in lines:
+        page.fill("#command", line)
+        page.press("#command", "Enter")
+
+
+def run_step(page: Any) -> None:
+    """Go to the next question of a lesson, run it, and wait for the end of its animation."""
+    page.click("#go-on:text('Next')")
+    page.click("#go-on:text('Run')")
+    page.locator("#go-on:text-matches('Next|More')").wait_for()
+    shown(page)

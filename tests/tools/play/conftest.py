@@ -1,0 +1,26 @@
+"""Fixtures for the tests of `daadkvs play`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from support.play_page import shown, visited
+from support.playing import INITIAL_LINES, PlayProcess, played
+
+
+@pytest.fixture
+def play(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PlayProcess]:
+    """Start play with a new script."""
+    with played(tmp_path_factory.mktemp("play")) as process:
+        process.until_done()
+        yield process
+
+
+@pytest.fixture
+def page(chromium: Any, play: PlayProcess) -> Iterator[Any]:
+    """Open the page with reduced motion, which needs less CPU."""
+    with visited(chromium, play.address, reduced_motion="reduce") as tab:
+        shown(tab, INITIAL_LINES)
+        yield tab

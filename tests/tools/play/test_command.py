@@ -1,0 +1,56 @@
+"""How the `daadkvs play` command starts and stops."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+from support.playing import INITIAL_LINES, PLAY, PlayProcess, played
+
+from tools.dev.driver import processes, wait_until
+
+
+def test_browser_gets_a_one_time_ticket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The child interpreters, including the one that opens the browser, ignore modules in the current folder."""
+    browser, url, temporary = tmp_path / "browser", tmp_path / "url", tmp_path / "t"
+    browser.write_text('#!/bin/sh\nprintf %s "$1" > url.part && mv url.part url\n')
+    browser.chmod(0o755)
+    temporary.mkdir()
+    (tmp_path / "signal.py").write_text("open('imported', 'w').close()\n")
+    monkeypatch.setenv("BROWSER", str(browser))
+    with played(temporary, command=PLAY, cwd=tmp_path) as play:
+        wait_until(url.exists, "the browser")
+        assert play.secret not in url.read_text()
+        ticket = {"ticket": url.read_text().partition("#ticket=")[2]}
+        assert play.request("POST", "/ticket", {"ticket": "x"}).status == 403
+        assert json.loads(play.request("POST", "/ticket", ticket).body) == {"secret": play.secret}
+        assert play.request("POST", "/ticket", ticket).status == 403
+        play.until_done()
+        assert play.request("GET", play.post("hello")["report"]).status == 200
+    assert not (tmp_path / "imported").exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
+def test_signal_stops_the_cluster(signum: signal.Signals, play: PlayProcess) -> None:
+    cluster = play.cluster()
+    assert len(processes(cluster)) > INITIAL_LINES
+    play.process.send_signal(signum)
+    play.process.wait()
+    wait_until(lambda: not processes(cluster) and not cluster.exists(), "the end of the cluster")
+
+
+@pytest.mark.long
+def test_startup_errors(play: PlayProcess, tmp_path: Path) -> None:
+    def error(*options: str) -> str:
+        result = subprocess.run([*PLAY, "--no-browser", *options], capture_output=True, text=True, check=False)
+        assert (result.returncode, result.stdout) == (2, "")
+        return result.stderr
+
+    assert error(f"--port={play.port}") == f"error: port {play.port}: Address already in use\n"
+    assert error("missing.txt") == "error: missing.txt: No such file or directory\n"
+    (tmp_path / "text.docx").write_bytes(b"PK\x03\x04")
+    assert "this is a zip archive" in error(str(tmp_path / "text.docx"))

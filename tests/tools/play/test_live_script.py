@@ -1,0 +1,52 @@
+"""Executing, editing and replaying the script behind the page."""
+
+from __future__ import annotations
+
+import os
+import signal
+
+import pytest
+from support.playing import INITIAL_LINES, PlayProcess
+
+from tools.dev.driver import processes, run
+
+
+def test_master_prints_the_same(play: PlayProcess) -> None:
+    play.do("put 10 colour red", "stabilize", "breakConnection 0 3", "put 10 colour blue", "joinClient 10 3")
+    entries = play.do("breakConnection 10 0", "get 10 colour", "get 10 shape", "printStore 0", "killServer 7", "# note")
+    assert "colour = blue in line 12" in entries[14]["why"][0]
+    assert entries[17]["error"] == "server 7 is not running"
+    output = [f"{entry['key']}:{entry['answer']}" for entry in entries if "answer" in entry]
+    output += [f"{key}:{value}" for entry in entries for key, value in entry.get("store", ())]
+    result = run("".join(f"{entry['text']}\n" for entry in entries), "--gossip-interval", "0")
+    assert result.stdout.decode().splitlines() == output == ["colour:ERR_DEP", "shape:ERR_KEY", "colour:blue"]
+    assert result.errors == ["error: line 18: killServer: server 7 is not running"]
+
+
+def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
+    restart = ["killServer 0", "joinServer 0"]
+    *kept, _ = play.do("put 10 k red", "", "killServer 9", *restart, *restart, "put 10 k blue", "put 10 k dropped")
+    *replayed, get = play.do("get 10 k", after=len(kept))
+    assert replayed == kept
+    assert get["answer"] == "blue"
+    assert get["changes"] == [{"seen": {"10": {"k": {"version": len(kept), "clock": {"0.0": 1, "0.2": 1}}}}}]
+    update = play.post("news", seen=0)
+    assert (update["age"], update["kept"]) == (2, len(kept))
+
+
+@pytest.mark.long
+def test_replay_forgets_external_kill(play: PlayProcess) -> None:
+    before = play.until_done()
+    os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
+    assert play.do("printStore 2", "stabilize")[-2]["error"] == "server 2 is not running"
+    *replayed, store = play.do(after=INITIAL_LINES + 1)
+    assert [entry["changes"] for entry in replayed] == [entry["changes"] for entry in before]
+    assert store["store"] == []
+
+
+@pytest.mark.long
+def test_json_commands_are_not_script_commands(play: PlayProcess) -> None:
+    play.post("write", text='joinServer 0\nsnapshot 0\n{"f": "stabilize"}\njoinClient 1 0\nput 1 k v\n')
+    entries = play.until_done()
+    assert [entry["type"] for entry in entries] == ["ok", "error", "error", "ok", "ok"]
+    assert entries[-1]["version"] == 5

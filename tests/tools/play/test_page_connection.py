@@ -1,0 +1,52 @@
+"""How the page copes with lost connections, new secrets and dead processes."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+from typing import Any
+
+from support.play_page import enter, expect, visited
+from support.playing import PlayProcess, played
+
+from tools.dev.driver import processes
+
+
+def test_second_tab_at_localhost(page: Any, play: PlayProcess, chromium: Any) -> None:
+    with visited(chromium, play.address.replace("127.0.0.1", "localhost")) as other:
+        enter(other, "put 10 k red")
+        expect(page, "#stores", "red")
+        other.reload()
+        expect(other, "#stores", "red")
+
+
+def test_failed_poll_is_retried(page: Any, play: PlayProcess) -> None:
+    page.context.set_offline(True)
+    play.do("put 10 k red")
+    expect(page, "#connection", "Connection lost")
+    play.do("put 10 k blue")
+    page.context.set_offline(False)
+    expect(page, "#stores", "blue")
+    assert page.is_hidden("#connection")
+
+
+def test_new_secret_in_open_tab(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    play.process.send_signal(signal.SIGINT)
+    play.process.wait()
+    with played(tmp_path, f"--port={play.port}", "--gossip-interval=0.05", "5-chain") as restarted:
+        expect(page, "#connection", "open the address shown in the terminal")
+        page.evaluate("(secret) => { location.hash = secret; }", restarted.secret)
+        expect(page, "#topic", "A chain")
+        assert page.is_checked("#gossip")
+
+
+def test_external_kills(page: Any, play: PlayProcess) -> None:
+    play.do("put 10 k red")
+    os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
+    expect(page, "#lines", "server 2 died")
+    expect(page, '[data-id="2"] .value', "killed")
+    os.kill(int((play.cluster() / "owner").read_text().split()[1]), signal.SIGKILL)
+    page.click("#notice button:text('Restart')")
+    enter(page, "get 10 k")
+    expect(page, "#lines .answer", "k:red")
