@@ -13,17 +13,15 @@ from random import Random
 from typing import Any
 
 import pytest
+from support.grades import require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
-from tools.grading import isolation
 
 FOLDER = ROOT / "tests" / "submissions"
 SCRIPTS = sorted(path.stem for path in (FOLDER / "scripts").glob("*.txt"))
 MARKS = tomllib.loads((FOLDER / "marks.toml").read_text())
 HANGING = [name for name in MARKS if name.startswith("Hangs")]
 TERMINATING = [name for name in MARKS if name not in HANGING]
-
-pytestmark = pytest.mark.skipif(not isolation.are_allowed(), reason="the kernel forbids namespaces")
 
 
 def expected_marks(name: str) -> dict[str, tuple[float, bool]]:
@@ -38,6 +36,7 @@ def expected_marks(name: str) -> dict[str, tuple[float, bool]]:
 
 def grade(*options: str) -> list[dict[str, Any]]:
     """Run the grader and return the submissions from its JSON."""
+    require_namespaces()
     done = subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "grade.py"), str(FOLDER / "scripts"), "--json", "-", *options],
         capture_output=True,
