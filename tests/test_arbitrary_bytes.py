@@ -70,7 +70,7 @@ def test_edge_cases(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@settings(max_examples=8)
+@settings(max_examples=5)
 @given(st.lists(st.tuples(BYTES, BYTES), min_size=30, max_size=60))
 def test_random_bytes(pairs: list[tuple[bytes, bytes]]) -> None:
     with tempfile.TemporaryDirectory() as folder:

@@ -68,7 +68,7 @@ def test_why_matches_report(tmp_path: Path, term: str) -> None:
         assert terminal.do("createConnection 0 1") == terminal.do("stabilize") == []
         shown = terminal.do("why")
         assert shown[0] == "line 11: get 5 colour returned ERR_DEP.", "the first line was why itself"
-        assert "put by client 5 in line 5" in " ".join(sentences(shown)), "the state at the time of the get"
+        assert "written by client 5 in line 5" in " ".join(sentences(shown)), "the state at the time of the get"
         assert terminal.do("why 11") == shown
         assert terminal.do("why 7") == ["(no get to explain in line 7; ERR_DEP was returned in line 11)"]
         assert terminal.do("why x") == ["error: why: not a line number: x"]
@@ -115,7 +115,7 @@ def test_run_shows_numbered_lines(tmp_path: Path, term: str) -> None:
             " 14 > get 5 shape",
             "shape:ERR_KEY",
         ]
-        assert "put colour = blue in line 9" in " ".join(sentences(terminal.do("why 12")))
+        assert "wrote colour = blue in line 9" in " ".join(sentences(terminal.do("why 12")))
         (error,) = terminal.do("nonsense")
         assert error == "error: unknown command: nonsense", "the script is at its end"
         assert terminal.do("run") == ["error: run: no script is paused; usage: run FILE"]

@@ -111,8 +111,8 @@ def test_no_inline_comments() -> None:
 
 
 @given(st.lists(st.sampled_from([b" ", b"\t", b"  ", b" \t\t "]), min_size=3, max_size=3))
-def test_whitespace(blanks: list[bytes]) -> None:
-    a, b, c = blanks
+def test_whitespace(separators: list[bytes]) -> None:
+    a, b, c = separators
     assert parse(a + b"joinClient" + b + b"5" + c + b"3" + a) == Command("joinClient", (5, 3))
     assert parse(b + b"get" + c + b"5" + a + b"k" + b) == Command("get", (5,), b"k")
 
