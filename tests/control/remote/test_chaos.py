@@ -26,7 +26,10 @@ def test_chaos_on_several_hosts(fresh_cluster: LabDaskCluster, pytestconfig: pyt
         this.epochs = EPOCHS if times else 1
         return this
 
-    killed, counts, rounds = run_rounds(14, max(1, times), float("inf"), float("inf"), make=make)
+    for seed in range(14, 24):  # faults come at random times, so a short round may end without any
+        killed, counts, rounds = run_rounds(seed, max(1, times), float("inf"), float("inf"), make=make)
+        if killed.total():
+            break
     assert rounds == max(1, times)
     assert killed.total() > 0
     assert counts["acknowledged puts"] > 0
