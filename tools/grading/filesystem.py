@@ -59,6 +59,8 @@ def enter_private_root(view: View, size: int) -> list[str]:
     for path, content in view.files.items():
         root.replace_file(path, content)
     root.switch()
+    for alias in view.aliases:
+        alias.symlink_to(view.folder)
     return sorted(root.shared)
 
 

@@ -169,7 +169,9 @@ def _patterns(commands: str) -> Iterator[str]:
     for argument in re.findall(r"[\w./*+@~-]+", commands):
         if argument in _BUILD_FILES:
             yield from _BUILD_FILES[argument]
-        elif re.match(r"(\./)?(\w|\*\.)", argument) and not re.fullmatch(r"java|node|python[\d.]*|\d+", argument):
+        elif argument.startswith("/") and (argument.endswith((".sh", ".py")) or shebang(Path(argument))):
+            yield "*"  # A script of the teacher's may expect any layout.
+        elif re.match(r"(\./)?[\w*]", argument) and not re.fullmatch(r"java|node|python[\d.]*|\d+", argument):
             yield argument
             if "/" not in argument:  # a Java class or a Python module
                 yield from (argument.replace(".", "/") + suffix for suffix in (".java", ".class", ".py"))

@@ -42,6 +42,8 @@ class View(NamedTuple):
     """Applied in order."""
     files: Mapping[str, bytes] = {}
     """Replacement contents, by path."""
+    aliases: Sequence[Path] = ()
+    """Other paths that lead to `folder`."""
 
 
 def visibility_rules(
@@ -106,6 +108,8 @@ def system_files(account: pwd.struct_passwd | None, home: str) -> dict[str, byte
 
 def shebang(program: Path) -> str | None:
     """Return the rest of a script's `#!` line, or None if there is no such line or file."""
+    if not os.path.isfile(program):
+        return None
     with suppress(OSError), program.open("rb") as file:
         if file.read(2) == b"#!":
             return os.fsdecode(file.readline(512).removesuffix(b"\n"))

@@ -81,6 +81,7 @@ class Workspace:
         self._scratch = self._folder / "tmp"
         self._python_path = self._folder / "python"
         self._view = View(self._folder, config.folder / "root")
+        self._latest_view: dict[object, View] = {}  # Consecutive jobs usually run the same submission.
         self._inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
         if os.path.isdir(toolchains := os.path.expanduser("~/.rustup")):  # cargo would look for it under the new HOME
             self._inherited.setdefault("RUSTUP_HOME", toolchains)
@@ -117,6 +118,7 @@ class Workspace:
         if job.folder and (result.ending, result.status) == ("ended", 0):
             folders.remove(job.folder)
             self._copy.rename(job.folder)
+            self._folder.with_suffix(".built").touch()
         return result
 
     def _run_warm(self, job: Job) -> RunResult:
@@ -141,12 +143,21 @@ class Workspace:
         return result._replace(may_buffer=not is_python)
 
     def _view_for(self, job: Job) -> View:
-        hidden = [str(self._config.folder), *self._config.hidden]
-        is_private = self._real_home and self._real_home not in self._trial.shared
-        home = self._real_home if is_private else str(self._scratch)
-        cwd, variables = self._copy / job.cwd, self._inherited.values()
-        rules = visibility_rules(job.command, cwd, job.origin, variables, hidden, home)
-        return self._view._replace(rules=rules, files=system_files(self._account, home))
+        key = job.command, job.folder, job.origin
+        if key not in self._latest_view:
+            is_private = self._real_home and self._real_home not in self._trial.shared
+            home = self._real_home if is_private else str(self._scratch)
+            hidden = [str(self._config.folder), *self._config.hidden]
+            cwd, variables = self._copy / job.cwd, self._inherited.values()
+            # A build may have recorded absolute paths in another worker's folder, as CMake and venv do.
+            builders = {marker.with_suffix("") for marker in self._config.folder.glob("*.built")}
+            view = self._view._replace(
+                rules=visibility_rules(job.command, cwd, job.origin, variables, hidden, home),
+                files=system_files(self._account, home),
+                aliases=sorted(builders - {self._folder}),
+            )
+            self._latest_view = {key: view}
+        return self._latest_view[key]
 
     @cached_property
     def _trial(self) -> RunResult:

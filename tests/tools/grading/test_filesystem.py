@@ -90,11 +90,20 @@ def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: boo
     assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network") == 1
 
 
+@pytest.mark.long
 def test_builds_share_their_cache(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'echo built >> $GOCACHE/log'\n"})
     cache = hand_in(tmp_path / "cache", {})
     assert scores(tests, *twins(tmp_path, SHELL), GOCACHE=str(cache)) == {"ann": 1, "bob": 1}
     assert (cache / "log").read_text() == "built\nbuilt\n"
+
+
+def test_absolute_paths_from_the_build(tests: Path, tmp_path: Path) -> None:
+    """With two workers, one of the runs is on a worker that didn't build the submission."""
+    require_namespaces()
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'echo cat $PWD/answer >> master'\nruns = 2\n"})
+    ann = hand_in(tmp_path / "ann", {"master": "#!/bin/sh\n", "answer": "a:b\n"})
+    assert scores(tests, "--submissions", ann, "--jobs", "2") == {"ann": 1}
 
 
 def lab_machine(tmp_path: Path, hosts: str = "192.0.2.7 lab7.example.com lab7\n") -> list[str]:

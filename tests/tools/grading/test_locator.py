@@ -73,10 +73,14 @@ def test_ambiguity_names_candidates(tests: Path, tmp_path: Path) -> None:
         ("build = 'make'", {"kvs/Makefile": "master:\n\tcp source master\n", "kvs/source": SHELL}),
         ("build = 'cd src && cp *.sh ../master'", {"src/kvs.sh": SHELL}),
         (f"master = '{sys.executable} -m kvs.main'", {"project/kvs/main.py": RIGHT}),
+        ("build = 'cp */*.sh .'\nmaster = 'sh run.sh'", {"src/run.sh": SHELL}),
+        ("build = 'COURSE/build'", {"src/master": SHELL}),
     ],
-    ids=["command", "makefile", "named folder", "module"],
+    ids=["command", "makefile", "named folder", "module", "glob", "teacher's script"],
 )
+@pytest.mark.long
 def test_search_follows_commands(tests: Path, tmp_path: Path, settings: str, files: dict[str, str]) -> None:
+    settings = settings.replace("COURSE", str(hand_in(tmp_path, {"build": "#!/bin/sh\ncp src/master .\n"})))
     hand_in(tests, {"tests.toml": f"[defaults]\n{settings}\n"})
     assert scores(tests, "--submissions", hand_in(tmp_path / "ann", files | {"report.pdf": "%PDF"})) == {"ann": 1}
 

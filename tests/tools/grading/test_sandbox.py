@@ -137,8 +137,8 @@ def test_overtime_on_busy_machine() -> None:
                 with Workers(1) as workers:
                     command = (sys.executable, "-c", BUSY.format(seconds=0.7))
                     limits = Limits(seconds=1, overtime=overtime)
-                    ((_, ran),) = workers.run([Job(None, command, None, None, Input(()), limits)])
-                    ended.append((ran.ending, ran.stdout))
+                    ((_, result),) = workers.run([Job(None, command, None, None, Input(()), limits)])
+                    ended.append((result.ending, result.stdout))
         finally:
             os.sched_setaffinity(0, allowed)
             other.kill()

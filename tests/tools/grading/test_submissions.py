@@ -76,6 +76,7 @@ def test_empty_submission_is_not_an_error(tests: Path, tmp_path: Path, settings:
 
 
 @pytest.mark.parametrize("setting", ["master", "build"])
+@pytest.mark.long
 def test_missing_tool_is_one_error(tests: Path, tmp_path: Path, setting: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\n{setting} = 'no-such-tool x'\n[submissions.eve]\n{setting} = ''\n"})
     folder = hand_in(tmp_path / "in", dict.fromkeys(("ann.sh", "bob.sh", "eve.sh"), SHELL))
@@ -108,6 +109,7 @@ def test_rpyc_and_msgpack_are_available(tests: Path, tmp_path: Path) -> None:
     assert [(result["score"], result["notes"]) for result in results] == [(1, [note])] * 2
 
 
+@pytest.mark.long
 def test_python_option_replaces_our_packages(tests: Path, tmp_path: Path, python: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master.py": "import rpyc\n" + RIGHT})
     assert scores(tests, "--submissions", ann, "--python", python) == {"ann": 0}

@@ -24,6 +24,7 @@ def tests(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("how", ["beside it", "its interpreter", "on the path", "a link", "in a shell", "with a space"])
+@pytest.mark.long
 def test_needed_files_under_tmp(tests: Path, tmp_path: Path, how: str) -> None:
     """tmp_path is normally under /tmp, which a run otherwise sees empty."""
     folder = tmp_path / ("a program" if how == "with a space" else "program")
