@@ -124,7 +124,7 @@ MUTANTS = [
         "checking/outcomes/plan.py",
         "return len(step.components) == 1 and",
         "return bool(step.components) or",
-        OUTCOMES,
+        pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "partial_stabilize"),
     ),
     Mutant(
         "outcomes: a crash before stabilize is ignored",

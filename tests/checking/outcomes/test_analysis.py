@@ -161,6 +161,20 @@ def test_crash_just_before_stabilize() -> None:
     assert outcomes(script.encode(), deaths=1).stdouts == expected
 
 
+@pytest.mark.parametrize(
+    "commands",
+    [
+        "breakConnection 0 1\nstabilize\n",
+        "killServer 1\nstabilize\njoinServer 1\nbreakConnection 0 1\n",
+        "killServer 0\nstabilize\n",
+    ],
+    ids=["partition", "reader down", "writer gone"],
+)
+def test_partial_stabilize_keeps_earlier_gossip(commands: str) -> None:
+    script = f"{PAIR}put 5 k v\nprintStore 1\n{commands}get 6 k\n"
+    assert outcomes(script.encode()).stdouts == {b"k:ERR_KEY\n", b"k:v\n", b"k:v\nk:v\n"}
+
+
 def test_relay_forwards_immediately() -> None:
     """Server 2 relays the first put to server 1, and receives the second just before server 0 is killed."""
     script = "joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 1\njoinClient 10 0\njoinClient 12 2\n"
