@@ -96,17 +96,6 @@ def mount_proc() -> None:
     mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
 
 
-def are_allowed() -> bool:
-    """Check in a forked process whether the kernel allows the namespaces."""
-    if pid := os.fork():
-        return os.waitpid(pid, 0)[1] == 0
-    try:
-        enter()
-        os._exit(0)
-    finally:
-        os._exit(1)
-
-
 def _prctl(option: int, value: int) -> None:
     _check(_LIBC.prctl(option, ctypes.c_ulong(value), *[ctypes.c_ulong(0)] * 3))
 
