@@ -102,7 +102,7 @@ _Seen = dict[int, int]
 """For each client, the latest write that it has written or read."""
 
 
-class _Scenario(NamedTuple):
+class _KeyScenario(NamedTuple):
     """One possible state of a key: an `_Order`, `_Stores` and `_Seen` in hashable form."""
 
     order: tuple[tuple[int, int], ...]
@@ -110,7 +110,7 @@ class _Scenario(NamedTuple):
     seen: tuple[tuple[int, int], ...]
 
 
-_INITIAL = _Scenario(((0, 0),), (), ())
+_INITIAL = _KeyScenario(((0, 0),), (), ())
 _EMPTY = (0, 0)
 
 
@@ -231,7 +231,7 @@ class _KeyTracker:
             # Gossip just before a stabilize is unobservable.
             self._partitions = () if isinstance(following, Stabilize) else partitions
             if isinstance(event, Get | Print):
-                numbers: dict[frozenset[_Scenario], int] = {}
+                numbers: dict[frozenset[_KeyScenario], int] = {}
                 step = []
                 for scenarios in states:
                     answers = sorted(self._answers(event, scenarios).items(), key=lambda answer: answer[0] or b"")
@@ -244,9 +244,9 @@ class _KeyTracker:
                     for scenarios in states
                 ]
 
-    def _answers(self, event: Get | Print, scenarios: Iterable[_Scenario]) -> dict[bytes | None, set[_Scenario]]:
+    def _answers(self, event: Get | Print, scenarios: Iterable[_KeyScenario]) -> dict[bytes | None, set[_KeyScenario]]:
         """Map each possible answer to the scenarios that remain after it."""
-        answers: dict[bytes | None, set[_Scenario]] = defaultdict(set)
+        answers: dict[bytes | None, set[_KeyScenario]] = defaultdict(set)
         for order, stores, seen in scenarios:
             if isinstance(event, Get):
                 servers = [ask.server for ask in event.asks]
@@ -259,7 +259,7 @@ class _KeyTracker:
 
     def _get(
         self, client: int, servers: Sequence[int], order: _Order, stores: _Stores, seen: _Seen
-    ) -> Iterator[tuple[bytes, _Scenario]]:
+    ) -> Iterator[tuple[bytes, _KeyScenario]]:
         """Yield each answer, with its scenario, that a client can get by asking these servers in order."""
         if not servers:
             yield self._key + b":ERR_DEP", self._scenario(order, stores, seen)
@@ -289,7 +289,7 @@ class _KeyTracker:
     def _is_linked(self, server: int) -> bool:
         return any(server in partition for partition in self._partitions)
 
-    def _after(self, event: _Event, scenario: _Scenario) -> Iterator[_Scenario]:
+    def _after(self, event: _Event, scenario: _KeyScenario) -> Iterator[_KeyScenario]:
         """Yield the possible results of an event that prints nothing."""
         order, stores, seen = dict(scenario.order), dict(scenario.stores), dict(scenario.seen)
         if isinstance(event, Put):
@@ -308,7 +308,7 @@ class _KeyTracker:
         else:
             yield self._scenario(order, stores, seen)
 
-    def _scenario(self, order: _Order, stores: _Stores, seen: _Seen) -> _Scenario:
+    def _scenario(self, order: _Order, stores: _Stores, seen: _Seen) -> _KeyScenario:
         """Apply possible gossip, drop irrelevant writes, and freeze the state.
 
         Raises ExpectationError when the limit is reached.
@@ -338,7 +338,7 @@ class _KeyTracker:
                 kept.append((server, (has, may)))
         for write in seen.values():
             live |= 1 << write
-        return _Scenario(
+        return _KeyScenario(
             tuple([(write, known & live) for write, known in order.items() if live >> write & 1]),
             tuple(kept),
             tuple(sorted([one for one in seen.items() if one[1]])),

@@ -65,7 +65,7 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
         name = result.name.replace("/", "-")
         name = f"{name} ({number})" if name in written else name  # two students may share a name
         written.add(name)
-        title = f"{result.name}: {result.score:g} of {result.most:g} points"
+        title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
         (folder / f"{name}.html").write_text(_document(title, _submission(result, timeline)), "utf-8")
     progress("")
 

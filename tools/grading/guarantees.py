@@ -48,7 +48,7 @@ class Kind(Enum):
         return self.value if self in (Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED) else f"{self.value} violated"
 
 
-class Violation(NamedTuple):
+class RunViolation(NamedTuple):
     """Something that no correct implementation does."""
 
     kind: Kind
@@ -100,7 +100,7 @@ class GuaranteeChecker:
         self._agreed: dict[tuple[Agreement, bytes], _Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
 
-    def check(self, line: int, command: CaseCommand, answer: Mapping[bytes, bytes]) -> list[Violation]:
+    def check(self, line: int, command: CaseCommand, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
         """Return the violations in the answer to a get or printStore, at most one per key."""
         return [violation for read in self._reads(line, command, answer) if (violation := self._check_read(read))]
 
@@ -187,7 +187,7 @@ class GuaranteeChecker:
 
     # -- the rules -----------------------------------------------------------------------------------------
 
-    def _check_read(self, read: _Access) -> Violation | None:
+    def _check_read(self, read: _Access) -> RunViolation | None:
         writes = self._writes_of.get((read.key, read.value))
         if read.value in ERRORS:
             if writes:  # the script put this very text, so it may be a value
@@ -198,7 +198,7 @@ class GuaranteeChecker:
         violations = [self._rule_out(read, write) for write in writes]
         return violations[-1] if all(violations) else None
 
-    def _check_refusal(self, read: _Access) -> Violation | None:
+    def _check_refusal(self, read: _Access) -> RunViolation | None:
         if self._may_refuse(read):
             return None
         servers, dependencies = self._servers(read), self._dependencies[read.node]
@@ -208,7 +208,7 @@ class GuaranteeChecker:
         reason = f"after line {since} {_name(servers)} must have every write that the client could depend on"
         return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}")
 
-    def _rule_out(self, read: _Access, write: int | None) -> Violation | None:
+    def _rule_out(self, read: _Access, write: int | None) -> RunViolation | None:
         """Return the reason why a read can't have returned this write (None for no value), if there is one."""
         newer = self._writes_to[read.key] if write is None else self._order.newer_than(write)
         violation = self._check_session(read, write, newer)
@@ -216,7 +216,7 @@ class GuaranteeChecker:
             return violation
         return self._check_reach(read, write) or self._check_agreement(read) or self._check_stored(read, write, newer)
 
-    def _check_session(self, read: _Access, write: int | None, newer: int) -> Violation | None:
+    def _check_session(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
         if (read.node, read.key) not in self._sessions:
             return None
         latest, earlier = self._sessions[read.node, read.key]
@@ -226,7 +226,7 @@ class GuaranteeChecker:
         result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
         return _violation(kind, read, f"{earlier}, then {result} in line {read.line}{self._evidence(write, latest)}")
 
-    def _check_reach(self, read: _Access, write: int | None) -> Violation | None:
+    def _check_reach(self, read: _Access, write: int | None) -> RunViolation | None:
         servers = self._servers(read)
         if write is None or union(self._spread.may, servers) >> write & 1:
             return None
@@ -237,14 +237,14 @@ class GuaranteeChecker:
         origin = f"that value, written in line {self._puts[write].line},"
         return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}")
 
-    def _check_agreement(self, read: _Access) -> Violation | None:
+    def _check_agreement(self, read: _Access) -> RunViolation | None:
         agreement = self._agreement(read)
         if agreement is None or (first := self._agreed.get((agreement, read.key), read)).value == read.value:
             return None
         message = f"After the stabilize in line {agreement.line}, {first}, but {read}."
-        return Violation(Kind.CONVERGENCE, read.line, message, first.line)
+        return RunViolation(Kind.CONVERGENCE, read.line, message, first.line)
 
-    def _check_stored(self, read: _Access, write: int | None, newer: int) -> Violation | None:
+    def _check_stored(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
         servers = self._servers(read)
         missing = self._spread.certain(servers) & newer
         if not missing:
@@ -275,8 +275,8 @@ class GuaranteeChecker:
         return f"; line {line} implies that {winner} supersedes {loser}"
 
 
-def _violation(kind: Kind, read: _Access, sentence: str) -> Violation:
-    return Violation(kind, read.line, f"{capital(sentence)}.")
+def _violation(kind: Kind, read: _Access, sentence: str) -> RunViolation:
+    return RunViolation(kind, read.line, f"{capital(sentence)}.")
 
 
 def _name(servers: set[int]) -> str:

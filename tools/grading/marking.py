@@ -13,7 +13,7 @@ from formats.text import printable
 from tools.grading.allowed import Answer
 from tools.grading.case import Case, to_text
 from tools.grading.crashes import crash_of, notes_of_ending, notes_of_stderr
-from tools.grading.guarantees import Kind, Violation
+from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.matching import Matched, lines_lost, match
 from tools.grading.output import ParsedOutput, with_keys
 from tools.grading.patterns import as_setting, candidate_patterns
@@ -61,7 +61,7 @@ class Mark(NamedTuple):
     differences: tuple[Difference, ...] = ()
     notes: tuple[str, ...] = ()
     """Other remarks about the run, as sentences."""
-    violations: tuple[Violation, ...] = ()
+    violations: tuple[RunViolation, ...] = ()
     output: str = ""
     """The start of stdout, if the run failed."""
     suggested_pattern: str = ""
@@ -97,7 +97,7 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     if crash or aborted or run.ending != "ended":
         if run.ending == "ended" and not crash:
             ending.insert(0, f"It exited with status {run.status}.")
-        failure = Violation(
+        failure = RunViolation(
             Kind.HANG if run.ending == "time" else Kind.CRASH, 0, " ".join(ending + notes_of_stderr(run))
         )
         violations = [failure, *(violation for violation in violations if violation.kind is not Kind.FORMAT)]

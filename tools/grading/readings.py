@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.case import ERRORS, Case, Question
-from tools.grading.guarantees import GuaranteeChecker, Kind, Violation
+from tools.grading.guarantees import GuaranteeChecker, Kind, RunViolation
 from tools.grading.output import ParsedOutput
 from tools.grading.patterns import resemble_answers
 
@@ -36,7 +36,7 @@ _Spans = dict[int, list[int]]
 class OutputVerdict(NamedTuple):
     """The result of checking one output."""
 
-    violations: list[Violation]
+    violations: list[RunViolation]
     answers: dict[int, list[bytes]]
     """The lines of each answer, by script line, as far as the output could be read."""
     truncated: bool
@@ -55,7 +55,7 @@ class _Option(NamedTuple):
     reading: _Reading
     end: int
     answer: _Answer | None
-    violations: list[Violation]
+    violations: list[RunViolation]
 
 
 def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
@@ -78,12 +78,12 @@ class _OutputReader:
         violations, reading = self._follow(spans)
         truncated = len(spans) < len(self._case.questions)
         if problem := self._format_problem(len(spans), end):
-            violations = [Violation(Kind.FORMAT, 0, problem)]  # the answers may be misaligned, so don't blame them
+            violations = [RunViolation(Kind.FORMAT, 0, problem)]  # the answers may be misaligned, so don't blame them
         elif self._output.noise:
             problem = f"It printed a line that is not an answer: '{printable(self._output.noise[0])}'."
             if resemble_answers(self._case, self._output.noise):  # a store may only seem incomplete
                 violations = []
-            violations.insert(0, Violation(Kind.FORMAT, 0, problem))
+            violations.insert(0, RunViolation(Kind.FORMAT, 0, problem))
         answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in reading.answers.items()}
         return OutputVerdict(violations, answers, truncated)
 
@@ -152,9 +152,9 @@ class _OutputReader:
 
     # -- the guarantees ------------------------------------------------------------------------------------
 
-    def _follow(self, spans: dict[int, _Spans]) -> tuple[list[Violation], _Reading]:
+    def _follow(self, spans: dict[int, _Spans]) -> tuple[list[RunViolation], _Reading]:
         """Return the violations of the reading that stays valid longest, and that reading."""
-        violations: list[Violation] = []
+        violations: list[RunViolation] = []
         readings = [_Reading(0, {}, self._replay({}, 0))]
         for line, command in self._case.commands.items():
             if line in spans:
@@ -165,7 +165,7 @@ class _OutputReader:
                     reading.checker.apply(line, command)
         return violations, readings[0]
 
-    def _extend(self, readings: list[_Reading], line: int, spans: _Spans) -> tuple[list[_Reading], list[Violation]]:
+    def _extend(self, readings: list[_Reading], line: int, spans: _Spans) -> tuple[list[_Reading], list[RunViolation]]:
         """Extend readings by one answer. If none stays valid, continue with the least wrong one."""
         command = self._case.commands[line]
         options = []

@@ -77,7 +77,7 @@ class SubmissionResult:
         return round(sum(case.score for case in self.cases), 4)
 
     @property
-    def most(self) -> float:
+    def max_score(self) -> float:
         """The points available."""
         return points_of([test.case for test in self.cases]) if self.cases else self.possible
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.case import Case
-from tools.grading.guarantees import Kind, Violation
+from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.marking import Mark, check_guarantees, compare_output
 from tools.grading.sandbox import Limits, RunResult
 from tools.grading.scoring import make_job
@@ -26,7 +26,7 @@ class Trial(NamedTuple):
     run: RunResult
     mark: Mark
 
-    def violation(self, kind: Kind) -> Violation | None:
+    def violation(self, kind: Kind) -> RunViolation | None:
         """Return the first violation of this kind, if any."""
         return next((violation for violation in self.mark.violations if violation.kind is kind), None)
 
@@ -41,11 +41,11 @@ def evaluate(case: Case, run: RunResult) -> Trial:
         return Trial(case, run, compared)
     if mark.violations:
         return Trial(case, run, mark)
-    violation = Violation(Kind.UNEXPECTED, 0, " ".join(compared.notes))
+    violation = RunViolation(Kind.UNEXPECTED, 0, " ".join(compared.notes))
     for wrong in compared.differences[:1]:
         got, *expected = (printable(answer.replace("\n", ", "), 200) for answer in (wrong.got, *wrong.expected))
         message = f"Line {wrong.line} printed {got} instead of {' or '.join(expected)}."
-        violation = Violation(Kind.UNEXPECTED, wrong.line, message)
+        violation = RunViolation(Kind.UNEXPECTED, wrong.line, message)
     return Trial(case, run, compared._replace(violations=(violation,)))
 
 

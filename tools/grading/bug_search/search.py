@@ -18,7 +18,7 @@ from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.case import Case
 from tools.grading.expected import ExpectationError
-from tools.grading.guarantees import Kind, Violation
+from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.output import ParsedOutput
 from tools.grading.patterns import candidate_patterns, resemble_answers
 from tools.grading.settings import Settings
@@ -51,7 +51,7 @@ class _OutOfTimeError(Exception):
 class Finding(NamedTuple):
     """A violation, the run that shows it, and how often it recurred when the script was repeated."""
 
-    violation: Violation
+    violation: RunViolation
     trial: Trial
     reproduced: int = 0
     repetitions: int = 0
