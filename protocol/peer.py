@@ -213,7 +213,7 @@ class Peer:
         self.first_contacts: set[int] = set()
         """The tree neighbours at the time of the join, until the first gossip round contacts them."""
         self._last_put = 0  # the timestamp of the last put that this server accepted
-        self._must_pull: set[int] = set()  # neighbours from those two sets that are queued for an exchange
+        self._must_pull: set[int] = set()  # neighbours from `_ahead` or `_failed`, queued for an exchange
         self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows or is about to pull
 
     # -- start ---------------------------------------------------------------------------------------------
