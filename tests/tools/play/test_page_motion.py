@@ -42,6 +42,12 @@ def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
     assert messages == ["10>0 one", "14>4 get", "4>14 ERR_KEY", *hops, "14>4 get", "4>14 one"]
 
 
+def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
+    record_messages(page)
+    shown(page, len(play.do(*(f"put 10 k {number}" for number in range(60)))))
+    assert (texts(page, ".server .value"), page.evaluate("messages")) == (["59"], [])
+
+
 def test_single_step(page: Any, play: PlayProcess) -> None:
     page.click("#pause")
     play.do("put 10 k red", "stabilize")

@@ -37,7 +37,7 @@ function outputFact(entry) {
 export class Caption {
   dismissed = -1; // the last step whose answer the user has read
 
-  /** `actions` has the functions advance, showLessons, showSolution and render. */
+  /** `actions` has the functions advance, showLessons, showSolution and selectKey. */
   constructor(actions) {
     this.actions = actions;
   }
@@ -105,7 +105,8 @@ export class Caption {
     if (!steps[index + 1]) return { ...content, label: "More", action: this.actions.showLessons };
     const dismiss = () => {
       this.dismissed = index;
-      this.actions.render();
+      const keys = commands(steps[index + 1]).map(({ text }) => text.match(/^\s*(?:put|get)\s+\d+\s+(\S+)/i)?.[1]);
+      this.actions.selectKey(keys.find(Boolean)); // the key that the next question is about
     };
     return { ...content, label: "Next", action: dismiss };
   }

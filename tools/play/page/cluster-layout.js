@@ -25,7 +25,7 @@ export function layOut(state, { width, height }, label) {
     if (chain) return row(chain, clientsOf, spacing, label);
     return members.length > MAX_LABELLED_RING
       ? crowdedRing(members, clientsOf)
-      : ring(members, clientsOf, spacing, label);
+      : ring(state, members, clientsOf, spacing, label);
   });
   for (const id of clientsOf(undefined)) blocks.push([{ id, x: 0, y: -CLIENT_DISTANCE, isClient: true }]);
   return pack(
@@ -74,17 +74,19 @@ function onCircle(servers, spacing) {
 }
 
 /** Places clients to the left and right of the ring, where they do not cover the labels below the servers. */
-function ring(servers, clientsOf, spacing, label) {
+function ring(state, servers, clientsOf, spacing, label) {
   const nodes = onCircle(servers, Math.max(spacing, 112 + label.height));
   const clientHeight = 2 * CLIENT_RADIUS + label.height + LINE_HEIGHT + 6;
   const clients = [];
   for (const server of [...nodes].sort((a, b) => a.y - b.y)) {
     for (const [index, id] of clientsOf(server.id).entries()) {
       const side = Math.abs(server.x) > 1 ? Math.sign(server.x) : (-1) ** index;
-      const client = { id, x: server.x + side * (label.width + 24), y: server.y, isClient: true };
+      const length = state.shape(id, server.id) ? SLOW_LINK_LENGTH : label.width + 24;
+      const client = { id, x: server.x + side * length, y: server.y, isClient: true };
+      const clearance = ({ isClient, y }) =>
+        isClient ? clientHeight : y < client.y ? clientHeight + label.height + 10 : 64;
       const overlaps = (other) =>
-        Math.abs(other.x - client.x) < label.width &&
-        Math.abs(other.y - client.y) < (other.isClient || other.y < client.y ? clientHeight : 64);
+        Math.abs(other.x - client.x) < label.width && Math.abs(other.y - client.y) < clearance(other);
       while ([...nodes, ...clients].some(overlaps)) {
         client.x += side * 8;
         client.y += index ? 8 : 0;

@@ -34,9 +34,14 @@ export function update(node, ...children) {
   if (!copy.isEqualNode(node)) node.replaceChildren(...copy.childNodes);
 }
 
+const ruler = document.createElement("canvas").getContext("2d");
+const measure = (text) => ruler.measureText(text).width;
+
+/** Truncates a text to `limit` characters, or to fewer if they are wider than digits. */
 export function shorten(text, limit = 14) {
-  const characters = [...text];
-  return characters.length > limit ? `${characters.slice(0, limit - 1).join("")}…` : text;
+  const characters = [...text].slice(0, limit);
+  while (measure(characters.join("")) > limit * measure("0")) characters.pop();
+  return characters.join("") === text ? text : `${characters.slice(0, -1).join("")}…`;
 }
 
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;

@@ -55,7 +55,7 @@ function miss(_, { client, server, key }) {
   return { title: `Client ${client} reads at server ${server}`, body: [sentence(strong("ERR_KEY"), reason)] };
 }
 
-function refusal(view, { client, server, seen, held }) {
+function refusal(view, { client, server, seen, held, next }) {
   const needed = view.timeline.write(seen.version);
   const stored = held ? view.timeline.write(held) : { clock: {} };
   const table = comparison(
@@ -73,7 +73,11 @@ function refusal(view, { client, server, seen, held }) {
   }
   return {
     title: `Server ${server} is behind client ${client}`,
-    body: [table, result("refused", reason, ", so the server answers ", strong("ERR_DEP"), ".")],
+    body: [
+      table,
+      result("refused", reason, ", so the server answers ", strong("ERR_DEP"), "."),
+      next && sentence(`The client tries server ${next} next.`),
+    ],
   };
 }
 

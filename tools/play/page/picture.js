@@ -197,7 +197,8 @@ export class Picture {
       const d = line.kind === "gap" ? `M${from.x} ${from.y}Q${bend} ${to.x} ${to.y}` : pathThrough([from, to]);
       if (d !== line.d) for (const path of line.paths) path.setAttribute("d", d);
       line.d = d;
-      if (line.label) this.moveTo(line.label, line.kind === "link" ? middle : between(from, to, 0.42));
+      line.label?.classList.toggle("upright", Math.abs(to.y - from.y) > Math.abs(to.x - from.x));
+      if (line.label) this.moveTo(line.label, line.kind === "link" ? middle : between(from, to, 0.46));
     }
     for (const [index, members] of this.partitions.entries()) {
       const path = this.layers.partitions.children[index];

@@ -39,7 +39,7 @@ const inspector = new Inspector(run, () => {
 });
 const caption = new Caption({
   advance,
-  render: scheduleRender,
+  selectKey,
   showLessons: () => dialogs.showLessons(),
   showSolution: () => dialogs.replaceScript("solution"),
 });
@@ -106,6 +106,11 @@ function select(id) {
   scheduleRender();
 }
 
+function selectKey(key) {
+  selectedKey = { key, line: timeline.done - 1 };
+  scheduleRender();
+}
+
 function showFlash(notice) {
   flash = notice;
   scheduleRender();
@@ -162,10 +167,7 @@ function render() {
   renderWrites(view);
   renderExplanations(view, lessonStep?.first ?? 0);
   renderStores(view);
-  renderKeys(view, (key) => {
-    selectedKey = { key, line: timeline.done - 1 };
-    scheduleRender();
-  });
+  renderKeys(view, selectKey);
   const released = timeline.entries.findLastIndex(({ state }) => state !== WAITING);
   script.render(view, Math.max(released, lessonStep?.last ?? -1));
   if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this

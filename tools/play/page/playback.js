@@ -6,7 +6,7 @@ const TRAVEL_MS = 650; // of a message on an ordinary link
 const MAX_DELAY_MS = 3000; // of a slow link's delay, at most this much is added
 const READING_MS = 450; // after a frame with messages
 const COMMAND_MS = 350; // for a lesson's command without messages
-const MAX_BACKLOG = 40; // outside lessons, lines beyond this many are skipped
+const MAX_BACKLOG = 40; // outside lessons, more lines than this at once are not animated
 
 /** Returns how long a message is shown. Slow links are exaggerated, since 50 ms would go unnoticed. */
 function travelTime(state, { from, to }) {
@@ -26,6 +26,7 @@ export class Playback {
   isBusy = false;
   replayed = null; // the number of lines that a new cluster is still replaying
   #generation = 0;
+  #isLoading = false; // whether a long script is running
   #steps = 0; // frames to play in spite of the pause
   #jumps = 0; // a jump cancels the frame in progress
 
@@ -52,7 +53,7 @@ export class Playback {
   }
 
   /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. */
-  follow({ age, kept, lesson }) {
+  follow({ age, kept, lesson, count }) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
     if (!this.#generation) this.#jump(frames.length - 1);
@@ -65,7 +66,9 @@ export class Playback {
       this.#jump(frames.findLastIndex(({ line, isGossip }) => line < this.replayed && !isGossip));
       this.replayed = null;
     }
-    if (!lesson && !this.isPaused && done - this.frame.line > MAX_BACKLOG && this.rewound === null) this.skip();
+    this.#isLoading ||= !lesson && this.replayed === null && count - this.frame.line > MAX_BACKLOG;
+    if (this.#isLoading && !this.isPaused && this.rewound === null) this.skip();
+    this.#isLoading &&= !lesson && done < count;
     this.#play();
   }
 

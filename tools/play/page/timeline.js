@@ -129,11 +129,11 @@ function operationFrames({ f, ids: [client], key, value, server, version, answer
   const usable = after.usable(client);
   const seen = before.seen(client, key);
   const asked = server ? usable.slice(0, usable.indexOf(server) + 1) : usable;
-  return asked.map((id) => {
+  return asked.map((id, index) => {
     const isRefused = id !== server;
     const label = isRefused ? "ERR_DEP" : shorten(answer);
     const reply = !isRefused && version ? { label, version } : { label, kind: label };
-    const note = { client, server: id, key, seen, held: before.held(id, key) };
+    const note = { client, server: id, key, seen, held: before.held(id, key), next: asked[index + 1] };
     return {
       legs: [...send(client, id, { label: "get" }), ...send(id, client, reply)],
       notes: reply.version ? [] : [{ kind: seen ? "refusal" : "miss", ...note }],
