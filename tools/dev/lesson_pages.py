@@ -220,8 +220,9 @@ def _clocks(timeline: RunTimeline) -> Iterator[str]:
         "A write's vector clock has one counter per server incarnation; zeros are omitted here. The counter of the "
         "server that accepted the write is the number of writes that it has accepted, including this one, so two "
         "writes accepted by one incarnation are never concurrent. The other counters come from the versions of the "
-        "key that the client had seen. A write happened before another if none of its counters is larger. If each "
-        "clock is ahead in some entry, the writes are concurrent. The rows are in timestamp order."
+        "key that the client had seen. Write A happened before write B if B's clock counts A: its counter for A's "
+        "server is at least as large as A's own. If neither clock counts the other write, the two are concurrent. The "
+        "rows are in timestamp order."
     )
     rows = ["| line | write | vector clock | concurrent with |", "|---|---|---|---|"]
     for write in sorted(timeline.writes, key=lambda write: write.timestamp):

@@ -43,6 +43,14 @@ def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
     ]
 
 
+def test_one_server_orders_its_writes(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    shown(page, len(play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 k b", "put 10 k c")))
+    assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 c", "b 1 0 0 1 0 –", "c 2 0 0 0 0 a"]
+    assert texts(page, ".result") == ["b happened before c, so it is replaced."]
+    expect(page, ".conflict", "Server 0 accepted b")
+
+
 def test_restart_adds_a_column(page: Any, play: PlayProcess) -> None:
     page.click("#clocks")
     play.do("joinClient 12 0", "put 10 k a", "put 12 k b", "killServer 0", "joinServer 0", "put 10 k c")

@@ -9,7 +9,14 @@ const MAX_SPARSE_ENTRIES = 3;
 /** Returns whether no entry of `other` is larger than the same entry of `clock`. */
 export const covers = (clock, other) => Object.entries(other).every(([replica, n]) => n <= (clock[replica] ?? 0));
 
-export const areConcurrent = (a, b) => !covers(a, b) && !covers(b, a);
+/** Returns whether a write is in the past of another, or of a session: whether that clock covers the write's dot.
+ *  Comparing all entries would call two writes of one replica concurrent if the first client had seen more. */
+export function happenedBefore({ server, clock }, later) {
+  const replica = sorted(Object.keys(clock)).findLast((name) => name.startsWith(`${server}.`));
+  return covers(later.clock, replica ? { [replica]: clock[replica] } : clock); // an uncertain put has no server
+}
+
+export const areConcurrent = (a, b) => !happenedBefore(a, b) && !happenedBefore(b, a);
 
 function sorted(replicas) {
   const parts = [...new Set(replicas)].map((replica) => replica.split("."));

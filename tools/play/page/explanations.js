@@ -3,7 +3,7 @@
 // The store itself compares only timestamps. Their order extends happened-before, so the clocks tell whether the later
 // write follows the earlier one or merely beats it.
 
-import { covers } from "./clocks.js";
+import { covers, happenedBefore } from "./clocks.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
 
@@ -27,10 +27,20 @@ function comparison({ format }, upper, lower) {
   return format.table([row(upper, lower), row(lower, upper)], "timestamp");
 }
 
+/** Explains why two writes are ordered although each clock is ahead in some entry, if that is the case. */
+function dotRule(earlier, later) {
+  if (!happenedBefore(earlier, later) || covers(later.clock, earlier.clock)) return null;
+  return sentence(
+    `Server ${earlier.server} accepted `,
+    name(earlier),
+    ", so its entry decides: a server’s writes are ordered.",
+  );
+}
+
 function conflict(view, { held, incoming }) {
   const [loser, winner] = [held, incoming].sort((a, b) => a - b).map((version) => view.timeline.write(version));
   const fate = loser.version === held ? "replaced" : "ignored";
-  const verdict = covers(winner.clock, loser.clock)
+  const verdict = happenedBefore(loser, winner)
     ? result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${fate}.`)
     : result(
         "concurrent",
@@ -39,7 +49,7 @@ function conflict(view, { held, incoming }) {
         name(loser),
         " is lost.",
       );
-  return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
+  return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict, dotRule(loser, winner));
 }
 
 function put(view, note) {
@@ -64,11 +74,11 @@ function refusal(view, { client, server, seen, held, next }) {
     { ...stored, label: owned(`server ${server} has`, held ? swatch(stored) : "no value") },
   );
   let reason = ["A missing value is older than ", name(needed)];
-  if (held && covers(needed.clock, stored.clock)) {
+  if (held && happenedBefore(stored, needed)) {
     reason = [name(stored), " ", strong("happened before"), " ", name(needed)];
   } else if (held) {
     // The session's clock merges all that it has read, so it may cover a write that its newest one does not.
-    const relation = covers(seen.clock, stored.clock) ? "The client’s clock covers " : [strong("Concurrent"), " with "];
+    const relation = happenedBefore(stored, seen) ? "The client’s clock covers " : [strong("Concurrent"), " with "];
     reason = [relation, name(stored), ", which has the earlier timestamp"];
   }
   return {
@@ -76,6 +86,7 @@ function refusal(view, { client, server, seen, held, next }) {
     body: [
       table,
       result("refused", reason, ", so the server answers ", strong("ERR_DEP"), "."),
+      held && dotRule(stored, needed),
       next && sentence(`The client tries server ${next} next.`),
     ],
   };
@@ -90,7 +101,7 @@ function exchange(view, { from, to, vector, writes, conflicts }) {
   return {
     title: `Server ${to} pulls from server ${from}`,
     body: [
-      sentence("Version vector ", clock(vector), ", so it is sent:"),
+      sentence("Its version vector ", clock(vector), " is missing:"),
       element("ul", {}, sent.map(item), more > 0 && element("li", {}, `and ${more} more`)),
       conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one)),
     ],

@@ -58,9 +58,9 @@ export class Timeline {
 
   /** Returns everything that is known about a version. */
   write(version) {
-    const { key = "", value = "?" } = this.entries[version - 1] ?? {};
+    const { key = "", value = "?", server } = this.entries[version - 1] ?? {};
     const colour = colourOf(value, this.writes.get(key)?.indexOf(version) ?? 0);
-    return { version, key, value, clock: this.clocks.get(version) ?? {}, ...colour };
+    return { version, key, value, server, clock: this.clocks.get(version) ?? {}, ...colour };
   }
 
   /** Returns the keys that have been used up to a line. */

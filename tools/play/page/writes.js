@@ -5,7 +5,21 @@ import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
 
 const RECENT = 5; // older writes are listed only while a server holds them
-const MAX_NAMES = 4;
+const MAX_NAMES_LENGTH = 20;
+const MAX_DOTS = 8;
+
+/** Lists writes by value, or by colour or number if that would be too long. */
+function summarize(writes) {
+  const names = writes.map(({ value }) => value).join(", ");
+  if (shorten(names, MAX_NAMES_LENGTH) === names) return names || "–";
+  return writes.length > MAX_DOTS
+    ? `${writes.length} writes`
+    : element(
+        "span",
+        { class: "compact" },
+        writes.map((write) => [swatch(write), element("wbr")]),
+      );
+}
 
 export function renderWrites({ timeline, playback, state, format, key, showsClocks }) {
   const versions = (timeline.writes.get(key) ?? []).filter((version) => version <= playback.frame.line + 1);
@@ -15,8 +29,7 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
   if (byId("writes").hidden) return;
   const listed = all.filter(({ version }, index) => held.has(version) || index >= all.length - RECENT);
   const rows = listed.map((write) => {
-    const rivals = all.filter(({ clock }) => areConcurrent(clock, write.clock)).map(({ value }) => shorten(value, 10));
-    const remark = rivals.length > MAX_NAMES ? `${rivals.length} writes` : rivals.join(", ") || "–";
+    const remark = summarize(all.filter((other) => areConcurrent(other, write)));
     return { label: swatch(write), clock: write.clock, remark };
   });
   const { value, version } = all.at(-1);
@@ -33,7 +46,7 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
       element(
         "p",
         { class: "faint" },
-        "Concurrent: each clock is ahead in some entry. The store compares only timestamps, whose order extends happened-before.",
+        "Concurrent: neither clock counts the other write. The store compares only timestamps, whose order extends happened-before.",
       ),
   );
 }
