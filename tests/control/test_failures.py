@@ -168,10 +168,10 @@ def test_server_dies_with_watchdog() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", ["killed", "silent"])
+@pytest.mark.parametrize("how", ["killed", "frozen"])
 @pytest.mark.parametrize("batched", [False, True], ids=["single", "batched"])
 def test_interrupted_put_is_uncertain(how: str, batched: bool) -> None:
-    with MasterProcess(*NO_GOSSIP, "--timeout", "1" if how == "silent" else "60") as master:
+    with MasterProcess(*NO_GOSSIP, "--timeout", "1" if how == "frozen" else "60") as master:
         assert master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0").errors == []
         master.signal("server 0", signal.SIGSTOP)
         master.send("put 5 k v\nput 6 l w" if batched else "put 5 k v")

@@ -278,20 +278,20 @@ from formats.wal import StorageError
 from support.incarnations import Incarnation
 
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)  # so that a write that goes too far fails with EFBIG
-folder, room = Path(sys.argv[1]), int(sys.argv[2])
+folder, space = Path(sys.argv[1]), int(sys.argv[2])
 replica = Incarnation(folder)
 replica.put((b"before", b"v"))
 size = (folder / "log.0").stat().st_size
 state = replica.state()
 _, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-resource.setrlimit(resource.RLIMIT_FSIZE, (size + room, hard))
+resource.setrlimit(resource.RLIMIT_FSIZE, (size + space, hard))
 for _ in range(3):
     try:
         replica.put((b"refused", b"v" * 500))
     except StorageError as error:
         assert str(error) == f"{folder}/log.0: File too large", error
     else:
-        raise AssertionError("there was no room for it")
+        raise AssertionError("there was no space for it")
     assert replica.state() == state
     assert (folder / "log.0").stat().st_size == size, "no half record is left"
 resource.setrlimit(resource.RLIMIT_FSIZE, (hard, hard))
