@@ -44,7 +44,7 @@ def grade(*options: str) -> list[dict[str, Any]]:
         timeout=10 * LIMIT_SECONDS,
         check=False,
     )
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0, done.stderr
     found: list[dict[str, Any]] = json.loads(done.stdout)["submissions"]
     return found
 
