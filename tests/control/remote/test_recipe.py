@@ -95,8 +95,9 @@ def test_slurm_recipe_exposes_no_dashboard(lab: Lab) -> None:
     head.path("/tmp/recipe.py").write_text(program)
     start_dask(head, f"PATH=/tmp:$PATH {sys.executable} -u recipe.py", "tls://")
     wait_until(lambda: head.path("/tmp/log").read_text().count("Registered to:") == 3, "the workers", 120, 0.2)
-    open_ports = {listener.port for listener in head.listening()}
-    assert len(open_ports) == 1 + 3 * 2  # the TLS ports of the scheduler, and of each worker and its nanny
+    log = head.path("/tmp/log").read_text()
+    tls_ports = {int(port) for port in re.findall(r"tls://[\d.]+:(\d+)", log)}
+    assert {listener.port for listener in head.listening()} <= tls_ports
 
 
 def test_worker_restarts_after_outage(lab: Lab, request: pytest.FixtureRequest) -> None:
