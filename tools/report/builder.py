@@ -450,6 +450,7 @@ class TimelineBuilder:
                 value=format_value(write.value),
                 timestamp=write.timestamp,
                 version=write.version,
+                replica=self._replica_index(dot_of(write.version).replica),
                 dot=self._format_dot(dot_of(write.version)),
                 clock=[self._format_dot(dot) for dot in entries],
                 vector=[part for dot in entries for part in (self._replica_index(dot.replica), dot.counter)],

@@ -72,6 +72,7 @@ COLUMNS = {
         "key": "texts",
         "value": "texts",
         "timestamp": "numbers",
+        "replica": "numbers",
         "dot": "texts",
         "vector": "lists",
         "operation": "numbers",

@@ -12,7 +12,7 @@ from itertools import chain, count
 from operator import itemgetter
 from typing import NamedTuple
 
-from vector_clock import Causality, Version, clock_of
+from vector_clock import Version, clock_of, dot_of
 
 MASTER = "master"
 
@@ -85,6 +85,8 @@ class TimelineWrite:
     value: str
     timestamp: int
     version: Version
+    replica: int
+    """The replica that accepted it, as an index into `RunTimeline.replicas`."""
     dot: str
     """The dot for display, such as "0: 2" for the second write that server 0 accepted."""
     clock: list[str]
@@ -100,7 +102,10 @@ class TimelineWrite:
         """Return whether *other* is a different write to the same key and neither happened before the other."""
         if self.key != other.key or self.timestamp == other.timestamp:  # a fail-over can store one put twice
             return False
-        return clock_of(self.version).compare(clock_of(other.version)) is Causality.CONCURRENT
+        # Test the dots, not the whole clocks: a write follows the earlier writes of its replica without inheriting
+        # their clocks.
+        mine, theirs = self.version, other.version
+        return not (clock_of(mine).covers(dot_of(theirs)) or clock_of(theirs).covers(dot_of(mine)))
 
 
 @dataclass(slots=True)

@@ -9,16 +9,15 @@ function clockOf({ vector }) {
   return new Map(d3.range(0, vector.length, 2).map((index) => [vector[index], vector[index + 1]]));
 }
 
-/** Returns whether some entry of one clock is larger than the same entry of the other. */
-function exceeds(clock, other) {
-  return [...clock].some(([replica, counter]) => counter > (other.get(replica) ?? 0));
+/** Returns whether a write's dot is covered by the vector clock of another write. */
+function happenedBefore(write, other) {
+  return clockOf(write).get(write.replica) <= (clockOf(other).get(write.replica) ?? 0);
 }
 
 /** Returns whether two writes have the same key and neither happened before the other. */
 export function areConcurrent(one, other) {
   if (one.key !== other.key || one.timestamp === other.timestamp) return false; // a fail-over can store one put twice
-  const [first, second] = [clockOf(one), clockOf(other)];
-  return exceeds(first, second) && exceeds(second, first);
+  return !happenedBefore(one, other) && !happenedBefore(other, one);
 }
 
 /**
@@ -31,7 +30,7 @@ export function clockSection(run, write, link, limit = INITIAL_ROWS) {
     ({ timestamp }) => timestamp,
   );
   const note = rivals.length
-    ? `Concurrent with ${count(rivals.length, "write")}. Two writes are concurrent if each clock is ahead of the other in some entry. The one with the later timestamp wins.`
+    ? `Concurrent with ${count(rivals.length, "write")}. Two writes are concurrent if each clock is ahead of the other for the server that accepted its write. The one with the later timestamp wins.`
     : "No other write to this key is concurrent with it.";
   const showAll = () => section.replaceWith(clockSection(run, write, link, Infinity));
   const section = element(

@@ -37,6 +37,13 @@ def test_every_concurrent_write_is_listed(conflicts: Path, chromium: Any) -> Non
 
 
 @pytest.mark.long
+def test_writes_of_one_replica_are_ordered(chromium: Any, tmp_path: Path) -> None:
+    with opened(chromium, reported(CONFLICTS + "put 12 colour black\n", tmp_path, "--gossip-interval", "0")) as page:
+        page.locator("#lines button", has_text="colour black").click()
+        assert page.locator(".clocks button").all_inner_texts() == ["red", "green"]
+
+
+@pytest.mark.long
 def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
     script = CONFLICTS + "".join(f"put 12 shape v{number}\n" for number in range(30))
     with opened(chromium, reported(script, tmp_path, "--gossip-interval", "0")) as page:
