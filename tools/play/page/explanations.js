@@ -101,7 +101,7 @@ function exchange(view, { from, to, vector, writes, conflicts }) {
   return {
     title: `Server ${to} pulls from server ${from}`,
     body: [
-      sentence("Its version vector ", clock(vector), " is missing:"),
+      sentence("It sends its version vector ", clock(vector), " and receives the writes beyond it:"),
       element("ul", {}, sent.map(item), more > 0 && element("li", {}, `and ${more} more`)),
       conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one)),
     ],
