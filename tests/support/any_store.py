@@ -11,12 +11,15 @@ from typing import NamedTuple
 
 from tools.grading.case import CaseCommand
 
+DEPENDENCIES = {5: 7, 6: 8}
+"""Only a put or get adds dependencies; carrying a write does not."""
+
 
 class State(NamedTuple):
     """Writes are identified by their rank in the total order, from 1. Rank 0 is "no value"."""
 
     known: tuple[frozenset[int], ...]
-    """By node: the writes that a server has, or that a client depends on."""
+    """By node: the writes that a server has or a client carries. At `DEPENDENCIES[client]`: those it depends on."""
     latest: tuple[int, ...]
     """By node: the write that a client last wrote or read."""
     answers: tuple[bytes, ...]
@@ -48,7 +51,7 @@ class AnyStore:
         self.links: set[tuple[int, ...]] = set()
 
     def run(self, script: Sequence[CaseCommand]) -> set[State]:
-        states = {State((frozenset([0]),) * 7, (0,) * 7, ())}
+        states = {State((frozenset([0]),) * 9, (0,) * 7, ())}
         for command in script:
             self.connect(command)
             states = self.gossip({after for state in states for after in self.step(state, command)})
@@ -80,7 +83,7 @@ class AnyStore:
             (client,) = command.ids
             for server in self.running:
                 if (client, server) in self.links:
-                    yield from self.request(state.learning(client, state.known[server]), command, server)
+                    yield from self.request(state, command, server)
         elif command.name == "printStore":
             yield state.answering(self.order[max(state.known[command.ids[0]])])
         elif command.name == "stabilize":
@@ -94,14 +97,16 @@ class AnyStore:
 
     def request(self, state: State, command: CaseCommand, server: int) -> Iterator[State]:
         (client,) = command.ids
+        dependencies = DEPENDENCIES[client]
+        state = state.learning(dependencies, state.known[server])
         latest, current = state.latest[client], max(state.known[server])
         if command.name == "put":
             if (write := self.order.index(command.value)) > latest:
-                yield state.learning(server, [write]).learning(client, [write]).seeing(client, write)
+                yield state.learning(server, [write]).learning(dependencies, [write]).seeing(client, write)
             return
         if current >= latest:
             yield state.seeing(client, current).answering(self.order[current])
-        if latest and not state.known[client] <= state.known[server]:
+        if latest and not state.known[dependencies] <= state.known[server]:
             yield state.answering(b"ERR_DEP")
             if self.client_cache:
                 yield state.answering(self.order[latest])

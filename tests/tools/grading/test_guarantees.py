@@ -188,4 +188,4 @@ def test_against_brute_force(pytestconfig: pytest.Config, durable: bool, client_
         counts.update(scripts=1, possible=len(possible), impossible=len(impossible), missed=len(accepted - possible))
         counts.update(missed_with_err_dep=sum(b"ERR_DEP" in values for values in accepted - possible))
     print(dict(counts))
-    assert counts["missed"] < 0.1 * counts["impossible"]
+    assert counts["missed"] < 0.05 * counts["impossible"]
