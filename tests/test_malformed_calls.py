@@ -324,7 +324,7 @@ OPTIONS = server.Options(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
     ],
 )
 def test_watchdog_rejects_bad_options(tmp_path: Path, options: bytes) -> None:
-    with served(watchdog._Watchdog(3, str(tmp_path))) as caller:
+    with served(watchdog.Watchdog(3, str(tmp_path))) as caller:
         with pytest.raises(transport.RemoteError, match="message"):
             caller.call("start", transport.new_address(str(tmp_path), "server"), options)
         assert caller.call("kill") is None

@@ -70,7 +70,7 @@ class SearchState(SimulatedCluster):
         self.answered(server, exchange, self.answer(exchange))
 
     def converge(self) -> None:
-        """Gossip until all servers are idle. Raises Violation unless the stores in each partition are then equal."""
+        """Gossip until all servers are idle. Raises Violation unless every partition has converged."""
         for _ in range(MAX_ROUNDS):
             if all(peer.due is None for peer in self.peers.values()):
                 break

@@ -1,7 +1,7 @@
 """The guarantees of docs/reliability.md, as checks on a simulated cluster.
 
-Each check compares servers or answers with the ghost state, and raises Violation on a mismatch. Checks never change a
-server, and never use the store's own logic to compute what they expect.
+Each check compares servers or answers with the ghost state, and raises Violation on a mismatch. Checks
+never change a server, and never use the store's own logic to compute what they expect.
 """
 
 from __future__ import annotations

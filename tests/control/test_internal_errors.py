@@ -35,7 +35,7 @@ def replace(owner, name, by):
     by.__annotations__ = getattr(owner, name).__annotations__
     setattr(owner, name, by)
 
-S, C, W, P = server._Service, client._Client, watchdog._Watchdog, spawner.SpawnerService
+S, C, W, P = server._Service, client._Client, watchdog.Watchdog, spawner.SpawnerService
 exec(sys.argv.pop(1))
 import master
 sys.exit(master.main())
