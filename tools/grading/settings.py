@@ -224,7 +224,7 @@ def template(names: Iterable[str]) -> str:
     """Return a tests.toml template for the given tests."""
     tests = "\n".join(f"[tests.{_toml_key(name)}]\npoints = 1\n" for name in names)
     return f"""\
-# The settings of the tests in this folder; docs/grading.md explains them.
+# The settings of the tests in this folder. The Grading page of the Daadkvs manual lists them all.
 
 [defaults]
 timeout = 10            # seconds
