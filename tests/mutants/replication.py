@@ -101,8 +101,7 @@ MUTANTS = [
     Mutant(
         "a put does not fail over",
         "protocol/session.py",
-        "                self.mark(server, False)\n"  # followed by the next iteration
-        "                cut_short = cut_short or loss.cut_short",
+        "                self.mark(server, False)\n                cut_short = cut_short or loss.cut_short",
         "                return UncertainPut(timestamp)",
     ),
     Mutant(
