@@ -51,7 +51,7 @@ def check(options: argparse.Namespace) -> int:
         print(failure)
         return 1
     seconds = time.monotonic() - begin
-    print(f"{len(seeds) * SCHEDULES_PER_SEED} schedules of {STEPS} steps in {seconds:.0f} s: all promises held")
+    print(f"{len(seeds) * SCHEDULES_PER_SEED} schedules of {STEPS} steps in {seconds:.0f} s: all invariants held")
     return 0
 
 
@@ -84,7 +84,7 @@ def replay(path: Path) -> int:
     except Exception as error:
         print(f"{type(error).__name__}: {error}")
         return 1
-    print("all promises held")
+    print("all invariants held")
     return 0
 
 

@@ -54,7 +54,7 @@ status = ask("status")
 status = re.sub(r" +", " ", re.sub(r"(up +)\d+", r"\1PID", status))
 status = status.replace("\n partitions", " partitions")  # a long row is wrapped
 # What a server believes that it reaches may be outdated at any moment, as the page says.
-print(re.sub(r" [-, \d]+( \(outdated\))?(?= up to date| lacks)", " BELIEF", status))
+print(re.sub(r" [-, \d]+( \(outdated\))?(?= up to date| missing)", " BELIEF", status))
 words = {line.split()[0] for line in ask("help").splitlines() if line[0] != " "}
 listed = ("help", "why", "run", "step", "report", "status", "exit", "quit", "joinServer", "put", "get", "stabilize")
 print("help leaves out:", *(word for word in listed if word not in words))
@@ -62,9 +62,9 @@ for word in ("put", "guarantees"):
     print(f"help {word}:", ask(f"help {word}").split()[0].strip(":"))
 print(ask("run script"))
 os.write(terminal, b"step script\n")
-answer(b"Enter runs it, Esc ends ")
+answer(b"Enter runs it, Esc pauses ")
 os.write(terminal, b"\n")
-answer(b"Enter runs it, Esc ends ")
+answer(b"Enter runs it, Esc pauses ")
 os.write(terminal, b"\x1b")
 answer()
 ask("report page.html")
