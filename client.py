@@ -97,7 +97,7 @@ class _Client(transport.Service):
             self._trace([key], [value], [timestamp], [outcome])
         return outcome, tuple(self._lost.items())
 
-    def exposed_execute_batch(
+    def exposed_execute_group(
         self, batch_id: int, members: int, keys: bytes, payload: bytes
     ) -> tuple[bytes | None, Losses]:
         """Execute this client's sub-batch on its first running server. The arguments are those of `batch.Calls.send`.
@@ -110,7 +110,7 @@ class _Client(transport.Service):
         gets = None
         try:
             answers = self._remote(server).call(
-                "execute_batch", batch_id, self._id, members, tuple(self._sub_batch.columns)
+                "execute_group", batch_id, self._id, members, tuple(self._sub_batch.columns)
             )
             if answers is not None:
                 gets, seen = answers
@@ -143,7 +143,7 @@ class _Client(transport.Service):
         packed: bytes = msgpack.packb(self._session.versions(keys))
         return packed
 
-    def exposed_undo_batch(self) -> None:
+    def exposed_undo_group(self) -> None:
         """Forget the last sub-batch, because its server failed and it has been rolled back."""
         self._sub_batch.undo()
         if tracing.on:
@@ -155,24 +155,24 @@ class _Client(transport.Service):
             answered = self._call(server, "execute", pack_operation(operation))
         except transport.ResourceLimitError as error:
             raise RefusedError(str(error)) from error
-        except delayed_calls.DisplacedError as displaced:  # the master has stopped waiting for the outcome
+        except delayed_calls.CallCancelledError as displaced:  # the master has stopped waiting for the outcome
             raise RefusedError("gave up waiting") from displaced
         except transport.CallError as failure:
             self._record_loss(server, _cause_of(failure))
-            raise ServerLostError(cut_short=not isinstance(failure, transport.UnreachableError)) from failure
+            raise ServerLostError(may_have_executed=not isinstance(failure, transport.UnreachableError)) from failure
         if isinstance(answered, str):
             raise RefusedError(answered)
         answer, token = msgpack.unpackb(answered, use_list=False)
         return answer, token
 
     def _call(self, server: int, name: str, *args: Any) -> Any:
-        """Call a server's method. Raises CallError, or DisplacedError if the master sends another call first."""
+        """Call a server's method. Raises CallError, or CallCancelledError if the master sends another call first."""
         remote = self._remote(server)
         channels = self._channels.get(server)
         if channels is None:
             return remote.call(name, *args)
         call = delayed_calls.call(lambda: remote, channels, _send, True, f"server {server}", name, *args)
-        return delayed_calls.wait_out(call, remote.descriptor, self._master)
+        return delayed_calls.run_to_completion(call, remote.descriptor, self._master)
 
     def _remote(self, server: int) -> transport.Remote:
         if server not in self._addresses:
@@ -207,7 +207,7 @@ def main(listener: transport.Listener, client_id: int, run_directory: str) -> No
     try:
         tracing.begin(f"client {client_id}")
     except (OSError, TypeError, ValueError) as error:  # the trace file is unwritable or corrupt
-        transport.farewell(master, error)
+        transport.close_with_reason(master, error)
     else:
         transport.serve(master, _Client(client_id, master.fileno()))
     os._exit(0)

@@ -214,8 +214,6 @@ class Model:
         for write in decision.current.values():
             self._replace(write, self._store.get(write.key))
 
-    take = commit  # ALIAS
-
     def answer_bytes(self, operations: Iterable[Operation]) -> int:
         """Estimate an upper bound on the total size of the values that these operations will return."""
         put: dict[bytes, int] = {}
@@ -286,8 +284,6 @@ class Model:
         if context is not None and not self.context.includes(context):
             return True
         return any(not self.context.covers(write.dot) for write in writes)
-
-    is_news = would_change  # ALIAS
 
     # -- anti-entropy --------------------------------------------------------------------------------------
 

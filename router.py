@@ -275,10 +275,6 @@ class MembershipTable(Mapping[int, Set[int]]):
         return self._trees[server]
 
 
-Links = MembershipTable  # ALIAS
-components = find_partitions  # ALIAS
-
-
 class Router:
     """One server's view of the topology."""
 

@@ -43,7 +43,7 @@ from protocol.shaping import Shape
 from rpc import tracing, transport
 from rpc.deadline import Deadline
 from rpc.exchanges import Exchanges
-from rpc.spawner import Options
+from rpc.server_options import ServerOptions
 from storage import SYNC_SECONDS, Storage
 from vector_clock import Context, Replica
 
@@ -78,7 +78,7 @@ StartupState = (
 class Server:
     """A replica with its disk, its links and its threads."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: ServerOptions) -> None:
         self._options = options
         self._lock = threading.Lock()
         self._peer = Peer(
@@ -114,14 +114,14 @@ class Server:
                 options.incarnation,
                 options.fsync,
                 lock_wait=options.timeout,
-                kept=options.kept,
+                persistent=options.persistent,
                 start_executor=_start_worker,
                 progress=self._progress,
             )
             gc.disable()  # each collection would traverse everything loaded so far
             recovery = storage.recover()
-            self._corruptions = recovery.damages
-            self._peer.recover(recovery.deltas, bool(recovery.damages))
+            self._corruptions = recovery.corruptions
+            self._peer.recover(recovery.deltas, bool(recovery.corruptions))
             gc.freeze()  # the loaded store contains no garbage, so later collections can skip it
             gc.enable()
             storage.start(self._peer.model)
@@ -133,9 +133,11 @@ class Server:
                 transport.start_thread(self._sync_forever)
             if tracing.on:
                 writes = pack_delta(self._peer.model.writes())
-                tracing.event("started", incarnation=self._options.incarnation, delta=writes, damages=recovery.damages)
+                tracing.event(
+                    "started", incarnation=self._options.incarnation, delta=writes, damages=recovery.corruptions
+                )
         except (StorageError, transport.ResourceLimitError, MemoryError) as error:
-            self.fail(transport.why(error))
+            self.fail(transport.describe_error(error))
         except Exception as error:  # a record with a valid checksum but invalid contents
             self.fail(f"its store can't be read: {type(error).__name__}: {error}")
         self._ready.set()
@@ -343,7 +345,7 @@ class Server:
         try:
             self._exchanges.gossip_forever()
         except MemoryError as error:  # the next call fails, so the server is killed
-            self.fatal_error = transport.why(error)
+            self.fatal_error = transport.describe_error(error)
 
     def _sync_forever(self) -> None:
         while True:
@@ -442,10 +444,10 @@ class _Service(transport.Service):
         """Return the next chunk, or b"" after the last."""
         return next(self._chunks, b"")
 
-    def exposed_batch_answers(self, batch_id: int, session: int) -> Answers | None:
+    def exposed_group_answers(self, batch_id: int, session: int) -> Answers | None:
         return self._server.batch_answers(batch_id, session)
 
-    def exposed_release_batch(self) -> None:
+    def exposed_release_group(self) -> None:
         self._server.release_batch()
 
     # for clients
@@ -453,7 +455,7 @@ class _Service(transport.Service):
     def exposed_execute(self, operation: bytes) -> bytes | str:
         return self._server.execute(messages.unpack_operation(operation))
 
-    def exposed_execute_batch(
+    def exposed_execute_group(
         self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
     ) -> Answers | None:
         return self._server.execute_batch(batch_id, session, members, Columns(*sub_batch))
@@ -469,7 +471,7 @@ def _pack(value: Any) -> bytes:
     return packed
 
 
-def main(listener: transport.Listener, watchdog_socket: socket.socket, options: Options) -> None:
+def main(listener: transport.Listener, watchdog_socket: socket.socket, options: ServerOptions) -> None:
     """Serve until the watchdog closes its end of *watchdog_socket*, then exit the process."""
     server = Server(options)
     server.begin_trace()

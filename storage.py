@@ -100,7 +100,7 @@ class Recovery(NamedTuple):
 
     deltas: Iterator[bytes]
     """To be applied in this order, before `Storage.start`."""
-    damages: list[str]
+    corruptions: list[str]
     """One message per corruption, with file and offset. If there is any, trust no context."""
 
 
@@ -130,15 +130,15 @@ class Storage:
         incarnation: int,
         fsync: str = "never",
         lock_wait: float = 0.0,
-        kept: bool = False,
+        persistent: bool = False,
         start_executor: Callable[[], Executor] | None = None,
         progress: Progress | None = None,
     ) -> None:
         """Create the folder if necessary, and lock it. Raises StorageError.
 
         *fsync* says when the log is flushed: "always" (before each acknowledgement), "interval" (by `sync`) or "never".
-        *lock_wait* is how many seconds to wait for a process that still holds the folder. *kept* says whether the store
-        outlives the run.
+        *lock_wait* is how many seconds to wait for a process that still holds the folder. *persistent* says whether the
+        store outlives the run.
 
         *start_executor* provides the thread for each snapshot. If it is None, or raises RuntimeError or MemoryError,
         the snapshot is written synchronously.
@@ -147,7 +147,9 @@ class Storage:
         self._incarnation = incarnation
         self._fsync = fsync
         self._progress = progress or Progress()
-        self._generations = Generations(folder, incarnation, fsync != "never", kept, start_executor, self._progress)
+        self._generations = Generations(
+            folder, incarnation, fsync != "never", persistent, start_executor, self._progress
+        )
         self._plan: _StartPlan
         with _as_storage_error(folder):
             make_folder(folder, fsync != "never")
@@ -165,19 +167,19 @@ class Storage:
 
     def _recover(self) -> Recovery:
         files = list_files(self._folder)
-        scans, damages = self._scan_logs(files)
+        scans, corruptions = self._scan_logs(files)
         if files.snapshots:
             scans.insert(0, Scan(files.snapshots[files.first], progress=self._progress))
         elif files.first > 0:
-            damages.append(f"{self._folder}: snapshot.{files.first} or log.{files.first - 1} is missing")
+            corruptions.append(f"{self._folder}: snapshot.{files.first} or log.{files.first - 1} is missing")
         elif not files.logs and self._lock.is_marked():
-            damages.append(f"{self._folder}: log.0 and all other files are missing")
+            corruptions.append(f"{self._folder}: log.0 and all other files are missing")
         lineage = next((scan.lineage for scan in scans if scan.lineage), self._incarnation)
         for scan in scans:
             scan.require_identity(int(scan.path.suffix[1:]), lineage)
-        damages = [printable(message) for message in damages]
-        damages += [message for scan in scans for message in scan.corruptions]
-        if damages:  # the leftovers of an interrupted compaction may fill the gaps
+        corruptions = [printable(message) for message in corruptions]
+        corruptions += [message for scan in scans for message in scan.corruptions]
+        if corruptions:  # the leftovers of an interrupted compaction may fill the gaps
             scans += [Scan(path, progress=self._progress) for path in files.obsolete]
             corrupt = [scan.path for scan in scans if scan.corruptions and scan.path.suffix != ".part"]
             self._plan = _StartPlan(None, [], [scan.path for scan in scans if scan.path not in corrupt], corrupt)
@@ -185,7 +187,7 @@ class Storage:
             log_size = scans[-1].end if scans else 0
             self._plan = _StartPlan(log_size, [scan.path for scan in scans[:-1]], files.obsolete, [])
         self._generations.number, self._generations.lineage = files.last, lineage
-        return Recovery((delta for scan in scans for delta in scan.deltas()), damages)
+        return Recovery((delta for scan in scans for delta in scan.deltas()), corruptions)
 
     def _scan_logs(self, files: StoreFiles) -> tuple[list[Scan], list[str]]:
         """Return the scanned logs in order, and a message for each missing one. Raises OSError, StorageError."""
@@ -283,14 +285,14 @@ class Generations:
         folder: Path,
         lineage: int,
         durable: bool,
-        kept: bool,
+        persistent: bool,
         start_executor: Callable[[], Executor] | None,
         progress: Progress,
     ) -> None:
         """Use *folder*, syncing every step if *durable*. The other arguments are those of `Storage`."""
         self._folder = folder
         self._durable = durable
-        self._syncs_snapshots = durable or kept
+        self._syncs_snapshots = durable or persistent
         self._start_executor = start_executor
         self._progress = progress
         self.number = 0

@@ -15,7 +15,7 @@ import socket
 import server
 from rpc import transport
 from rpc.forking import fork_listening
-from rpc.spawner import Options
+from rpc.server_options import ServerOptions
 
 
 class Watchdog(transport.Service):
@@ -32,11 +32,11 @@ class Watchdog(transport.Service):
     def exposed_start(self, address: str, options: bytes) -> tuple[int, str] | str:
         """Start the server at *address*, and return its process id and actual address, or an error message.
 
-        *options* are packed `Options`. This doesn't wait for the server to recover its store.
+        *options* are packed `ServerOptions`. This doesn't wait for the server to recover its store.
         """
         if self.liveness_socket is not None:
             raise RuntimeError("the server is already running")
-        unpacked = Options.from_bytes(options)
+        unpacked = ServerOptions.from_bytes(options)
         ours, theirs = socket.socketpair()
         started = fork_listening(
             f"daadkvs server {self._server_id} ({self._run_directory})",

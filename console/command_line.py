@@ -13,7 +13,7 @@ from typing import Any, NoReturn, TypeVar
 from console.help import SUMMARIES
 from console.streams import OutputClosedError, report_closed_output, say, write_all
 from control import grammar
-from control.script_reader import script_path
+from control.examples import script_path
 from control.settings import ENGINE, Arguments
 from formats.limits import SHORTEST_HOST_TIMEOUT_SECONDS, SHORTEST_TIMEOUT_SECONDS, STABILIZE_TIMEOUT_SECONDS
 from protocol.shaping import Shape, loss_of, time_of
@@ -57,7 +57,7 @@ def _seed(text: str) -> int:
     return int(text)
 
 
-def reading(convert: Callable[[str], Value]) -> Callable[[str], Value]:
+def argument_type(convert: Callable[[str], Value]) -> Callable[[str], Value]:
     """Turn a function into an argparse type that reports the message of its ValueError."""
 
     def checked(text: str) -> Value:
@@ -181,7 +181,9 @@ def _parser(version: str) -> argparse.ArgumentParser:
 def _help(parser: argparse.ArgumentParser) -> str:
     """Build the text of --help: the options, followed by the commands."""
     commands = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
-    interactive = "\n".join(f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.PROMPT_WORDS)
+    interactive = "\n".join(
+        f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.INTERACTIVE_COMMANDS
+    )
     parser.epilog = (
         f"example:\n  %(prog)s --show tour\n\n"
         f"commands:\n{commands}\n\ninteractive commands (at the prompt only; Tab completes):\n{interactive}\n\n"
@@ -224,19 +226,19 @@ def _add_link_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--delay",
         metavar="TIME",
-        type=reading(time_of),
+        type=argument_type(time_of),
         help="the delay of each message between servers, such as 20ms (default: 0ms)",
     )
     parser.add_argument(
         "--jitter",
         metavar="TIME",
-        type=reading(time_of),
+        type=argument_type(time_of),
         help="the maximum random deviation from that delay, such as 5ms (default: 0ms)",
     )
     parser.add_argument(
         "--loss",
         metavar="PERCENT",
-        type=reading(loss_of),
+        type=argument_type(loss_of),
         help="the share of messages between servers that are dropped and resent, such as 2%% (default: 0%%)",
     )
     parser.add_argument(

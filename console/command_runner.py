@@ -55,7 +55,7 @@ class CommandRunner:
         scripts = ["standard input" if name == "-" else name for name in arguments.scripts or ["-"]]
         tracing.event("run", version=version, options=sys.argv[1:], scripts=["the prompt"] if interactive else scripts)
         self.output.begin_run(header)
-        for text in self.cluster.found:
+        for text in self.cluster.startup_warnings:
             self.warning(text)
 
     # -- commands ------------------------------------------------------------------------------------------
@@ -99,7 +99,7 @@ class CommandRunner:
             self.warning(warning)
         if tracing.on:
             tracing.event("command", where=step.where, text=grammar.format_command(command))
-        if self.history is not None and not self.history.under_way:  # otherwise its batch has recorded it
+        if self.history is not None and not self.history.in_flight:  # otherwise its batch has recorded it
             self.history.invoke([command])
         try:
             outcome = self.cluster.execute(command, timestamp)
@@ -168,7 +168,7 @@ class CommandRunner:
         elif isinstance(error, grammar.CommandError):
             text, uncertain = str(error), None
         elif isinstance(error, transport.CallInterruptedError):
-            transport.interrupt_taken()
+            transport.clear_interrupt()
             is_read_only = command.name in ("get", "printStore")
             text = "gave up waiting" if is_read_only else "gave up waiting; it may still be carried out"
         else:

@@ -87,11 +87,11 @@ def suggestions(complete: list[str], overview: Overview, keys: Iterable[str]) ->
     if not complete:
         commands = [Suggestion(name, SUMMARIES[name], bool(form.words)) for name, form in grammar.COMMANDS.items()]
         return commands + [
-            Suggestion(name, SUMMARIES[name], name in grammar.PROMPT_ARGUMENTS) for name in grammar.PROMPT_WORDS
+            Suggestion(name, SUMMARIES[name], name in grammar.PROMPT_ARGUMENTS) for name in grammar.INTERACTIVE_COMMANDS
         ]
     name, given = _canonical_name(complete[0]), complete[1:]
     if name == "help" and not given:
-        commands = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_WORDS]
+        commands = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_COMMANDS]
         return commands + [Suggestion(word, topic.summary) for word, topic in TOPICS.items()]
     words = grammar.COMMANDS[name].words if name in grammar.COMMANDS else ()
     if len(given) >= len(words):
@@ -106,7 +106,7 @@ def suggestions(complete: list[str], overview: Overview, keys: Iterable[str]) ->
 
 def _canonical_name(word: str) -> str:
     """Return the command that a word names in any letter case, or else the word itself."""
-    return next((name for name in grammar.ALL_WORDS if name.lower() == word.lower()), word)
+    return next((name for name in grammar.ALL_COMMANDS if name.lower() == word.lower()), word)
 
 
 def _candidate_ids(name: str, wanted: str, given: list[str], overview: Overview) -> list[int]:
@@ -160,12 +160,12 @@ def hint(text: str) -> list[Hint]:
     complete, typed = split(text)
     first, *given = [*complete, typed]
     name = _canonical_name(first)
-    if name in grammar.PROMPT_WORDS:
+    if name in grammar.INTERACTIVE_COMMANDS:
         wanted = grammar.PROMPT_ARGUMENTS.get(name)
         return [Hint(wanted, True)] if given == [""] and wanted else []
     if name not in grammar.COMMANDS:
         # Until a space follows, the word may still become a command name.
-        return [Hint("  " + grammar.unknown(name.encode("utf-8", "replace"), grammar.ALL_WORDS))] if given else []
+        return [Hint("  " + grammar.unknown(name.encode("utf-8", "replace"), grammar.ALL_COMMANDS))] if given else []
     words = grammar.COMMANDS[name].words
     if "key" in words and len(given) > 1 and is_quoted(given[1]):
         return [Hint(f"  {QUOTED_KEY_HINT}")]

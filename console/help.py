@@ -201,7 +201,7 @@ TOPIC_ALIASES = {"ERR_DEP": "guarantees", "ERR_KEY": "guarantees", "gossip": "li
 def _usages() -> dict[str, str]:
     """Map the usage of each command to its summary."""
     usages = {grammar.usage(name): SUMMARIES[name] for name in grammar.COMMANDS}
-    return usages | {grammar.prompt_usage(name): SUMMARIES[name] for name in grammar.PROMPT_WORDS}
+    return usages | {grammar.prompt_usage(name): SUMMARIES[name] for name in grammar.INTERACTIVE_COMMANDS}
 
 
 def help_index(width: int) -> Iterator[str]:

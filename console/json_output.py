@@ -12,7 +12,7 @@ import time
 from typing import Any
 
 from console.snapshots import SnapshotTracker
-from console.status import lacking
+from console.status import count_missing
 from console.streams import write_all
 from console.text_output import TrackedOutput
 from control.cluster import Cluster
@@ -53,7 +53,7 @@ class JsonOutput(TrackedOutput):
 
     def may_batch(self, client: int, key: bytes, value: bytes | None) -> bool:
         """Keep a get out of batches if it might return ERR_DEP, since later commands would spoil the explanation."""
-        return value is not None or self.tracker.is_sure(client, key)
+        return value is not None or self.tracker.rules_out_err_dep(client, key)
 
     # -- replies ----------- -------------------------------------------------------------------------------
 
@@ -164,7 +164,7 @@ def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:
         if pid is None:
             servers.append({"id": node_id, "state": "killed"})
             continue
-        lacks = lacking(overview, node_id, partition_of[node_id]) if with_lacks else None
+        lacks = count_missing(overview, node_id, partition_of[node_id]) if with_lacks else None
         servers.append(
             {
                 "id": node_id,
@@ -185,8 +185,8 @@ def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:
         for node_id, client in sorted(overview.clients.items())
     ]
     fields: dict[str, Any] = {"servers": servers, "partitions": partitions, "clients": clients}
-    if overview.usual_shape:
-        fields["shape"] = overview.usual_shape
+    if overview.default_shape:
+        fields["shape"] = overview.default_shape
     if overview.shapes:
         fields["shapes"] = [{"ids": list(ends), "shape": shape} for ends, shape in overview.shapes.items()]
     return fields

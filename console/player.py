@@ -11,7 +11,8 @@ from typing import Literal, Protocol
 
 from console import terminal
 from console.status import wrapped
-from control.script_reader import Script, Step, script_path
+from control.examples import script_path
+from control.script_reader import Script, Step
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
 EOF_KEYS = (b"", b"\x04", b"\x00")

@@ -56,7 +56,7 @@ REPORT_SCRIPT = Path(__file__).resolve().parent.parent / "scripts" / "report.py"
 
 RESET_NOTICE = "(the cluster has been reset)"
 
-_BLANKS = re.compile("[ \t]+")
+_SEPARATOR = re.compile("[ \t]+")
 
 
 class Prompt:
@@ -74,7 +74,7 @@ class Prompt:
         self.wakeup_fd, self._wakeup_writer = os.pipe()
         for fd in (self.wakeup_fd, self._wakeup_writer):
             os.set_blocking(fd, False)
-        transport.interrupt_by(self.wakeup_fd)
+        transport.set_interrupt_fd(self.wakeup_fd)
         self.terminal_fd = terminal.open_for_writing()
         self.supports_ansi = terminal.supports_ansi(self.terminal_fd)
         self._indicator = WaitIndicator(
@@ -210,8 +210,8 @@ class Prompt:
         if line.startswith("?"):
             line = f"help {line[1:].lstrip()}".rstrip()
         data = line.encode("utf-8", "surrogateescape")
-        name, *words = _BLANKS.split(line, maxsplit=3)
-        if name.lower() in grammar.PROMPT_WORDS:
+        name, *words = _SEPARATOR.split(line, maxsplit=3)
+        if name.lower() in grammar.INTERACTIVE_COMMANDS:
             return self._run_interactive(name.lower(), line[len(name) :].lstrip(" \t"))
         name = grammar.leading_command(data) or name
         if not name or name.startswith("#") or name in grammar.COMMANDS:
@@ -225,12 +225,12 @@ class Prompt:
                 self._print(QUOTED_KEY_HINT)
         else:
             word = name.encode("utf-8", "surrogateescape")
-            self._runner.error(self._runner.advice.annotate(grammar.unknown(word, grammar.ALL_WORDS), data))
+            self._runner.error(self._runner.advice.annotate(grammar.unknown(word, grammar.ALL_COMMANDS), data))
         return True
 
     def _run_interactive(self, name: str, rest: str) -> bool:
         """Run an interactive command with the *rest* of its line. Return False to leave the prompt."""
-        words = _BLANKS.split(rest, maxsplit=1) if rest else []
+        words = _SEPARATOR.split(rest, maxsplit=1) if rest else []
         if name in FILE_COMMANDS:
             words = [unquote_file_name(rest)] if rest else []
         if len(words) > (1 if name in grammar.PROMPT_ARGUMENTS else 0):
@@ -262,14 +262,14 @@ class Prompt:
 
     def _help(self, word: str = "") -> None:
         width = self.columns()
-        known = {name.lower(): name for name in (*grammar.ALL_WORDS, *TOPICS, *TOPIC_ALIASES)}
+        known = {name.lower(): name for name in (*grammar.ALL_COMMANDS, *TOPICS, *TOPIC_ALIASES)}
         if not word:
             self._print("\n".join(help_index(width)))
         elif word.lower() in known:
             self._print("\n".join(help_page(known[word.lower()], width)))
         else:
             data = word.encode("utf-8", "surrogateescape")
-            self._runner.error(f"help: {grammar.unknown(data, (*grammar.ALL_WORDS, *TOPICS))}")
+            self._runner.error(f"help: {grammar.unknown(data, (*grammar.ALL_COMMANDS, *TOPICS))}")
 
     def _status(self) -> None:
         self._runner.attribute_errors_to("status")

@@ -17,8 +17,8 @@ from console.streams import hidden_when_writing, write_all
 from control import grammar
 from control.script_reader import RawLines, Script
 from control.settings import Arguments
-from formats.text import unseen
-from protocol.batch import BATCH_BYTES, BATCH_STEPS, Batch, Undone
+from formats.text import first_invisible
+from protocol.batch import BATCH_BYTES, BATCH_COMMANDS, Batch, Retry
 from rpc import tracing
 
 MAX_BATCHED_LINE = grammar.MAX_KEY
@@ -95,14 +95,14 @@ class ScriptRunner:
         output, is_json = self._runner.output, self._arguments.json
 
         def accept(line: bytes) -> bool:
-            if batch.size >= BATCH_STEPS or batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
+            if batch.size >= BATCH_COMMANDS or batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
                 return False
-            match = grammar.OPERATION.fullmatch(line.strip(grammar.BLANKS))
+            match = grammar.OPERATION.fullmatch(line.strip(grammar.SPACE_OR_TAB))
             if match is None:
                 return not is_json and grammar.is_blank_or_comment(line)
             put_client, put_key, value, get_client, get_key = match.groups()
             client_id, key = int(put_client or get_client), put_key or get_key
-            if not key.isascii() and unseen(key):  # needs the full parser, and may cause a warning
+            if not key.isascii() and first_invisible(key):  # needs the full parser, and may cause a warning
                 return False
             if is_json and not output.may_batch(client_id, key, value):
                 return False
@@ -134,11 +134,11 @@ class ScriptRunner:
         next_batch = self._collect(script)
         try:
             answers = cluster.finish_batch(batch)
-            if not is_recorded and len(answers) == len(batch.parts):
+            if not is_recorded and len(answers) == len(batch.sub_batches):
                 runner.output.append(batch.printed(answers))
             else:
                 for step, outcome in zip(steps or script.steps(source), batch.outcomes(answers), strict=True):
-                    if isinstance(outcome, Undone):
+                    if isinstance(outcome, Retry):
                         runner.flush()
                         runner.run_step(step, outcome.timestamp)
                     else:

@@ -158,7 +158,7 @@ def _new_events(overview: Overview, baseline: _Baseline) -> Iterator[tuple[int, 
     for node_id in (*overview.servers, *overview.clients):
         name = tracing.file_of(f"{'server' if node_id in overview.servers else 'client'} {node_id}")
         if (folder / name).exists():
-            for event, end in tracing.read_on(folder / name, baseline.trace_offsets.get(name, 0)):
+            for event, end in tracing.read_from(folder / name, baseline.trace_offsets.get(name, 0)):
                 baseline.trace_offsets[name] = end
                 if event.name in ("learnt", "lost"):
                     yield node_id, event

@@ -154,7 +154,7 @@ def _mark(server: int, other: int, links: frozenset[int]) -> str:
 
 def _describe_store(server: int, partition: Iterable[int], overview: Overview) -> str:
     """Describe how many writes a server is missing, and which servers could not be compared with it."""
-    counts = lacking(overview, server, partition)
+    counts = count_missing(overview, server, partition)
     if counts is None:
         return "unknown: unresponsive"
     unresponsive = overview.links.keys() - overview.contexts.keys()
@@ -192,9 +192,9 @@ def _writes(count: int) -> str:
 def _shapes(overview: Overview) -> str:
     """Describe the delay, jitter and loss of links, or return "" if no link is shaped."""
     shapes = [f"{one} and {other}: {shape}" for (one, other), shape in overview.shapes.items()]
-    if overview.usual_shape:
+    if overview.default_shape:
         others = "all others between servers" if shapes else "all links between servers"
-        shapes.append(f"{others}: {overview.usual_shape}")
+        shapes.append(f"{others}: {overview.default_shape}")
     return "; ".join(shapes)
 
 
@@ -211,7 +211,7 @@ class MissingWrites(NamedTuple):
     elsewhere: int
 
 
-def lacking(overview: Overview, server: int, partition: Iterable[int]) -> MissingWrites | None:
+def count_missing(overview: Overview, server: int, partition: Iterable[int]) -> MissingWrites | None:
     """Count the writes that a running server in *partition* is missing, or return None if it is unresponsive."""
     own = overview.contexts.get(server)
     if own is None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from control.grammar import COMMANDS, PROMPT_WORDS
-from formats.text import BLANK, unseen
+from control.grammar import COMMANDS, INTERACTIVE_COMMANDS
+from formats.text import WHITESPACE_PATTERN, first_invisible
 
 _INSPECTED_BYTES = 4096
 """How much of an invalid line is examined, so that a huge line is refused quickly."""
@@ -22,8 +22,11 @@ _FIXES = (
     (rb"([-*+]|\xe2\x80\xa2|\xe2\x80\x93|\xc2\xb7)[ \t]*" + _COMMAND, "leave out the bullet in front of the command"),
     (_COMMAND + rb"[ \t]*[(,;]", "put blanks between the words, without brackets and commas"),
     (_COMMAND + rb".*[;&][ \t]*" + _COMMAND, "each command needs a line of its own"),
-    (rb"(?i:" + "|".join(PROMPT_WORDS).encode() + rb")$", "it is a word of the prompt, not of scripts"),
-    (_COMMAND + BLANK + rb"*[0-9]+" + BLANK + rb"*,", "put blanks between the words, without commas"),
+    (rb"(?i:" + "|".join(INTERACTIVE_COMMANDS).encode() + rb")$", "it is a word of the prompt, not of scripts"),
+    (
+        _COMMAND + WHITESPACE_PATTERN + rb"*[0-9]+" + WHITESPACE_PATTERN + rb"*,",
+        "put blanks between the words, without commas",
+    ),
     (_COMMAND + rb".*[ \t]#", "a comment needs a line of its own"),
 )
 """Patterns for the start of a stripped line, each with its fix. The first match wins."""
@@ -38,7 +41,7 @@ def suggest_fix(line: bytes) -> str:
     words = line.decode("utf-8", "replace").split()
     if any(word.isdigit() and not word.isascii() for word in words[1:3]):
         return "write ids in the digits 0 to 9"
-    hidden = unseen(b" ".join(line.split()[:3]))
+    hidden = first_invisible(b" ".join(line.split()[:3]))
     return f"it contains the character {hidden}, which nobody sees" if hidden else ""
 
 
@@ -59,7 +62,7 @@ class Advice:
 
     def key_warning(self, key: bytes) -> str:
         """Return a warning for the first key with an invisible character, and "" for all other keys."""
-        if self._has_warned or not (hidden := unseen(key)):
+        if self._has_warned or not (hidden := first_invisible(key)):
             return ""
         self._has_warned = True
         return f"the key contains {hidden}, which nobody sees; it belongs to the key"

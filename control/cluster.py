@@ -19,6 +19,7 @@ from typing import Any
 
 import msgpack
 
+from control.batch_calls import BatchCalls
 from control.data_directory import DataDirectory
 from control.grammar import CommandError, UncertainPutError
 from control.hosts import EngineError, Hosts, LocalHost
@@ -27,8 +28,8 @@ from control.membership import ClientEntry, Membership, Overview, ServerEntry
 from control.run_directory import RunDirectory
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
-from control.supervisor import BatchCalls, Supervisor, gather, send
-from formats.limits import PROBE_SECONDS, client_silent_seconds
+from control.supervisor import Supervisor, gather, send
+from formats.limits import PROBE_SECONDS, client_timeout
 from formats.messages import (
     Command,
     Done,
@@ -71,10 +72,12 @@ class Cluster:
         }
         self._settings = settings
         self._warn = warn
-        self.found: list[str] = []
+        self.startup_warnings: list[str] = []
         """Warnings from start-up, such as a repaired data directory. They wait until the history can record them."""
         data = DataDirectory(settings.data_directory) if settings.data_directory else None
-        bound, reserve = (data.recover_clock(_microseconds, self.found.append), data.write_clock) if data else (0, None)
+        bound, reserve = (
+            (data.recover_clock(_microseconds, self.startup_warnings.append), data.write_clock) if data else (0, None)
+        )
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._batch_calls: BatchCalls
         self._members = Membership()
@@ -105,10 +108,10 @@ class Cluster:
             )
         if sys.platform != "linux":
             raise EngineError("several machines (--hosts, --engine) need Linux")
-        from control.remote.placement import EngineHosts  # needs optional libraries
+        from control.remote.placement import Placement  # needs optional libraries
 
-        hosts = EngineHosts(engine, self._settings, self._run, data, self._warn)
-        self.found += hosts.missing
+        hosts = Placement(engine, self._settings, self._run, data, self._warn)
+        self.startup_warnings += hosts.missing
         return hosts
 
     def close(self) -> None:
@@ -120,7 +123,7 @@ class Cluster:
         self._hosts.end()
         self._run.remove()
         for server_id, server in self._members.servers.items():
-            if server.uncut is not None and self._settings.data_directory is not None:
+            if server.pending_rollback is not None and self._settings.data_directory is not None:
                 self._warn(f"server {server_id}, whose host was lost, may keep the last puts of its clients")
 
     # -- commands ------------------------------------------------------------------------------------------
@@ -135,7 +138,7 @@ class Cluster:
         try:
             outcome = handler(command) if handler else self._put_or_get(command, timestamp)
         finally:
-            if self._hosts.lost_one():  # report all processes of a lost host together
+            if self._hosts.has_new_loss():  # report all processes of a lost host together
                 self.notice_deaths()
         return Done() if outcome is None else outcome
 
@@ -148,9 +151,9 @@ class Cluster:
         # Record this first: the server is running now, even if a later call fails.
         self._members.links.start(server_id, server.address)
         server.sent_epoch = 0
-        self._supervisor.tell_clients(server_id, "server_up", server_id, server.address)
+        self._supervisor.notify_clients(server_id, "server_up", server_id, server.address)
         self._send_shapes(server_id)
-        self._supervisor.ask_servers({server_id: ("join", self._members.news_of_links(server_id))})
+        self._supervisor.ask_servers({server_id: ("join", self._members.unsent_changes(server_id))})
         self._members.running_server(server_id)
 
     def _kill_server(self, command: Command) -> None:
@@ -231,7 +234,7 @@ class Cluster:
         if tracing.on:
             tracing.event("issued", timestamps=[timestamp])
         value = command.value if command.name == "put" else None
-        limit = client_silent_seconds(self._supervisor.limit, len(client.connections), len(command.value))
+        limit = client_timeout(self._supervisor.limit, len(client.connections), len(command.value))
         if self._members.shapes is not None:
             limit += self._members.shapes.extra_time(client_id, client.connections)
         try:
@@ -243,7 +246,7 @@ class Cluster:
                 raise UncertainPutError(f"{text}; uncertain: the value may stand later", timestamp) from failure
             raise CommandError(text) from failure
         if losses:
-            self._supervisor.lose_as_told(dict(losses))
+            self._supervisor.lose_reported(dict(losses))
         match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
@@ -312,7 +315,7 @@ class Cluster:
     def release_batch(self, batch: Batch) -> None:
         """Tell the servers that the batch is complete, so that they may gossip and replace their logs again."""
         if self._settings.gossip_interval > 0 or self._settings.fsync == "interval":
-            self._supervisor.ask_servers(dict.fromkeys(batch.members, ("release_batch",)))
+            self._supervisor.ask_servers(dict.fromkeys(batch.members, ("release_group",)))
 
     # -- stabilize -----------------------------------------------------------------------------------------
 
@@ -337,7 +340,7 @@ class Cluster:
     def _notify_ends(self, method: str, one: int, other: int) -> None:
         """Notify two servers that their link has been cut or restored."""
         ends = ((one, other), (other, one))
-        self._supervisor.ask_servers({end: (method, (far,), self._members.news_of_links(end)) for end, far in ends})
+        self._supervisor.ask_servers({end: (method, (far,), self._members.unsent_changes(end)) for end, far in ends})
 
     def _connect(self, client: ClientEntry, server: int) -> None:
         if server in client.connections:
@@ -391,7 +394,7 @@ class Cluster:
             },
         )
 
-    def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None] | None:
+    def current_values(self, key: bytes) -> dict[int, tuple[bytes, int] | None] | None:
         """Return the (value, timestamp) of *key* on each server that answers, with None for no value.
 
         Return None instead if a reply is malformed. The next command will report that server.

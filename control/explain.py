@@ -3,7 +3,7 @@
 `explain` turns a `GetFacts` record into sentences. A report fills that record from the traces of all processes
 (tools/report/explanations.py). A running master fills it with `SessionTracker`, which knows only the outcomes of
 commands and what the servers hold just after the get. If gossip replicates a write in between, the explanation says
-so. No other command may change a store in between, so a get that can return ERR_DEP (see `is_sure`) is never batched.
+so. No other command may change a store in between, so a get that can return ERR_DEP (see `rules_out_err_dep`) is never batched.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class GetFacts:
 def explain(facts: GetFacts) -> Iterator[str]:
     """Yield what the session required, what each server held and, for ERR_DEP, where the required write was."""
     if facts.dependency is None:
-        yield unbound(f"client {facts.client}", facts.key)
+        yield describe_unconstrained(f"client {facts.client}", facts.key)
     else:
         verb, guarantee = ("wrote", "Read Your Writes") if facts.dependency.is_own else ("read", "Monotonic Reads")
         yield (
@@ -104,7 +104,7 @@ def explain(facts: GetFacts) -> Iterator[str]:
         yield from _locate_write(facts)
 
 
-def unbound(client: str, key: str) -> str:
+def describe_unconstrained(client: str, key: str) -> str:
     """Say that no session guarantee constrains a get."""
     return f"{capital(client)} had not read or written {key} before, so its session accepts any answer."
 
@@ -199,7 +199,7 @@ class ClusterView(Protocol):
     def connections(self, client: int, /) -> tuple[int, ...]:
         """Return a client's servers in order, or () for an unknown client."""
 
-    def standing(self, key: bytes, /) -> Mapping[int, tuple[bytes, int] | None] | None:
+    def current_values(self, key: bytes, /) -> Mapping[int, tuple[bytes, int] | None] | None:
         """Return each responsive server's value and timestamp for *key* (None if it has no value)."""
 
 
@@ -262,7 +262,7 @@ class SessionTracker:
         entry = self._sessions.get(command.ids[0], {}).get(command.key)
         return entry.dependency if entry else None
 
-    def is_sure(self, client: int, key: bytes) -> bool:
+    def rules_out_err_dep(self, client: int, key: bytes) -> bool:
         """Return whether a get is certain not to return ERR_DEP.
 
         A server that has satisfied a session keeps satisfying it until it restarts.
@@ -282,7 +282,7 @@ class SessionTracker:
     def why(self, command: Command) -> list[str]:
         """Explain a get that has just returned ERR_DEP. Queries every server; returns [] after a malformed reply."""
         cluster, client = self._cluster(), command.ids[0]
-        dependency, replies = self._dependency(command), cluster.standing(command.key)
+        dependency, replies = self._dependency(command), cluster.current_values(command.key)
         if dependency is None or replies is None:
             return []
         overview = cluster.overview()

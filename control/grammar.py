@@ -16,17 +16,19 @@ from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
 from formats.messages import Command as Command
-from formats.text import BLANK, may_hide, printable
+from formats.text import WHITESPACE_PATTERN, may_have_invisible, printable
 from protocol.shaping import Shape
 
 MAX_JSON_LINE = 6 * MAX_LINE
 """The longest command in JSON form. An escaped byte takes up to six characters."""
 
-BLANKS = b" \t"
+SPACE_OR_TAB = b" \t"
 _SEPARATOR = re.compile(rb"[ \t]+")
-_ONE_WHITESPACE = re.compile(BLANK)
-_WHITESPACE = re.compile(BLANK + rb"{1,1000}")  # bounded, because `re` needs memory for each repetition of a group
-_LINE_KEY = re.compile(rb"(?!" + BLANK + rb")[^ \t\n]+")
+_ONE_WHITESPACE = re.compile(WHITESPACE_PATTERN)
+_WHITESPACE = re.compile(
+    WHITESPACE_PATTERN + rb"{1,1000}"
+)  # bounded, because `re` needs memory for each repetition of a group
+_LINE_KEY = re.compile(rb"(?!" + WHITESPACE_PATTERN + rb")[^ \t\n]+")
 _ID_DIGITS = 18
 
 OPERATION = re.compile(
@@ -72,7 +74,7 @@ COMMANDS: dict[str, Syntax] = {
 
 STATUS, SNAPSHOT = "status", "snapshot"
 
-PROMPT_WORDS = ("help", STATUS, "why", "run", "step", "report", "reset", "exit", "quit")
+INTERACTIVE_COMMANDS = ("help", STATUS, "why", "run", "step", "report", "reset", "exit", "quit")
 """The interactive commands. They are unknown in a script."""
 
 PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
@@ -84,7 +86,7 @@ _PROGRAM_COMMANDS = {
 }
 """The commands that `--json` accepts."""
 
-ALL_WORDS = (*COMMANDS, *PROMPT_WORDS)
+ALL_COMMANDS = (*COMMANDS, *INTERACTIVE_COMMANDS)
 
 _MAX_TYPO_BYTES = 24
 """The longest unknown word for which similar commands are suggested."""
@@ -123,11 +125,11 @@ def parse(line: bytes, for_programs: bool = False) -> Command | None:
 
     *for_programs* also allows the extras of `--json`: `status`, `snapshot` and commands as JSON objects.
     """
-    line = line.strip(BLANKS)
+    line = line.strip(SPACE_OR_TAB)
     if for_programs and is_json(line):
         return _parse_json(line)
     size = len(line)
-    if may_hide(line):
+    if may_have_invisible(line):
         line = _normalize_whitespace(line)
     if not line or line.startswith(b"#"):
         return None
@@ -149,7 +151,7 @@ def _normalize_whitespace(line: bytes) -> bytes:
     for _ in range(_PROGRAM_COMMANDS[name].ids if name else 0):
         word, position = _read_word(line, position)
         words.append(word)
-    return b" ".join([*words, memoryview(line)[position:]]).strip(BLANKS)
+    return b" ".join([*words, memoryview(line)[position:]]).strip(SPACE_OR_TAB)
 
 
 def _read_word(line: bytes, start: int) -> tuple[bytes, int]:
@@ -280,4 +282,4 @@ def _fits_on_line(command: Command) -> bool:
     last = command.value if command.name == "put" else command.key
     if not last or not _LINE_KEY.fullmatch(command.key):
         return False
-    return b"\n" not in last and last[0] not in BLANKS and last[-1] not in b" \t\r"
+    return b"\n" not in last and last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\r"

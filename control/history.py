@@ -42,7 +42,7 @@ class History:
         self._warn = warn
         self._start = time.monotonic_ns()
         self._index = 0
-        self.under_way = 0
+        self.in_flight = 0
         """The number of operations that have been invoked but not completed."""
         self._lines = [json.dumps({"history": FORMAT, **options}) + "\n"]
         self.flush()
@@ -54,7 +54,7 @@ class History:
         now = time.monotonic_ns() - self._start
         for command in commands:
             self._add("invoke", command, _invoked(command), now)
-            self.under_way += 1
+            self.in_flight += 1
         self.flush()
 
     def complete(self, command: Command, outcome: Outcome) -> None:
@@ -72,14 +72,14 @@ class History:
             case Store(server, entries):
                 value = f"[{', '.join(_pair(key, read) for key, read, _ in entries)}]"
                 extra = f', "server": {server}, "timestamp": {[timestamp for _, _, timestamp in entries]}'
-        self.under_way -= 1
+        self.in_flight -= 1
         self._add("ok", command, value, time.monotonic_ns() - self._start, extra)
 
     def fail(self, command: Command, text: str, uncertain: Exception | None) -> None:
         """Record that a command failed, and flush. *uncertain* is the error if it may still have taken effect."""
         kind = "fail" if uncertain is None else "info"
         extra = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
-        self.under_way -= 1
+        self.in_flight -= 1
         self._add(
             kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}'
         )

@@ -14,7 +14,7 @@ from control.grammar import CommandError
 from control.run_directory import RunDirectory, check_length
 from formats.limits import EXIT_TIMEOUT_SECONDS
 from rpc import process_table, transport
-from rpc.spawner import Roles, Spawner
+from rpc.spawner import ForkServer, Roles
 from storage import cut_batch, folder_of, holds_store
 
 
@@ -67,16 +67,16 @@ class Host(Protocol):
 class Hosts(Protocol):
     """All hosts of a run."""
 
-    def of_server(self, server_id: int) -> Host:
+    def host_for_server(self, server_id: int) -> Host:
         """Choose the host for a server: the one with its store, if it has one. Raises CommandError."""
 
-    def of_client(self, client_id: int) -> Host:
+    def host_for_client(self, client_id: int) -> Host:
         """Choose the host for a client. Raises CommandError."""
 
-    def lost_one(self) -> bool:
+    def has_new_loss(self) -> bool:
         """Return whether a host has been lost since the previous call."""
 
-    def keep_place(self, server_id: int) -> None:
+    def record_placement(self, server_id: int) -> None:
         """Record the host of a server that has started, for revivals and later runs. Raises StorageError."""
 
     def end(self) -> None:
@@ -108,10 +108,10 @@ class LocalHost:
         self._remote_stores = remote_stores
         self._stores = data_directory or run.make_stores()
         check_length(self._stores)
-        transport.check_place(run.path)
-        self._spawner = Spawner(load_roles, run.path, run.remove_folders, timeout)
+        transport.check_socket_directory(run.path)
+        self._spawner = ForkServer(load_roles, run.path, run.remove_folders, timeout)
         try:
-            run.note_spawner(self._spawner.pid)
+            run.record_spawner(self._spawner.pid)
         except OSError:
             self.end()
             raise
@@ -143,20 +143,20 @@ class LocalHost:
     def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
         cut_batch(folder_of(self._stores, server_id), batch, fsync)
 
-    def of_server(self, server_id: int) -> Host:
+    def host_for_server(self, server_id: int) -> Host:
         if server_id in self._remote_stores:
             raise CommandError(
                 f"its store is on host {self._remote_stores[server_id]}, which takes --hosts or --engine"
             )
         return self
 
-    def of_client(self, client_id: int) -> Host:
+    def host_for_client(self, client_id: int) -> Host:
         return self
 
-    def lost_one(self) -> bool:
+    def has_new_loss(self) -> bool:
         return False
 
-    def keep_place(self, server_id: int) -> None:
+    def record_placement(self, server_id: int) -> None:
         pass
 
     def end(self) -> None:

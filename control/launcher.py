@@ -14,7 +14,7 @@ from control.supervisor import Supervisor
 from formats.limits import RECOVERY_TIMEOUTS
 from formats.wal import StorageError
 from rpc import transport
-from rpc.spawner import Options
+from rpc.server_options import ServerOptions
 from vector_clock import HybridClock
 
 
@@ -42,13 +42,13 @@ class Launcher:
         """Start or restart a server, and wait until it is ready. Raises CommandError, after rolling back."""
         server_id = server.id
         try:
-            server.host = self._hosts.of_server(server_id)
+            server.host = self._hosts.host_for_server(server_id)
             store_is_lost = server_id in self._members.servers and not server.host.has_store(server_id)
             self._clock.observe(self._start_on_host(server))
-            self._hosts.keep_place(server_id)
+            self._hosts.record_placement(server_id)
         except (transport.CallError, StorageError, OSError, MemoryError, CommandError) as error:
             self._discard(server)
-            raise CommandError(f"server {server_id} could not be started: {transport.why(error)}") from error
+            raise CommandError(f"server {server_id} could not be started: {transport.describe_error(error)}") from error
         except transport.CallInterruptedError:
             self._discard(server)
             raise CommandError(f"gave up waiting; server {server_id} was not started") from None
@@ -62,9 +62,9 @@ class Launcher:
         """Start a server, wait for its recovery, and return its largest timestamp. On any error, call `_discard`."""
         host = server.host
         assert host is not None
-        if server.uncut is not None and host.has_store(server.id):
-            host.cut_batch(server.id, server.uncut, self._settings.fsync)
-        server.uncut = None
+        if server.pending_rollback is not None and host.has_store(server.id):
+            host.cut_batch(server.id, server.pending_rollback, self._settings.fsync)
+        server.pending_rollback = None
         incarnation = self._clock.next()
         if server.watchdog is None:
             server.watchdog_pid, address = host.start("watchdog", server.id, f"watchdog-{server.id}-{incarnation}")
@@ -81,14 +81,14 @@ class Launcher:
 
     def _options(self, server_id: int, host: Host, incarnation: int) -> bytes:
         """Pack the configuration of a server."""
-        options = Options(
+        options = ServerOptions(
             server=server_id,
             incarnation=incarnation,
             folder=host.folder(server_id),
             gossip_interval=self._settings.gossip_interval,
             fsync=self._settings.fsync,
             timeout=self._settings.timeout,
-            kept=self._settings.data_directory is not None,
+            persistent=self._settings.data_directory is not None,
             batch_limit=self._settings.batch_limit,
             shape=self._settings.shape,
             seed=self._settings.seed,
@@ -129,13 +129,13 @@ class Launcher:
         """Start a client. Raises CommandError, leaving no process behind."""
         client = ClientEntry(client_id)
         try:
-            client.host = host = self._hosts.of_client(client_id)
+            client.host = host = self._hosts.host_for_client(client_id)
             client.pid, address = host.start("client", client_id, f"client-{client_id}-{self._clock.next()}")
             client.remote = host.connect(address, self._settings.timeout)
             self._supervisor.watch(client.remote, client)
         except (transport.CallError, StorageError, MemoryError, CommandError) as error:
             self._supervisor.kill_client(client)
-            raise CommandError(f"client {client_id} could not be started: {transport.why(error)}") from error
+            raise CommandError(f"client {client_id} could not be started: {transport.describe_error(error)}") from error
         except transport.CallInterruptedError:
             raise CommandError(f"gave up waiting; client {client_id} was not started") from None
         return client

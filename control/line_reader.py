@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from control import grammar
-from formats.text import CTRL_Z, MARK, Decoder, NotTextError
+from formats.text import BOM, CTRL_Z, Decoder, NotTextError
 
 READ_BYTES = 64 << 10  # a larger buffer is freshly mapped for each read, which takes 40 µs
 
@@ -85,7 +85,7 @@ class LineReader:
             line = self._pop_partial()
             self.lines.append(_trim(line) if isinstance(line, bytes) else line)
             *complete, last = others
-            self.lines.extend(map(_trim, complete) if b"\r" in data or MARK in data else complete)
+            self.lines.extend(map(_trim, complete) if b"\r" in data or BOM in data else complete)
             self._extend(last)
         if self._at_eof:
             self._finish(self._pop_partial())
@@ -118,7 +118,7 @@ class LineReader:
                 else:
                     self.failure = "lines end in CR alone, and some are not commands; save it with LF line endings"
                 return
-        if rest := rest.removeprefix(MARK):
+        if rest := rest.removeprefix(BOM):
             self.lines.append(rest)
 
 
@@ -135,7 +135,7 @@ def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:
 
 def _trim(line: bytes) -> bytes:
     """Remove the CR of a CRLF and a leading byte-order mark, which concatenated files can have on any line."""
-    return line.removesuffix(b"\r").removeprefix(MARK)
+    return line.removesuffix(b"\r").removeprefix(BOM)
 
 
 def _cr_lines(data: bytes) -> Iterator[bytes]:

@@ -35,7 +35,7 @@ class ServerEntry:
         self.remote: transport.Remote | None = None
         self.loss: transport.CallError | None = None
         """How it failed during a batch, until that is reported. None if it simply died."""
-        self.uncut: int | None = None
+        self.pending_rollback: int | None = None
         """A batch that could not be rolled back because the host was lost. This must happen before the next start."""
 
     @property
@@ -123,7 +123,7 @@ class Membership:
             raise CommandError(f"client {first.id} and client {second.id} are both clients; one end must be a server")
         return first, second
 
-    def news_of_links(self, server_id: int) -> bytes:
+    def unsent_changes(self, server_id: int) -> bytes:
         """Return the packed membership changes that a server has not been sent yet, and mark them as sent."""
         server = self.servers[server_id]
         sent_epoch, server.sent_epoch = server.sent_epoch, self.links.epoch
@@ -188,7 +188,7 @@ class Overview(NamedTuple):
     """Running server -> its context, for those servers that have answered."""
     reachable: Mapping[int, frozenset[int]]
     """Running server -> the servers that it believes it can reach, including itself, for those that have answered."""
-    usual_shape: str = ""
+    default_shape: str = ""
     """The default shape of server-to-server links, such as `20ms 5ms 2%`; empty if there is none."""
     shapes: Mapping[tuple[int, int], str] = {}
     """(Lower id, higher id) -> shape, for links with a shape of their own."""

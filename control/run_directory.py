@@ -103,11 +103,11 @@ class RunDirectory:
         self.temporary.insert(0, stores)
         return Path(stores)
 
-    def note_spawner(self, pid: int) -> None:
+    def record_spawner(self, pid: int) -> None:
         """Record the fork server in `owner`. Raises OSError."""
         self._record_process("spawner", process(pid))
 
-    def note_agent(self, agent: Agent) -> None:
+    def record_agent(self, agent: Agent) -> None:
         """Record an agent in `owner`. It replaces any earlier agent on its host. Raises OSError."""
         self._append(f"agent {json.dumps(agent)}\n")
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
@@ -28,7 +27,7 @@ class Step(NamedTuple):
 
 def parse_step(line: bytes, where: str, number: int = 0, for_programs: bool = False) -> Step:
     """Parse a line. A syntax error is returned in the step, not raised."""
-    text = line.strip(grammar.BLANKS) if len(line) <= grammar.MAX_LINE else b""
+    text = line.strip(grammar.SPACE_OR_TAB) if len(line) <= grammar.MAX_LINE else b""
     try:
         return Step(where, grammar.parse(line, for_programs), "", number, text if for_programs else b"")
     except grammar.CommandError as error:
@@ -122,18 +121,3 @@ class Script:
             return None
         step = parse_step(line, f"{self._name} {number}", number, self._for_programs)
         return step if step.command or step.error or self._for_programs else None
-
-
-EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(__file__))), "examples")
-SCRIPT_ENDING = ".txt"
-
-
-def example_names() -> list[str]:
-    """List the short names of the example scripts, such as `tour` and `2-sessions`."""
-    return sorted(name.removesuffix(SCRIPT_ENDING) for name in os.listdir(EXAMPLES) if name.endswith(SCRIPT_ENDING))
-
-
-def script_path(name: str) -> str:
-    """Resolve a script name: an existing file, or else an example, given as `tour` or `examples/tour.txt`."""
-    example = os.path.join(EXAMPLES, name.removeprefix("examples/").removesuffix(SCRIPT_ENDING) + SCRIPT_ENDING)
-    return example if not os.path.lexists(name) and os.path.exists(example) else name

@@ -101,13 +101,13 @@ class RunningServers:
         lost = self._initial_count - running
         limit = STABILIZE_TIMEOUT_SECONDS[min(lost, len(STABILIZE_TIMEOUT_SECONDS) - 1)]
         self._call_timeout = self._timeout if self._busy else limit
-        with self._supervisor.patience(self._call_timeout):
-            calls = {server: ("context", self._members.news_of_links(server)) for server in self._members.links}
+        with self._supervisor.shorter_timeout(self._call_timeout):
+            calls = {server: ("context", self._members.unsent_changes(server)) for server in self._members.links}
             contexts = self._supervisor.ask_servers(calls)
         return contexts if len(self._members.links) == running else None
 
     def pull(self, step: dict[int, list[int]]) -> bool:
-        with self._supervisor.patience(self._call_timeout):
+        with self._supervisor.shorter_timeout(self._call_timeout):
             return self._pull_all(step)
 
     def _pull_all(self, step: dict[int, list[int]]) -> bool:
@@ -117,7 +117,7 @@ class RunningServers:
             reports = {server: PullProgress(*reply) for server, reply in self._supervisor.ask_servers(calls).items()}
             suspects = {server for report in reports.values() for server in report.unreachable}
             faulty = {server: error for report in reports.values() for server, error in report.faulty}
-            self._supervisor.lose_as_told(faulty)
+            self._supervisor.lose_reported(faulty)
             self._probe(suspects)
             if suspects or faulty or reports.keys() != step.keys():
                 return False
@@ -144,4 +144,4 @@ class RunningServers:
         suspects = {server for server in suspects if self._members.servers[server].running}
         alive = self._supervisor.probe(suspects - self._busy)
         self._busy |= alive
-        self._supervisor.lose_as_told(dict.fromkeys(sorted(suspects - alive), "silent"))
+        self._supervisor.lose_reported(dict.fromkeys(sorted(suspects - alive), "silent"))

@@ -12,13 +12,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-import msgpack
-
 from control.membership import ClientEntry, Membership, ServerEntry
-from control.settings import Settings
-from formats.limits import BATCH_TIMEOUTS, EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
-from formats.wal import StorageError
-from protocol.batch import MemberAnswer
+from formats.limits import EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
 from rpc import tracing, transport
 from rpc.deadline import Deadline
 
@@ -93,7 +88,7 @@ class Supervisor:
         self._closed: dict[transport.Remote, ServerEntry | ClientEntry] = {}  # closed locally by a failed call
 
     @contextmanager
-    def patience(self, seconds: float) -> Iterator[None]:
+    def shorter_timeout(self, seconds: float) -> Iterator[None]:
         """Lower the server timeout to *seconds* within a block."""
         previous, self.limit = self.limit, min(seconds, self.limit)
         try:
@@ -220,12 +215,12 @@ class Supervisor:
             except transport.CallError as failure:
                 self.lose_client(client, failure)
 
-    def tell_clients(self, server: int, name: str, *args: Any) -> None:
+    def notify_clients(self, server: int, name: str, *args: Any) -> None:
         """Call all clients of *server* without waiting. Each client runs this call before any later one."""
         for client in self._members.clients.values():
             if server in client.connections and client.remote is not None:
                 try:
-                    client.remote.tell(name, *args)
+                    client.remote.notify(name, *args)
                 except transport.CallError as failure:
                     self.lose_client(client, failure)
 
@@ -281,7 +276,7 @@ class Supervisor:
         if lost:  # it is empty for nearly every command
             self.take_down(lost)
 
-    def lose_as_told(self, losses: Mapping[int, str]) -> None:
+    def lose_reported(self, losses: Mapping[int, str]) -> None:
         """Report and kill the servers that another process has lost: "died", "silent", or an error message."""
         self.lose({server_id: self.diagnose(server_id, how) for server_id, how in losses.items()})
 
@@ -313,14 +308,14 @@ class Supervisor:
         try:
             self.ask_servers(
                 {
-                    server_id: ("unlink", tuple(lost[server_id]), self._members.news_of_links(server_id))
+                    server_id: ("unlink", tuple(lost[server_id]), self._members.unsent_changes(server_id))
                     for server_id in neighbours
                 }
             )
         except transport.CallInterruptedError:
             pass  # all of them have been called
         for server in gone:
-            self.tell_clients(server.id, "server_down", server.id)
+            self.notify_clients(server.id, "server_down", server.id)
 
     def kill(self, servers: Iterable[ServerEntry]) -> None:
         """Ask the watchdogs to kill their servers, concurrently.
@@ -398,63 +393,3 @@ def _describe_loss(member: ServerEntry | ClientEntry, failure: transport.CallErr
     if isinstance(failure, transport.RemoteError):
         return f"{member.kind} {member.id} failed, and was killed: {failure}"
     return f"{member.kind} {member.id} died"
-
-
-class BatchCalls:
-    """The master's calls for one batch. `protocol.batch` documents each method."""
-
-    def __init__(
-        self, settings: Settings, members: Membership, supervisor: Supervisor, warn: Callable[[str], None]
-    ) -> None:
-        """Prepare for one batch. *warn* is called if the batch can't be removed from a dead server's log."""
-        self._settings = settings
-        self._members = members
-        self._supervisor = supervisor
-        self._warn = warn
-        self._pending: dict[int, transport.Pending] = {}
-        self._deadline = Deadline(BATCH_TIMEOUTS * settings.timeout)
-
-    def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
-        remote = self._members.clients[client_id].remote
-        assert remote is not None
-        try:
-            self._pending[client_id] = remote.send("execute_batch", batch_id, members, keys, payload)
-        except transport.CallError:
-            pass  # the client has died, and `wait` will return None
-
-    def wait(self, client_id: int) -> MemberAnswer | None:
-        client = self._members.clients[client_id]
-        try:
-            answers, losses = self._pending[client_id].wait(self._deadline)
-        except (KeyError, transport.CallError) as failure:
-            client.loss = failure if isinstance(failure, transport.CallError) else None
-            return None
-        _, latest_loss = losses[-1] if losses else (None, None)
-        return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
-
-    def kill_client(self, client_id: int) -> None:
-        self._supervisor.kill_client(self._members.clients[client_id])
-
-    def answers_of(self, server_id: int, batch_id: int, client_id: int) -> list[Any] | None:
-        answers = self._supervisor.ask_servers({server_id: ("batch_answers", batch_id, client_id)}).get(server_id)
-        return None if answers is None else msgpack.unpackb(answers[0])
-
-    def is_running(self, server_id: int) -> bool:
-        return self._members.servers[server_id].running
-
-    def roll_back(self, server_id: int, loss: str, batch_id: int) -> None:
-        server = self._members.servers[server_id]
-        if server.running:
-            failure = self._supervisor.diagnose(server_id, loss)
-            server.loss = None if type(failure) is transport.CallError else failure
-            self._supervisor.kill([server])
-        try:
-            assert server.host is not None
-            server.host.cut_batch(server_id, batch_id, self._settings.fsync)
-        except transport.CallError:
-            server.uncut = batch_id  # its host is lost too, so roll back when the server is restarted
-        except StorageError as error:
-            self._warn(f"{error}; server {server_id} may keep the last puts of its clients")
-
-    def undo(self, client_id: int) -> None:
-        self._supervisor.ask_client(self._members.clients[client_id], "undo_batch")

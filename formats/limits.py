@@ -54,7 +54,7 @@ SLOWEST_BYTES_PER_SECOND = 8 << 20
 """The lowest expected rate at which a client forwards a large value on a busy machine."""
 
 
-def client_silent_seconds(timeout: float, servers: int, value_bytes: int) -> float:
+def client_timeout(timeout: float, servers: int, value_bytes: int) -> float:
     """Return the seconds that a client may take for a put or get: one timeout per server, plus its own."""
     return timeout * (servers + 1) + value_bytes / SLOWEST_BYTES_PER_SECOND
 

@@ -18,7 +18,7 @@ from typing import BinaryIO
 
 # -- decoding ----------------------------------------------------------------------------------------------
 
-MARK = codecs.BOM_UTF8
+BOM = codecs.BOM_UTF8
 """The UTF-8 byte-order mark. In concatenated files it can start any line."""
 
 CTRL_Z = b"\x1a"
@@ -78,7 +78,7 @@ class Decoder:
         return data
 
     def _check_signature(self, data: bytes, final: bool) -> None:
-        head = (self._head + data).removeprefix(MARK)
+        head = (self._head + data).removeprefix(BOM)
         if head[:1].isspace():  # any amount of whitespace may precede an HTML page
             head = b" " + head.lstrip()
         self._head = head[:_SIGNATURE_BYTES]
@@ -91,7 +91,7 @@ def clean(data: bytes) -> bytes:
     """Return the clean form of a whole text, in which the last line also ends in LF. Raises NotTextError."""
     data = Decoder().decode(data, final=True).removesuffix(CTRL_Z)
     data = data.replace(b"\r\n", b"\n") if b"\n" in data else data.replace(b"\r", b"\n")
-    data = data.removeprefix(MARK).replace(b"\n" + MARK, b"\n")
+    data = data.removeprefix(BOM).replace(b"\n" + BOM, b"\n")
     return data if not data or data.endswith(b"\n") else data + b"\n"
 
 
@@ -143,7 +143,7 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
         chunk = file.read(_CHUNK_BYTES)
         for index, part in enumerate(decoder.decode(chunk, final=not chunk).split(b"\n")):
             if index:  # an LF came before this part
-                yield _drain(line).removesuffix(b"\r").removeprefix(MARK) + b"\n"
+                yield _drain(line).removesuffix(b"\r").removeprefix(BOM) + b"\n"
                 number += 1
             line += part
             if len(line) > limit:
@@ -153,8 +153,8 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
     rest = _drain(line).removesuffix(CTRL_Z)
     if number == 1:  # there is no LF at all, so lines may end in CR
         *lines, rest = rest.split(b"\r")
-        yield from (part.removeprefix(MARK) + b"\n" for part in lines)
-    if rest := rest.removeprefix(MARK):
+        yield from (part.removeprefix(BOM) + b"\n" for part in lines)
+    if rest := rest.removeprefix(BOM):
         yield rest
 
 
@@ -167,23 +167,26 @@ def _drain(buffer: bytearray) -> bytes:
 
 # -- invisible characters ----------------------------------------------------------------------------------
 
-BLANK = rb"(?:[ \t\v\f]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)"
+WHITESPACE_PATTERN = (
+    rb"(?:[ \t\v\f]|\xc2[\x85\xa0]|\xe1\x9a\x80|\xe2\x80[\x80-\x8a\xa8\xa9\xaf]|\xe2\x81\x9f|\xe3\x80\x80)"
+)
 """A pattern for one Unicode whitespace character in UTF-8, other than CR and LF."""
 
 _INVISIBLE = re.compile(
-    BLANK.replace(rb" \t", b"") + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf"
+    WHITESPACE_PATTERN.replace(rb" \t", b"")
+    + rb"|\xc2\xad|\xe2\x80[\x8b\x8e\x8f\xaa-\xae]|\xe2\x81[\xa0-\xa4]|\xef\xbb\xbf"
 )
 """Whitespace other than space and tab, and zero-width characters other than joiners, which words and emoji need."""
 
 
-def may_hide(data: bytes) -> bool:
+def may_have_invisible(data: bytes) -> bool:
     """Check quickly whether the data could contain an invisible character other than space and tab."""
     return not data.isascii() or b"\f" in data or b"\v" in data
 
 
-def unseen(data: bytes) -> str:
+def first_invisible(data: bytes) -> str:
     """Name the first invisible character other than space and tab, or return "" if there is none."""
-    match = _INVISIBLE.search(data) if may_hide(data) else None
+    match = _INVISIBLE.search(data) if may_have_invisible(data) else None
     if match is None:
         return ""
     character = match[0].decode()

@@ -59,7 +59,7 @@ from formats.output import answer_line
 from model import Decision, Model
 from protocol.session import Session
 
-BATCH_STEPS = 5000
+BATCH_COMMANDS = 5000
 """The maximum number of commands in a batch."""
 BATCH_BYTES = 1 << 20
 """The approximate maximum size of the keys and values in a batch."""
@@ -206,7 +206,7 @@ class MemberAnswer(NamedTuple):
     """How the server failed, if it did: "died", "silent" (timed out) or an error message."""
 
 
-class Undone(NamedTuple):
+class Retry(NamedTuple):
     """A command that its batch did not execute. The master must retry it alone."""
 
     timestamp: int
@@ -267,7 +267,6 @@ class Batch:
         self._may_fail_over = False
         self.sub_batches: dict[int, ClientCommands] = {}
         """By client."""
-        self.parts = self.sub_batches  # ALIAS
         self.size = 0
         """The number of commands."""
         self.bytes = 0
@@ -341,10 +340,10 @@ class Batch:
         answers = {client: iter(gets) for client, gets in answered.items()}
         return [chunk for client, key in self._gets for chunk in answer_line(key, next(answers[client]))]
 
-    def outcomes(self, answered: Mapping[int, list[Any]]) -> list[OperationOutcome | Undone]:
+    def outcomes(self, answered: Mapping[int, list[Any]]) -> list[OperationOutcome | Retry]:
         """Return the outcome of each command, in script order."""
-        outcomes: list[OperationOutcome | Undone] = [
-            Undone(self._first_timestamp + position) for position in range(self.size)
+        outcomes: list[OperationOutcome | Retry] = [
+            Retry(self._first_timestamp + position) for position in range(self.size)
         ]
         for client, gets in answered.items():
             server, answers = self._server_of[client], iter(gets)

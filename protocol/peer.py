@@ -218,14 +218,14 @@ class Peer:
 
     # -- start ---------------------------------------------------------------------------------------------
 
-    def recover(self, deltas: Iterable[bytes], damaged: bool) -> None:
+    def recover(self, deltas: Iterable[bytes], corrupted: bool) -> None:
         """Replay the deltas from disk. Call this first. Raises ValueError or TypeError for a malformed delta.
 
-        If the files were *damaged*, stored contexts are ignored, because they may cover writes that were lost.
+        If the files were *corrupted*, stored contexts are ignored, because they may cover writes that were lost.
         """
         for delta in deltas:
             writes, context = unpack_delta(delta, from_disk=True)
-            self.model.apply(writes, None if damaged else context)
+            self.model.apply(writes, None if corrupted else context)
 
     def start(self, log: Log) -> None:
         """Append all changes to *log* from now on."""

@@ -35,12 +35,12 @@ class RefusedError(Exception):
 class ServerLostError(Exception):
     """The server did not answer and is now considered down.
 
-    *cut_short* is true if the request may have reached it.
+    *may_have_executed* is true if the request may have reached it.
     """
 
-    def __init__(self, cut_short: bool) -> None:
-        super().__init__(cut_short)
-        self.cut_short = cut_short
+    def __init__(self, may_have_executed: bool) -> None:
+        super().__init__(may_have_executed)
+        self.may_have_executed = may_have_executed
 
 
 Ask = Callable[[int, Operation], tuple[Any, Token]]
@@ -110,17 +110,17 @@ class Session:
         A put that fails over keeps its timestamp, because it is still the same write.
         """
         operation = Operation(key, value, timestamp, self.seen(key))
-        cut_short = unsatisfied = False
+        may_have_executed = unsatisfied = False
         for server in self.usable:
             try:
                 answer, seen = ask(server, operation)
             except RefusedError as refusal:
-                if cut_short and value is not None:  # a server that failed earlier may have stored it
+                if may_have_executed and value is not None:  # a server that failed earlier may have stored it
                     return UncertainPut(timestamp)
                 return Refusal(f"server {server}: {refusal}")
             except ServerLostError as loss:
                 self.mark(server, False)
-                cut_short = cut_short or loss.cut_short
+                may_have_executed = may_have_executed or loss.may_have_executed
             else:
                 if answer != Missing.DEPENDENCY.value:
                     self._seen[key] = seen
@@ -128,4 +128,4 @@ class Session:
                 unsatisfied = True
         if unsatisfied:
             return Unsatisfied()
-        return UncertainPut(timestamp) if cut_short and value is not None else Unusable()
+        return UncertainPut(timestamp) if may_have_executed and value is not None else Unusable()

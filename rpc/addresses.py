@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from rpc import tls
-from rpc.connection import Listener, ResourceLimitError, UnreachableError, why
+from rpc.connection import Listener, ResourceLimitError, UnreachableError, describe_error
 from rpc.deadline import Deadline
 
 MAX_SOCKET_PATH = 103
@@ -102,7 +102,7 @@ def listen(address: str) -> Listener:
     return listener
 
 
-def check_place(directory: str) -> None:
+def check_socket_directory(directory: str) -> None:
     """Raise OSError if Unix sockets don't work in *directory*."""
     address = new_address(directory, "probe")
     try:
@@ -120,7 +120,7 @@ _master: int | None = None
 _master_sentinel: int | None = None
 
 
-def let_in(master: int | None, sentinel: int) -> None:
+def allow_master(master: int | None, sentinel: int) -> None:
     """Accept connections from the process *master*, in addition to those from our own session.
 
     *sentinel* is the read end of a pipe that reaches end of file when the master exits.
@@ -177,6 +177,6 @@ def _try_connect(address: str) -> socket.socket | None:
         sock.close()
         if isinstance(error, OSError) and error.errno == BACKLOG_FULL:
             return None
-        raise UnreachableError(why(error)) from error
+        raise UnreachableError(describe_error(error)) from error
     sock.setblocking(True)
     return sock

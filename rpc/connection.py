@@ -4,7 +4,7 @@ It differs from a stock connection in these ways:
 
 - RPyC's stream waits forever in the middle of a message, and takes time quadratic in the message's length. Ours is
   linear, and drops a peer that stalls. It also refuses oversized messages, and compressed ones, which could expand to
-  gigabytes. A wait between messages can be interrupted (`interrupt_by`).
+  gigabytes. A wait between messages can be interrupted (`set_interrupt_fd`).
 - A method is called by name, in one round trip. (RPyC would first fetch the service, its method list and the method.)
   It runs only if the arguments match its annotations. No other request has any effect.
 - Only values cross the connection: bytes, numbers, strings, None and tuples of these. Callers pack anything else with
@@ -37,7 +37,7 @@ from rpc.deadline import Deadline
 MAX_MESSAGE = 80 << 20
 """The maximum size of a message in bytes: the largest value plus a margin."""
 
-ENDED = getattr(select, "POLLRDHUP", select.POLLHUP)
+HANGUP = getattr(select, "POLLRDHUP", select.POLLHUP)
 """The poll event for a connection that the peer has closed.
 
 macOS has only POLLHUP, which suffices for Unix sockets. Don't block on it alone there: the kernel forgets the
@@ -75,7 +75,7 @@ class RemoteError(CallError):
     """The peer raised an unexpected exception or sent a malformed answer."""
 
 
-def why(error: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """Describe an error in one line, without its type."""
     if isinstance(error, MemoryError):
         return "no memory is left"
@@ -87,13 +87,13 @@ def why(error: BaseException) -> str:
 
 
 class CallInterruptedError(Exception):
-    """A wait was interrupted through the descriptor given to `interrupt_by`."""
+    """A wait was interrupted through the descriptor given to `set_interrupt_fd`."""
 
 
 _interrupt_fd: int | None = None
 
 
-def interrupt_by(fd: int | None) -> None:
+def set_interrupt_fd(fd: int | None) -> None:
     """Make new connections raise CallInterruptedError instead of waiting while *fd* is readable (None: never).
 
     Only the wait for an answer is interrupted. The call has been sent by then, and the peer runs it before any later
@@ -109,7 +109,7 @@ def check_interrupt() -> None:
         raise CallInterruptedError
 
 
-def interrupt_taken() -> None:
+def clear_interrupt() -> None:
     """Clear a pending interrupt, so that waits block again."""
     if _interrupt_fd is not None:
         os.read(_interrupt_fd, 4096)
@@ -136,7 +136,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         self._buffer, self._start = b"", 0
         """The received bytes, and the offset of the first unread one."""
         self._hangup, self._readable = select.poll(), select.poll()
-        self._hangup.register(sock, ENDED)
+        self._hangup.register(sock, HANGUP)
         self._readable.register(sock, select.POLLIN)
         self._interrupt_fd = _interrupt_fd
         if _interrupt_fd is not None:
@@ -169,7 +169,7 @@ class SocketStream(Stream):  # type: ignore[misc]
             raise EOFError("the connection is closed")
         return self._sock
 
-    def has_ended(self) -> bool:
+    def is_disconnected(self) -> bool:
         """Check without blocking whether either end has closed the connection."""
         return self._sock is None or bool(self._hangup.poll(0))
 
@@ -407,7 +407,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
 
 
 def _boxed_error(error: BaseException) -> tuple[Any, ...]:
-    return (type(error).__module__, type(error).__name__), (why(error)[:MAX_ERROR_TEXT],), (), ""
+    return (type(error).__module__, type(error).__name__), (describe_error(error)[:MAX_ERROR_TEXT],), (), ""
 
 
 class ClosedByPeerError(EOFError):

@@ -7,7 +7,7 @@ until that is due. The callee is therefore busy no longer than usual, and the ca
 
 A call is a generator that yields the time at which to resume it, and holds no lock while suspended. A server's gossip
 thread interleaves many calls (`CallScheduler`), so that a slow link doesn't hold up the others. A client has only one,
-and blocks on it (`wait_out`).
+and blocks on it (`run_to_completion`).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ AT_ONCE = float("-inf")
 """The resume time of a step that needn't wait."""
 
 
-class DisplacedError(Exception):
+class CallCancelledError(Exception):
     """A call was abandoned because a new request arrived."""
 
 
@@ -85,13 +85,13 @@ def _trace(direction: str, name: str, callee: str, stamp: tracing.Stamp | None, 
 # -- one at a time -----------------------------------------------------------------------------------------
 
 
-def wait_out(steps: Generator[float, None, Any], connection_fd: int, cancel_fd: int) -> Any:
+def run_to_completion(steps: Generator[float, None, Any], connection_fd: int, cancel_fd: int) -> Any:
     """Run a delayed call to completion and return its answer.
 
-    The call fails if the peer closes *connection_fd*. Raises DisplacedError if *cancel_fd* becomes readable.
+    The call fails if the peer closes *connection_fd*. Raises CallCancelledError if *cancel_fd* becomes readable.
     """
     poller = select.poll()
-    poller.register(connection_fd, transport.ENDED)
+    poller.register(connection_fd, transport.HANGUP)
     poller.register(cancel_fd, select.POLLIN)
     try:
         due = next(steps)
@@ -100,7 +100,7 @@ def wait_out(steps: Generator[float, None, Any], connection_fd: int, cancel_fd: 
             events = [descriptor for descriptor, _ in poller.poll(max(0, int(remaining * 1000)))]
             if cancel_fd in events:
                 steps.close()
-                raise DisplacedError
+                raise CallCancelledError
             if connection_fd in events:
                 due = steps.throw(transport.CallError("the connection has ended"))
             else:

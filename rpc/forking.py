@@ -23,7 +23,7 @@ TERMINAL_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP
 """The signals that a terminal sends to every process started from it."""
 
 
-def allow_descriptors() -> None:
+def raise_descriptor_limit() -> None:
     """Raise the descriptor limit for this process and its children. The usual 1,024 allows about 500 servers."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = MAX_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, MAX_DESCRIPTORS)
@@ -97,14 +97,14 @@ def fork_listening(
     except (OSError, MemoryError) as error:
         if listener is not None:
             transport.discard(address)
-        return f"no process can be started: {transport.why(error)}"
+        return f"no process can be started: {transport.describe_error(error)}"
     finally:
         if listener is not None:
             listener.close()
 
 
 def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:
-    transport.interrupt_by(None)
+    transport.set_interrupt_fd(None)
     if new_session:
         os.setsid()
         for signum in TERMINAL_SIGNALS:

@@ -26,15 +26,12 @@ import signal
 import socket
 from collections.abc import Callable, Mapping
 from itertools import islice
-from typing import Any, Literal, NamedTuple, NoReturn, get_type_hints
+from typing import Literal, NoReturn
 
-from formats import validation
 from formats.limits import END_TIMEOUT_SECONDS
-from protocol.batch import ANSWER_BYTES
-from protocol.shaping import NO_SHAPE
 from rpc import process_table, transport
 from rpc.deadline import Deadline
-from rpc.forking import allow_descriptors, fork, fork_listening, inherit
+from rpc.forking import fork, fork_listening, inherit, raise_descriptor_limit
 
 GC_THRESHOLDS = (100_000, 20, 100)
 """A store consists of many small, long-lived tuples. The default thresholds would double the run time."""
@@ -50,7 +47,7 @@ Roles = Mapping[str, Role]
 """By name: "watchdog" and "client"."""
 
 
-class SpawnerService(transport.Service):
+class ForkService(transport.Service):
     """The calls that the master makes to the fork server."""
 
     def __init__(self, roles: Roles, run_directory: str, listen_at: str = "") -> None:
@@ -114,7 +111,7 @@ def _main(
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     gc.enable()
-    service = SpawnerService(roles, run_directory)
+    service = ForkService(roles, run_directory)
     fd, on_readable = transport.serve_polled(sock, service)
     poller = select.poll()
     poller.register(fd, select.POLLIN)
@@ -125,7 +122,7 @@ def _main(
     except EOFError:
         service.shut_down(remove_folders)
     except Exception as error:  # tell the master first
-        transport.farewell(sock, error)
+        transport.close_with_reason(sock, error)
         raise
     finally:
         os.killpg(0, signal.SIGKILL)
@@ -137,7 +134,7 @@ def _main(
 def start(
     remote: transport.Remote, service_name: str, role: str, node_id: int, name: str, advice: str = ""
 ) -> tuple[int, str]:
-    """Ask a `SpawnerService` to start a watchdog or client, and return its process id and address.
+    """Ask a `ForkService` to start a watchdog or client, and return its process id and address.
 
     *name* must be unique in the run. Errors mention *service_name*, and add *advice* if the service has failed. Raises
     CallError or CallInterruptedError; a process that still starts after that is killed at once.
@@ -146,7 +143,7 @@ def start(
         started = remote.call("start", role, node_id, name)
     except (transport.CallInterruptedError, transport.UnresponsiveError) as error:
         try:
-            remote.tell("abandon", name)
+            remote.notify("abandon", name)
         except transport.CallError:
             pass  # the service is gone, and so are its children
         if isinstance(error, transport.UnresponsiveError):
@@ -169,7 +166,7 @@ def kill_in_session(leader: int, pid: int, timeout: float) -> bool:
     return process_table.kill(pid, timeout, lambda pid: os.getsid(pid) == leader)
 
 
-class Spawner:
+class ForkServer:
     """The master's handle on the fork server."""
 
     def __init__(
@@ -184,7 +181,7 @@ class Spawner:
         The fork server calls *load_roles* to import the code that it runs. It also calls *remove_folders* at the end of
         the run, because the master may have been killed. *timeout* applies to each call, in seconds.
         """
-        allow_descriptors()
+        raise_descriptor_limit()
         ours, theirs = socket.socketpair()
         self._children_sentinel, children_alive = os.pipe()
         master_sentinel, self._master_alive = os.pipe()
@@ -193,14 +190,14 @@ class Spawner:
         def main() -> None:
             os.chdir(run_directory)
             inherit(children_alive, master_sentinel)
-            transport.let_in(master, master_sentinel)
+            transport.allow_master(master, master_sentinel)
             _main(theirs, load_roles, run_directory, remove_folders)
 
         self.pid = fork(
             f"daadkvs spawner ({run_directory})",
             (theirs.fileno(), children_alive, master_sentinel),
             main,
-            lambda error: transport.farewell(theirs, error),
+            lambda error: transport.close_with_reason(theirs, error),
             new_session=True,
         )
         """The fork server's process id, which is also its session id."""
@@ -238,36 +235,3 @@ class Spawner:
             poller.poll(timeout * 1000)
         os.waitpid(self.pid, 0)
         os.close(self._children_sentinel)
-
-
-class Options(NamedTuple):
-    """The configuration of a server process."""
-
-    server: int
-    incarnation: int
-    folder: str
-    gossip_interval: float
-    fsync: str
-    timeout: float
-    kept: bool
-    """Whether the folder outlives the run."""
-    batch_limit: int = ANSWER_BYTES
-    """A batch whose answers exceed this many bytes is aborted. Only tests lower it."""
-    shape: tuple[float, float, float] = NO_SHAPE
-    """The default delay, jitter and loss of links (`protocol.shaping.Shape`)."""
-    seed: int = 0
-    """The random seed for delays and losses."""
-
-    @classmethod
-    def from_bytes(cls, packed: bytes) -> Options:
-        """Decode a msgpack map of all fields. Raises ValueError for anything else."""
-        return cls(**validation.unpack(packed, _are_options, "surrogateescape"))
-
-
-_checks = {name: validation.checker(hint) for name, hint in get_type_hints(Options).items()}
-
-
-def _are_options(value: Any) -> bool:
-    return (
-        type(value) is dict and value.keys() == _checks.keys() and all(_checks[name](value[name]) for name in _checks)
-    )

@@ -28,7 +28,7 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from formats.limits import HOST_TIMEOUT_SECONDS
-from rpc.connection import Listener, ResourceLimitError, UnreachableError, UnresponsiveError, why
+from rpc.connection import Listener, ResourceLimitError, UnreachableError, UnresponsiveError, describe_error
 from rpc.deadline import Deadline
 
 HANDSHAKE_SECONDS = 10.0
@@ -277,16 +277,16 @@ def connect(address: str, timeout: float) -> socket.socket:
         contexts = _require_contexts()
         plain = _new_socket(socket.socket, ip)
     except ValueError as error:
-        raise UnreachableError(why(error)) from error
+        raise UnreachableError(describe_error(error)) from error
     except OSError as error:  # no descriptor is left
-        raise ResourceLimitError(f"no connection can be opened: {why(error)}") from error
+        raise ResourceLimitError(f"no connection can be opened: {describe_error(error)}") from error
     try:
         _connect_tcp(plain, Endpoint(ip, port), deadline)
         _prepare(plain)
         sock = contexts.connecting.wrap_socket(plain, do_handshake_on_connect=False)
     except OSError as error:
         plain.close()
-        raise UnreachableError(why(error)) from error
+        raise UnreachableError(describe_error(error)) from error
     try:
         _shake_hands(sock, deadline)
         sock.settimeout(timeout)
@@ -295,7 +295,7 @@ def connect(address: str, timeout: float) -> socket.socket:
         raise UnresponsiveError("no answer in time") from error
     except (OSError, ValueError) as error:
         sock.close()
-        raise UnreachableError(why(error)) from error
+        raise UnreachableError(describe_error(error)) from error
     return sock
 
 

@@ -161,7 +161,7 @@ def begin(process: str) -> None:
     _process, _number, _packer = process, 0, _new_packer()
     if path.exists():  # an earlier process had the same name
         valid_size = 0
-        for earlier, end in read_on(path):
+        for earlier, end in read_from(path):
             _number, valid_size = earlier.number, end
         os.truncate(path, valid_size)
     _file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
@@ -229,7 +229,7 @@ def called(name: str, message: str, stamp: Stamp) -> None:
 
 def read(path: Path) -> Iterator[TraceEvent]:
     """Iterate over the events in a file. Raises OSError, or ValueError or TypeError if it is not a trace."""
-    return (event for event, _ in read_on(path))
+    return (event for event, _ in read_from(path))
 
 
 def write(path: Path, events: Iterable[TraceEvent]) -> None:
@@ -242,7 +242,7 @@ def write(path: Path, events: Iterable[TraceEvent]) -> None:
     part.rename(path)
 
 
-def read_on(path: Path, position: int = 0) -> Iterator[tuple[TraceEvent, int]]:
+def read_from(path: Path, position: int = 0) -> Iterator[tuple[TraceEvent, int]]:
     """Yield the events from byte offset *position* on, each with its end offset. Raises the same errors as `read`."""
     with path.open("rb") as file:
         file.seek(position)
@@ -322,7 +322,7 @@ def with_vector_clocks(traces: Traces) -> Iterator[tuple[str, TraceEvent, dict[s
         yield process, event, new
 
 
-def given_up(trace: Path) -> int:
+def count_aborted_batches(trace: Path) -> int:
     """Count the batches that were wholly or partly aborted and then executed one command at a time."""
     in_flight: set[str] = set()
     count = 0

@@ -20,9 +20,9 @@ from collections.abc import Callable
 from typing import Any, NoReturn
 
 from rpc import tracing
-from rpc.addresses import accept_only, check_place, connect, discard, let_in, listen, new_address
+from rpc.addresses import accept_only, allow_master, check_socket_directory, connect, discard, listen, new_address
 from rpc.connection import (
-    ENDED,
+    HANGUP,
     MAX_MESSAGE,
     CallError,
     CallInterruptedError,
@@ -37,15 +37,15 @@ from rpc.connection import (
     UnreachableError,
     UnresponsiveError,
     check_interrupt,
+    clear_interrupt,
     close_reason_frame,
-    interrupt_by,
-    interrupt_taken,
-    why,
+    describe_error,
+    set_interrupt_fd,
 )
 from rpc.deadline import Deadline
 
 __all__ = [  # re-exported, so that other layers need only this module
-    "ENDED",
+    "HANGUP",
     "MAX_MESSAGE",
     "CallError",
     "CallInterruptedError",
@@ -56,16 +56,16 @@ __all__ = [  # re-exported, so that other layers need only this module
     "UnreachableError",
     "UnresponsiveError",
     "accept_only",
+    "allow_master",
     "check_interrupt",
-    "check_place",
+    "check_socket_directory",
+    "clear_interrupt",
     "connect",
+    "describe_error",
     "discard",
-    "interrupt_by",
-    "interrupt_taken",
-    "let_in",
     "listen",
     "new_address",
-    "why",
+    "set_interrupt_fd",
 ]
 
 # -- serving -----------------------------------------------------------------------------------------------
@@ -88,7 +88,7 @@ def accept_forever(listener: Listener, make_service: Callable[[], Service]) -> N
         try:
             start_thread(serve, sock, make_service())
         except (ResourceLimitError, MemoryError) as error:
-            farewell(sock, error)
+            close_with_reason(sock, error)
 
 
 def start_thread(target: Callable[..., object], *args: Any) -> None:
@@ -99,7 +99,7 @@ def start_thread(target: Callable[..., object], *args: Any) -> None:
         raise ResourceLimitError(NO_THREAD) from error
 
 
-def farewell(sock: socket.socket, error: BaseException) -> None:
+def close_with_reason(sock: socket.socket, error: BaseException) -> None:
     """Send a close reason and close the socket, without blocking."""
     try:
         sock.setblocking(False)
@@ -113,7 +113,7 @@ def refuse_first_caller(listener: Listener, error: BaseException) -> None:
     """Wait up to `REFUSAL_SECONDS` for one connection, and close it with *error* as the reason."""
     try:
         listener.settimeout(REFUSAL_SECONDS)
-        farewell(listener.admit(), error)
+        close_with_reason(listener.admit(), error)
     except OSError:
         pass  # nobody connected, or the listener is already closed
 
@@ -126,7 +126,7 @@ def serve(sock: socket.socket, service: Service) -> None:
             while True:
                 connection.receive(None)
         except MemoryError as error:
-            farewell(sock, error)
+            close_with_reason(sock, error)
         finally:
             connection.close()
     except Exception:
@@ -145,8 +145,8 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
             while connection.receive(0):
                 pass
         except MemoryError as error:
-            farewell(sock, error)
-            raise EOFError(why(error)) from error
+            close_with_reason(sock, error)
+            raise EOFError(describe_error(error)) from error
 
     return connection.stream.fileno(), on_readable
 
@@ -231,7 +231,7 @@ class Remote:
             raise self._close_with_error(self._drain() or error) from error
         return Pending(self, reply, name, traced)
 
-    def tell(self, name: str, *args: Any) -> None:
+    def notify(self, name: str, *args: Any) -> None:
         """Send a call whose answer will be ignored. Raises CallError.
 
         Earlier answers are read first. Left unread, they would eventually block the peer.
@@ -289,7 +289,7 @@ class Remote:
     @property
     def alive(self) -> bool:
         """Whether both ends are still open, as far as the kernel knows."""
-        return not self._stream.has_ended()
+        return not self._stream.is_disconnected()
 
     def abort(self) -> None:
         """Shut the connection down, even while another thread has a call in flight."""

@@ -17,14 +17,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from string import Template
 
-from scripts.shared import called, parser_of, run_main
-from tools.grading.scoring import points_of
+from scripts.shared import called, make_parser, run_main
+from tools.grading.scoring import total_points
 from tools.grading.suite import ASSIGNMENT, FILE, read_suite
 
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Write the assignment. Return 0, or 2 if it can't be written."""
-    parser = parser_of(
+    parser = make_parser(
         prog,
         "Write an assignment in which students implement the nine commands: DIR/handout.md, and a test suite in "
         "DIR/tests for `daadkvs grade` and `daadkvs autograder`. Existing files are never overwritten.",
@@ -50,7 +50,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     except OSError as error:
         parser.exit(2, f"error: {error.filename or options.folder}: {error.strerror}\n")
     cases = read_suite(tests).cases
-    print(f"Handout: {handout}\nTests: {tests} ({len(cases)} tests, {points_of(cases):g} points)")
+    print(f"Handout: {handout}\nTests: {tests} ({len(cases)} tests, {total_points(cases):g} points)")
     print(f"To grade: {called()} grade {shlex.quote(str(tests))} --submissions PATH ...")
     return 0
 

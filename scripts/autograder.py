@@ -23,11 +23,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from formats.text import printable, read_file
-from scripts.shared import at_least, minutes, parser_of, run_main, show_progress
+from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
 from tools.grading.explain import explain
 from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests
 from tools.grading.sandbox import Limits
-from tools.grading.scoring import points_of
+from tools.grading.scoring import total_points
 from tools.grading.suite import SuiteError, read_suite
 
 MIB = 1 << 20
@@ -67,7 +67,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         pack(options.output, explained, rules, suite.exceptions, _limits(options), requirements)
     except OSError as error:
         parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
-    print(f"{options.output}: {len(cases)} test{'s'[: len(cases) > 1]}, worth {points_of(cases):g} in all")
+    print(f"{options.output}: {len(cases)} test{'s'[: len(cases) > 1]}, worth {total_points(cases):g} in all")
     if suite.exceptions:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")
@@ -90,7 +90,7 @@ def _limits(options: argparse.Namespace) -> Limits:
 
 
 def _parser(program: str | None) -> argparse.ArgumentParser:
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Pack a folder of test scripts as a Gradescope autograder.",
         "daadkvs assignment homework",

@@ -29,7 +29,8 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from scripts.shared import at_least, minutes, need, run_main, show_progress
-from tools.dev.chaos import Round, ViolationError, run_rounds
+from tools.dev.chaos import Round, run_rounds
+from tools.dev.chaos_checker import ViolationError
 from tools.dev.lab import LabError
 
 
@@ -37,10 +38,11 @@ from tools.dev.lab import LabError
 def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
     """Yield a factory for rounds that run on the hosts of a new lab."""
     need("distributed", "requirements-cluster.txt")
-    from tools.dev.lab_cluster import ClusterRound, cluster_in_a_lab
+    from tools.dev.lab_chaos import ClusterRound
+    from tools.dev.lab_dask import dask_lab
 
     try:
-        with cluster_in_a_lab(["alpha", "beta", "gamma"]) as cluster:
+        with dask_lab(["alpha", "beta", "gamma"]) as cluster:
             yield lambda seed: ClusterRound(seed, cluster)
     except LabError as error:
         sys.exit(f"error: can't create virtual hosts: {error}")

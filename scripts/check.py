@@ -18,12 +18,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from checking.history.verdict import check_with_excerpt, format_verdict
-from scripts.shared import parser_of, run_main
+from scripts.shared import make_parser, run_main
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Return the exit status: 0 for valid, 1 for invalid, 2 for unknown or a usage error."""
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Check a recorded run against the consistency guarantees, and show the lines behind any violation.",
         "daadkvs --history history.jsonl tour",

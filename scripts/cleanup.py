@@ -19,13 +19,13 @@ ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
 from control.cleanup import Cleanup
-from scripts.shared import parser_of
+from scripts.shared import make_parser
 from scripts.subcommands import PROGRAMS
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Clean up, and return the exit status: 1 if anything remains. *program* is the name to show in the help."""
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Kill all of your Daadkvs processes that were started from this checkout or installation, including hung "
         "masters, and remove their temporary files. Other installations and data directories are not affected.",

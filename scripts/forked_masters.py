@@ -20,12 +20,12 @@ import master
 from control.hosts import load_roles
 
 
-def get_ready() -> None:
+def preload() -> None:
     """Preload the modules that a master and its child processes need."""
     load_roles()
 
 
-def be_master(options: Sequence[str]) -> NoReturn:
+def run_master(options: Sequence[str]) -> NoReturn:
     """Run a master with these options in a forked process, then exit."""
     status: object = 2
     try:
@@ -62,7 +62,7 @@ class Result(NamedTuple):
 class _Run:
     """A run in progress."""
 
-    def __init__(self, number: int, job: Job, time_limit: float, be_master: Callable[[], NoReturn]) -> None:
+    def __init__(self, number: int, job: Job, time_limit: float, run_master: Callable[[], NoReturn]) -> None:
         self.number = number
         self.job = job
         self.started = time.monotonic()
@@ -72,7 +72,7 @@ class _Run:
         self.ended, alive = os.pipe()  # reaches end of file when the master exits
         self.pid = os.fork()
         if self.pid == 0:
-            _run_child(job, be_master)
+            _run_child(job, run_master)
         os.close(alive)
 
     def end(self) -> None:
@@ -90,11 +90,11 @@ class _Run:
 
 
 def run_all(
-    jobs: list[Job], max_parallel: int, time_limit: float, be_master: Callable[[], NoReturn]
+    jobs: list[Job], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn]
 ) -> Iterator[Result]:
     """Run the jobs and yield their results in order. Closing the iterator stops any that are still running.
 
-    *time_limit* is in seconds per run. *be_master* is called in each forked child, with the script on stdin. The
+    *time_limit* is in seconds per run. *run_master* is called in each forked child, with the script on stdin. The
     calling process must be single-threaded.
     """
     gc.freeze()  # keep existing objects in pages that the children share
@@ -106,7 +106,7 @@ def run_all(
         for number in range(len(jobs)):
             while number not in results:
                 while waiting and len(running) < max_parallel:
-                    run = _Run(*waiting.pop(), time_limit, be_master)
+                    run = _Run(*waiting.pop(), time_limit, run_master)
                     running[run.ended] = run
                     poller.register(run.ended, select.POLLIN)
                 first = min(run.deadline for run in running.values())
@@ -125,7 +125,7 @@ def run_all(
             run.result()
 
 
-def _run_child(job: Job, be_master: Callable[[], NoReturn]) -> NoReturn:
+def _run_child(job: Job, run_master: Callable[[], NoReturn]) -> NoReturn:
     """Redirect the standard streams of a forked child and run the master."""
     try:
         for fd, path, flags in (
@@ -136,7 +136,7 @@ def _run_child(job: Job, be_master: Callable[[], NoReturn]) -> NoReturn:
             opened = os.open(path, flags, 0o666)
             os.dup2(opened, fd)
             os.close(opened)
-        be_master()
+        run_master()
     except OSError as error:
         os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
     finally:

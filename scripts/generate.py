@@ -25,8 +25,8 @@ environment.enter(__name__, ("msgpack",))
 import argparse
 from collections.abc import Sequence
 
-from scripts.shared import output_gone, parser_of, run_main
-from scripts.workload import Plan, Workload, add_options
+from scripts.shared import make_parser, output_gone, run_main
+from scripts.workload import Workload, WorkloadPlan, add_options
 
 
 class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
@@ -35,7 +35,7 @@ class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescription
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Print the script and return the exit status."""
-    parser = parser_of(
+    parser = make_parser(
         prog,
         "Write a random script to stdout. It runs without errors, and ends by healing the cluster, stabilizing it "
         "and printing every store.",
@@ -47,7 +47,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     add_options(parser)
     options = parser.parse_args(argv)
     try:
-        for line in Workload(Plan(**vars(options))).lines():
+        for line in Workload(WorkloadPlan(**vars(options))).lines():
             print(line)
         sys.stdout.flush()
     except OSError as error:

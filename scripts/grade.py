@@ -28,7 +28,7 @@ from pathlib import Path
 
 from formats.text import printable
 from rpc.process_table import HAS_PROC
-from scripts.shared import at_least, between, need, parser_of, run_main, show_progress
+from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
 from tools.grading.case import Case
 from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
@@ -39,8 +39,8 @@ from tools.grading.marksheet import Marksheet
 from tools.grading.reporters import FORMATS, text, write
 from tools.grading.roster import RosterError, read_roster
 from tools.grading.sandbox import Limits, user_problem
-from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect, points_of
-from tools.grading.settings import composed
+from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect, total_points
+from tools.grading.settings import normalize_name
 from tools.grading.submissions import (
     Fault,
     Submission,
@@ -50,7 +50,7 @@ from tools.grading.submissions import (
     choose_python,
     prepare,
 )
-from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, read_suite, write_start_file
+from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, read_suite, write_template
 from tools.grading.workers import Workers
 
 MIB = 1 << 20
@@ -73,7 +73,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that cleanup runs
     try:
         if options.init:
-            print(f"{write_start_file(options.tests)} has the settings of all tests; change what you like")
+            print(f"{write_template(options.tests)} has the settings of all tests; change what you like")
             return 0
         return _run(options)
     except (SuiteError, RosterError, SubmissionError) as error:
@@ -105,7 +105,7 @@ def _run(options: argparse.Namespace) -> int:
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
         results = _grade(options, suite.cases, sheet, workers)
 
-    problems, points = [*suite.problems, *ungraded], points_of(suite.cases)
+    problems, points = [*suite.problems, *ungraded], total_points(suite.cases)
     try:
         for form in FORMATS:
             if path := getattr(options, form):
@@ -146,7 +146,7 @@ def _prepare_command(options: argparse.Namespace, workers: Workers) -> list[Subm
 def _prepare_class(options: argparse.Namespace, suite: Suite, workers: Workers) -> list[Submission]:
     submissions, unused = [], set(suite.exceptions)
     for submission in find_submissions(options.submissions, workers.folder):
-        names = map(composed, (submission.name, *submission.aliases))
+        names = map(normalize_name, (submission.name, *submission.aliases))
         name = next((name for name in names if name in suite.exceptions), submission.name)
         unused.discard(name)
         submissions.append(replace(submission, rules=suite.rules_of(name, options.master)))
@@ -225,7 +225,7 @@ def _report(severity: str, messages: Iterable[str]) -> None:
 
 
 def _parser(program: str | None) -> argparse.ArgumentParser:
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Grade programs that implement the nine commands, in any language. Each program reads each test script on "
         "stdin. Its output is compared with the test's expected output or, if there is none, with every output that "

@@ -27,11 +27,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from checking.outcomes.plan import check_line_count
-from control.script_reader import example_names, script_path
+from control.examples import example_names, script_path
 from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
-from scripts.shared import ROOT, parser_of, run_main
-from scripts.workload import Plan, Workload, add_options
+from scripts.shared import ROOT, make_parser, run_main
+from scripts.workload import Workload, WorkloadPlan, add_options
 
 DEFAULT_WORKLOAD = (
     "--operations=200 --keys=10 --clients=4 --servers=4 "
@@ -63,7 +63,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
 
 def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
     """Parse the command line, and read or generate the script into the attribute `script`."""
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Run a script, check its answers, and write an HTML report.",
         "daadkvs lesson",
@@ -77,9 +77,9 @@ def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namesp
     add("name", metavar="SCRIPT", nargs="?", help="the script, or - for standard input (default: a random script)")
     add("-o", "--output", metavar="DIR", type=Path, default=Path("lesson"), help="output directory (default: lesson)")
     add_options(parser)
-    parser.set_defaults(**dict.fromkeys(Plan._fields))
+    parser.set_defaults(**dict.fromkeys(WorkloadPlan._fields))
     options = parser.parse_args(argv)
-    given = {name: value for name, value in vars(options).items() if name in Plan._fields and value is not None}
+    given = {name: value for name, value in vars(options).items() if name in WorkloadPlan._fields and value is not None}
     if options.name and given:
         parser.error("workload options cannot be combined with a script")
     if options.name:
@@ -88,7 +88,7 @@ def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namesp
         defaults = argparse.ArgumentParser()
         add_options(defaults)
         plan = {**vars(defaults.parse_args([] if given else DEFAULT_WORKLOAD.split())), **given}
-        options.script = "".join(f"{line}\n" for line in Workload(Plan(**plan)).lines()).encode()
+        options.script = "".join(f"{line}\n" for line in Workload(WorkloadPlan(**plan)).lines()).encode()
     return options
 
 

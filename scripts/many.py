@@ -26,15 +26,15 @@ from pathlib import Path
 
 import master
 from console.command_line import parse
-from control.script_reader import script_path
-from scripts.forked_masters import Job, Result, be_master, get_ready, run_all
-from scripts.shared import at_least, parser_of, run_main
+from control.examples import script_path
+from scripts.forked_masters import Job, Result, preload, run_all, run_master
+from scripts.shared import at_least, make_parser, run_main
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Return the exit status: 1 if any run failed, 2 for invalid options."""
     own, options = _split(sys.argv[1:] if argv is None else argv)
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Run many scripts in parallel, each in its own cluster.",
         "daadkvs many -o answers tour 2-sessions -- --gossip-interval 0",
@@ -64,8 +64,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         parser.error(str(error))
     _check(options, parser)
     failed = False
-    get_ready()
-    for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: be_master(options)):
+    preload()
+    for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options)):
         print(_as_json(result) if arguments.json else _as_line(result), flush=True)
         failed = failed or result.status != 0
     return 1 if failed else 0

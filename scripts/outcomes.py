@@ -25,16 +25,16 @@ from pathlib import Path
 from checking.outcomes.analysis import LIMIT, outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import page, text, to_dict
-from control.script_reader import script_path
+from control.examples import script_path
 from formats.text import NotTextError, read_file, read_stream
-from scripts.shared import at_least, parser_of, run_main
+from scripts.shared import at_least, make_parser, run_main
 
 DEFAULT_SCHEDULES = 20
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Analyse the script and return the exit status."""
-    parser = parser_of(
+    parser = make_parser(
         program,
         "List every output that a script can have, with a gossip schedule that produces each.",
         "daadkvs outcomes 5-chain",

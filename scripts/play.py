@@ -23,9 +23,9 @@ from pathlib import Path
 
 from console.command_line import seconds
 from console.help import SUMMARIES
-from control.script_reader import script_path
+from control.examples import script_path
 from formats.text import NotTextError, read_file
-from scripts.shared import open_in_browser, parser_of, run_main
+from scripts.shared import make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import MAX_REQUEST_BYTES, WebServer
@@ -71,7 +71,7 @@ def _fail(message: str) -> int:
 
 
 def _parse_options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Show a live cluster in the browser. Cut links, kill servers, and watch gossip and vector clocks. Every action "
         "becomes a line of a script that you can save.",

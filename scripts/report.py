@@ -28,7 +28,7 @@ from typing import TypeVar
 from control.grammar import CommandError
 from formats.text import NotTextError
 from rpc.tracing import TraceError, Traces, stream_run
-from scripts.shared import open_in_browser, parser_of, run_main
+from scripts.shared import make_parser, open_in_browser, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
 from tools.report.html_page import comparison, page
@@ -50,7 +50,7 @@ def _write(path: Path, text: str) -> None:
 
 
 def _options(argv: Sequence[str] | None, program: str | None) -> argparse.Namespace:
-    parser = parser_of(
+    parser = make_parser(
         program,
         "Turn the trace of a run into an interactive HTML report.",
         "daadkvs --trace trace tour",

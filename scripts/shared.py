@@ -29,7 +29,7 @@ def called() -> str:
     return shlex.quote(os.environ.get("DAADKVS_COMMAND") or ("./daadkvs" if IS_CHECKOUT else "daadkvs"))
 
 
-def parser_of(
+def make_parser(
     program: str | None,
     description: str,
     *examples: str,

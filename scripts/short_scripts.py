@@ -11,7 +11,7 @@ from random import Random
 
 from control.grammar import parse
 from scripts import workload
-from scripts.workload import TOPOLOGIES, Plan, Sizes, Workload
+from scripts.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 from tools.grading.bug_search.portable import FIRST_CLIENT, Commands, make_portable
 from tools.grading.case import CaseCommand
 
@@ -25,8 +25,8 @@ def short_scripts(seed: int) -> Iterator[Commands]:
         yield make_portable(_commands(_random_plan(rng), rng))
 
 
-def _random_plan(rng: Random) -> Plan:
-    return Plan(
+def _random_plan(rng: Random) -> WorkloadPlan:
+    return WorkloadPlan(
         operations=rng.randint(8, 24),
         servers=rng.choice((2, 2, 3, 3, 4, 5)),
         clients=rng.choice((1, 2, 2, 2, 3, 3, 5)),
@@ -43,7 +43,7 @@ def _random_plan(rng: Random) -> Plan:
     )
 
 
-def _commands(plan: Plan, rng: Random) -> Iterator[CaseCommand]:
+def _commands(plan: WorkloadPlan, rng: Random) -> Iterator[CaseCommand]:
     """Give a workload small ids and short names, and print some stores along the way."""
     values = (b"v%d" % number for number in count(1))
     clients = {workload.FIRST_CLIENT + index: FIRST_CLIENT + index for index in range(plan.clients)}

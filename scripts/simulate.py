@@ -32,7 +32,7 @@ import time
 from pathlib import Path
 
 from checking.simulator import exhaustive, measurements
-from checking.simulator.ghost_state import Violation
+from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import Step
 from scripts.shared import at_least, need, run_main, show_progress
@@ -62,7 +62,7 @@ def search(depth: int) -> int:
         gossip = "gossip after each command" if gossip_between else "gossip only at the end"
         try:
             states = exhaustive.search(depth, with_data=with_data, gossip_between=gossip_between)
-        except Violation as error:
+        except InvariantError as error:
             print(f"{data}, {gossip}: {error}")
             return 1
         print(f"{data}, {gossip}: all {states:,} states converge", flush=True)
@@ -158,7 +158,7 @@ def main() -> int:
     large.add_argument("--plot-delay", type=Path, metavar="FILE", help="draw how long gossip takes over slow links")
     options = parser.parse_args()
     if (options.topology or options.writes) and (options.plot or not options.servers):
-        parser.error("--topology and --writes are for one large cluster: --servers says how large")
+        parser.error("--topology and --writes require --servers, and cannot be used with --plot")
     if options.plot:
         need("matplotlib", "requirements-plots.txt")
         measurements.plot(options.plot, options.servers or 200)

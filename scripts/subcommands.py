@@ -15,7 +15,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import NoReturn
 
-from scripts.shared import called, parser_of, run_main
+from scripts.shared import called, make_parser, run_main
 
 PROGRAMS = {
     "run": "run scripts or the interactive prompt (the default)",
@@ -73,7 +73,7 @@ def _is_script(name: str, arguments: list[str]) -> bool:
 
 
 def _script_exists(name: str) -> bool:
-    from control.script_reader import script_path
+    from control.examples import script_path
 
     return os.path.lexists(script_path(name))
 
@@ -84,7 +84,7 @@ def _run_program(name: str) -> NoReturn:
 
 
 def _help() -> NoReturn:
-    parser = parser_of(
+    parser = make_parser(
         called(),
         "Daadkvs is an eventually consistent key-value store that you can take apart on one machine. It reads commands "
         "from each FILE, from standard input, or at an interactive prompt.",

@@ -32,7 +32,7 @@ from tqdm import tqdm
 
 from formats.text import printable
 from rpc.process_table import HAS_PROC
-from scripts.shared import at_least, between, parser_of, run_main
+from scripts.shared import at_least, between, make_parser, run_main
 from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.report import describe, save
 from tools.grading.bug_search.runner import TrialRunner
@@ -41,7 +41,7 @@ from tools.grading.case import Case
 from tools.grading.guarantees import Kind
 from tools.grading.patterns import as_setting
 from tools.grading.sandbox import Limits
-from tools.grading.settings import Rules, SettingError, Settings
+from tools.grading.settings import CaseSettings, SettingError, SubmissionSettings
 from tools.grading.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
 from tools.grading.workers import Workers
@@ -52,8 +52,8 @@ _STRICT = {"check": "outputs", "order": "sorted", "conflicts": "last put", "dura
 class _Setup(NamedTuple):
     cases: list[Case]
     """The suite, or the scripts to replay."""
-    settings: Settings
-    rules: Rules
+    settings: CaseSettings
+    rules: SubmissionSettings
 
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
@@ -81,7 +81,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
 
 
 def _parser(prog: str | None) -> argparse.ArgumentParser:
-    parser = parser_of(
+    parser = make_parser(
         prog,
         "Find bugs in your implementation of the nine commands. This runs a test suite and then random scripts, in a "
         "sandbox with a copy of the current folder, and shrinks each failure to a short script.",
@@ -189,7 +189,7 @@ def _given(options: argparse.Namespace, *names: str) -> dict[str, Any]:
     return {name: value for name in names if (value := getattr(options, name)) is not None}
 
 
-def _prepare(options: argparse.Namespace, rules: Rules, workers: Workers) -> Submission:
+def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Workers) -> Submission:
     """Copy and build the current folder. Raises CannotRunError and SubmissionError."""
     python = options.python and choose_python(options.python)
     (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), python)

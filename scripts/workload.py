@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import accumulate
 from typing import NamedTuple
 
-from console.command_line import reading
+from console.command_line import argument_type
 from formats.limits import MAX_VALUE
 from protocol.shaping import Shape, loss_of, time_of
 from scripts.shared import at_least, between
@@ -63,7 +63,7 @@ class Sizes:
         return rng.randint(smallest, largest)
 
 
-class Plan(NamedTuple):
+class WorkloadPlan(NamedTuple):
     """The parameters of a script. Each `*_every` is the mean number of operations between two events, or 0 for none."""
 
     operations: int
@@ -92,7 +92,7 @@ class Plan(NamedTuple):
 class Workload:
     """Generates one script, tracking the state of its servers, clients and links."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: WorkloadPlan) -> None:
         self._plan = plan
         self._rng = random.Random(plan.seed)
         self._wanted = topology(plan.topology, plan.servers, self._rng)
@@ -251,7 +251,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--keys", type=at_least(1), default=100, metavar="N", help="number of keys")
     add("--distribution", choices=("uniform", "zipf"), default="uniform", help="popularity distribution of the keys")
     sizes = "value size: N, MIN-MAX, or a weighted list of these, like 16:90,1000-4000:9,40000:1"
-    add("--value-size", type=reading(Sizes), default="16", metavar="BYTES", help=sizes)
+    add("--value-size", type=argument_type(Sizes), default="16", metavar="BYTES", help=sizes)
     add(
         "--stabilize-every",
         type=at_least(0),
@@ -263,6 +263,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add("--partition-every", type=at_least(0), default=0, metavar="N", help=every % "partition or heal the network")
     add("--kill-every", type=at_least(0), default=0, metavar="N", help=every % "kill or restart a server")
     add("--move-every", type=at_least(0), default=0, metavar="N", help=every % "move a client to another server")
-    add("--delay", type=reading(time_of), default="0ms", metavar="TIME", help="maximum delay of a server link")
-    add("--loss", type=reading(loss_of), default="0%", metavar="PERCENT", help="maximum loss rate of a server link")
+    add("--delay", type=argument_type(time_of), default="0ms", metavar="TIME", help="maximum delay of a server link")
+    add(
+        "--loss",
+        type=argument_type(loss_of),
+        default="0%",
+        metavar="PERCENT",
+        help="maximum loss rate of a server link",
+    )
     add("--seed", type=at_least(0), default=0, metavar="N", help="random seed")

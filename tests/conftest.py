@@ -12,7 +12,7 @@ import pytest
 from hypothesis import Phase, settings
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
-from support.hosts import cluster, clusters_can_be_had, fresh_cluster, hosts_can_be_had
+from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders
 
@@ -20,14 +20,14 @@ __all__ = [
     "checkout",
     "chromium",
     "cluster",
-    "clusters_can_be_had",
     "downloads",
     "eager",
     "firefox",
     "folders",
     "fresh_cluster",
     "host",
-    "hosts_can_be_had",
+    "needs_dask_lab",
+    "needs_lab",
     "playwright",
 ]
 

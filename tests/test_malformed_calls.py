@@ -47,10 +47,10 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "print_store": [(1,)],
     "print_version": [(), ("text",), (5,), (None,), (b"k", b"k")],
     "print_more": [(1,)],
-    "batch_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
-    "release_batch": [(1,)],
+    "group_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
+    "release_group": [(1,)],
     "execute": [(), ("text",), (5,), (None,), ((),), ((GET,),), (GET, 1)],
-    "execute_batch": [
+    "execute_group": [
         *((), (1, 1, 1), ("1", 1, 1, COLUMNS), (1, -1, 1, COLUMNS), (1, 1, True, COLUMNS), (1, 1, 1, *COLUMNS)),
         *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:2], (*COLUMNS, b"\x90"), (*COLUMNS[:2], None))),
     ],
@@ -122,7 +122,7 @@ MALFORMED = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("method", ["execute", "execute_batch"])
+@pytest.mark.parametrize("method", ["execute", "execute_group"])
 def test_malformed_operations(host: Host, method: str) -> None:
     """Nothing is executed or logged, even if valid operations come first."""
     before = host.contents()
@@ -141,15 +141,15 @@ def test_malformed_operations(host: Host, method: str) -> None:
 
 def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
     with host.caller() as one, host.caller() as other:
-        waiting = one.send("execute_batch", 1, 5, 2, COLUMNS)
+        waiting = one.send("execute_group", 1, 5, 2, COLUMNS)
         with pytest.raises(transport.RemoteError):
-            other.call("execute_batch", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
-        assert other.call("batch_answers", 1, 6) is None
+            other.call("execute_group", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
+        assert other.call("group_answers", 1, 6) is None
         assert waiting.wait() is None
-        waiting = one.send("execute_batch", 2, 5, 2, COLUMNS)
-        assert other.call("execute_batch", 2, 6, 2, COLUMNS) is not None
+        waiting = one.send("execute_group", 2, 5, 2, COLUMNS)
+        assert other.call("execute_group", 2, 6, 2, COLUMNS) is not None
         assert waiting.wait() is not None
-        one.call("release_batch")
+        one.call("release_group")
     assert b"k:v\n" in host.call("print_store")
 
 
@@ -294,7 +294,7 @@ def test_bit_flips_never_corrupt_store(host: Host) -> None:
                 (column,) = rng.choices(columns, map(len, columns))
                 column[rng.randrange(len(column))] ^= 1 << rng.randrange(8)
             try:
-                caller.call("execute_batch", batch_id, 5, 1, tuple(map(bytes, columns)))
+                caller.call("execute_group", batch_id, 5, 1, tuple(map(bytes, columns)))
                 stored += 1
             except transport.RemoteError:
                 refused += 1
@@ -302,7 +302,7 @@ def test_bit_flips_never_corrupt_store(host: Host) -> None:
     assert stored > 100 and refused > 100
 
 
-OPTIONS = server.Options(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
+OPTIONS = server.ServerOptions(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
 
 
 @pytest.mark.parametrize(
@@ -317,7 +317,7 @@ OPTIONS = server.Options(3, 1, "x", 0.0, "never", 5.0, False)._asdict()
                 [],
                 {},
                 {**OPTIONS, "more": 1},
-                {name: value for name, value in OPTIONS.items() if name != "kept"},
+                {name: value for name, value in OPTIONS.items() if name != "persistent"},
                 *({**OPTIONS, name: junk} for name in OPTIONS for junk in mixed(None, [], -1, b"x")),
             ),
         ),
@@ -343,7 +343,7 @@ def test_watchdog_rejects_bad_options(tmp_path: Path, options: bytes) -> None:
     ],
 )
 def test_spawner_rejects_bad_arguments(tmp_path: Path, arguments: tuple[Any, ...]) -> None:
-    with served(spawner.SpawnerService(load_roles(), str(tmp_path))) as caller:
+    with served(spawner.ForkService(load_roles(), str(tmp_path))) as caller:
         with pytest.raises(transport.RemoteError, match="wrong arguments"):
             caller.call("start", *arguments)
         with pytest.raises(transport.RemoteError, match="no such method"):
@@ -381,7 +381,7 @@ def test_client_rejects_bad_keys(host: Host, keys: bytes) -> None:
     with served(client._Client(5, 0)) as caller:
         caller.call("connect", 3, host.address, LIMIT_SECONDS)
         with pytest.raises(transport.RemoteError):
-            caller.call("execute_batch", 1, 1, keys, PUT[1])
-        gets, losses = caller.call("execute_batch", 1, 1, *PUT[:2])
+            caller.call("execute_group", 1, 1, keys, PUT[1])
+        gets, losses = caller.call("execute_group", 1, 1, *PUT[:2])
         assert (msgpack.unpackb(gets), losses) == ([], ())
         assert caller.call("execute", b"new", None, 6) == (("value", b"value", 3, 5), ())

@@ -17,7 +17,7 @@ from control.grammar import Command, CommandError
 from control.script_reader import Script
 from formats.text import NotTextError
 from protocol.session import Session
-from router import components
+from router import find_partitions
 
 GAP = 1 << 20
 """Script events have the times GAP, 2 * GAP, 3 * GAP, …, which leaves the times in between for gossip exchanges."""
@@ -321,7 +321,7 @@ class _Planner:
     def _stabilize(self, _: Command) -> None:
         for server in self._members.servers:
             self._depends_on(server)
-        partitions = tuple(frozenset(partition) for partition in components(self._members.links))
+        partitions = tuple(frozenset(partition) for partition in find_partitions(self._members.links))
         step = Stabilize(self._line, self._tick(), partitions)
         self._plan.steps.append(step)
         self._plan.stabilizes.append(step)

@@ -72,7 +72,7 @@ class _Replay:
         if change.what == "start":
             log = self._logs.setdefault(one, MemoryLog())
             peer = Peer(Replica(one, self._number()), GOSSIP_INTERVAL)
-            peer.recover(list(log.deltas), damaged=False)
+            peer.recover(list(log.deltas), corrupted=False)
             self._cluster.start(peer, log)
             self._mark(one, True)
         elif change.what == "kill":

@@ -15,7 +15,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations
 
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
-from checking.simulator.ghost_state import Violation
+from checking.simulator.ghost_state import InvariantError
 from formats.messages import Command, Operation
 from protocol.peer import Exchange, Peer
 from router import find_partitions
@@ -57,7 +57,7 @@ class SearchState(SimulatedCluster):
 
     def _join(self, server: int) -> None:
         peer = Peer(Replica(server, incarnation=len(self.script)), GOSSIP_INTERVAL)
-        peer.recover(self._logs[server].deltas, damaged=False)
+        peer.recover(self._logs[server].deltas, corrupted=False)
         self.start(peer, self._logs[server])
 
     def put(self, server: int) -> None:
@@ -70,7 +70,7 @@ class SearchState(SimulatedCluster):
         self.answered(server, exchange, self.answer(exchange))
 
     def converge(self) -> None:
-        """Gossip until all servers are idle. Raises Violation unless every partition has converged."""
+        """Gossip until all servers are idle. Raises InvariantError unless every partition has converged."""
         for _ in range(MAX_ROUNDS):
             if all(peer.due is None for peer in self.peers.values()):
                 break
@@ -78,10 +78,10 @@ class SearchState(SimulatedCluster):
             for server in sorted(self.peers):
                 self.gossip(server)
         else:
-            raise Violation(f"gossip does not stop after: {', '.join(self.script)}")
+            raise InvariantError(f"gossip does not stop after: {', '.join(self.script)}")
         for partition in find_partitions(self.links):
             if len({tuple(self.peers[server].model.writes()) for server in partition}) > 1:
-                raise Violation(f"servers {sorted(partition)} do not converge after: {', '.join(self.script)}")
+                raise InvariantError(f"servers {sorted(partition)} do not converge after: {', '.join(self.script)}")
 
     def fingerprint(self) -> str:
         """Summarize everything that can affect future gossip, in a cluster with at most one write.
@@ -111,7 +111,7 @@ def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterabl
     """Check every sequence of up to *depth* commands after *prefix*, and return the number of distinct states.
 
     *with_data* adds a write after the first join. *gossip_between* lets gossip finish after every command. Raises
-    Violation with a shortest failing sequence.
+    InvariantError with a shortest failing sequence.
     """
 
     def advance(state: SearchState, command: Command) -> None:

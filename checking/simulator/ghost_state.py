@@ -9,7 +9,7 @@ from formats.messages import Write
 from vector_clock import Dot, Replica, Version, clock_of
 
 
-class Violation(AssertionError):
+class InvariantError(AssertionError):
     """An invariant does not hold."""
 
 
@@ -40,7 +40,7 @@ class GhostState:
             dot = write.dot
             known = self.writes.setdefault(dot, write)
             if known != write:
-                raise Violation(f"{dot} names both {known} and {write}")
+                raise InvariantError(f"{dot} names both {known} and {write}")
             if known is write:
                 self._check_new(replica, write)
             held[write.key] = max(held.get(write.key, write.version), write.version)
@@ -49,17 +49,17 @@ class GhostState:
         """Check that a write logged for the first time is a put that this replica has just executed."""
         server, timestamp = replica.server, write.timestamp
         if write.dot.replica != replica:
-            raise Violation(f"server {server} has received {write}, which no server created")
+            raise InvariantError(f"server {server} has received {write}, which no server created")
         if timestamp != self.issued[write.value]:
-            raise Violation(f"{write} was issued with the timestamp {self.issued[write.value]}")
+            raise InvariantError(f"{write} was issued with the timestamp {self.issued[write.value]}")
         if (server, timestamp) in self._executed:
-            raise Violation(f"server {server} has executed the put of {write} twice")
+            raise InvariantError(f"server {server} has executed the put of {write} twice")
         if timestamp in self._failed:
-            raise Violation(f"server {server} has executed {write}, whose put has failed")
+            raise InvariantError(f"server {server} has executed {write}, whose put has failed")
         clock = clock_of(write.version)
         for dot, other in self.writes.items():
             if other.timestamp > timestamp and clock.covers(dot):
-                raise Violation(f"the vector clock of {write} covers {other}, which has a later timestamp")
+                raise InvariantError(f"the vector clock of {write} covers {other}, which has a later timestamp")
         self._executed.add((server, timestamp))
 
     def acknowledge(self, client: int, server: int, key: bytes, timestamp: int) -> None:
@@ -71,7 +71,7 @@ class GhostState:
         """Record that a put was reported as failed. It must not be stored anywhere, now or later."""
         for write in self.writes.values():
             if write.timestamp == timestamp:
-                raise Violation(f"{write} is stored although its put failed")
+                raise InvariantError(f"{write} is stored although its put failed")
         self._failed.add(timestamp)
 
     def roll_back(self, server: int, writes: list[Write], held: dict[bytes, Version]) -> None:

@@ -1,12 +1,12 @@
 """The guarantees of docs/reliability.md, as checks on a simulated cluster.
 
-Each check compares servers or answers with the ghost state, and raises Violation on a mismatch. Checks
+Each check compares servers or answers with the ghost state, and raises InvariantError on a mismatch. Checks
 never change a server, and never use the store's own logic to compute what they expect.
 """
 
 from __future__ import annotations
 
-from checking.simulator.ghost_state import GhostState, Violation
+from checking.simulator.ghost_state import GhostState, InvariantError
 from checking.simulator.nodes import SimulatedClient, SimulatedServer
 from formats.messages import (
     Command,
@@ -36,24 +36,24 @@ class Invariants:
         store, context = server.store(), server.peer.model.context
         for key, write in store.items():
             if self._ghost.writes.get(write.dot) != write:
-                raise Violation(f"server {server.id} serves {write}, which nobody has written")
+                raise InvariantError(f"server {server.id} serves {write}, which nobody has written")
             if not context.covers(write.dot):
-                raise Violation(f"server {server.id} holds {write}, but its context does not cover it")
+                raise InvariantError(f"server {server.id} holds {write}, but its context does not cover it")
             if write.version < self._ghost.held.get(server.id, {}).get(key, write.version):
-                raise Violation(f"server {server.id} has gone back to {write}")
+                raise InvariantError(f"server {server.id} has gone back to {write}")
         for dot, write in self._ghost.writes.items():
             if context.covers(dot) and (write.key not in store or store[write.key].version < write.version):
-                raise Violation(f"the context of server {server.id} covers {dot}, but it is missing {write}")
+                raise InvariantError(f"the context of server {server.id} covers {dot}, but it is missing {write}")
 
     def check_recovery(self, server: SimulatedServer) -> None:
         """Check that a restarted server has exactly what it had logged, unless its disk was lost or corrupted."""
         store = server.store()
         for key, version in self._ghost.held.get(server.id, {}).items():
             if key not in store or store[key].version != version:
-                raise Violation(f"server {server.id} has come back with {store.get(key)} instead of {version}")
+                raise InvariantError(f"server {server.id} has come back with {store.get(key)} instead of {version}")
         for write in store.values():
             if self._ghost.writes.get(write.dot) != write:
-                raise Violation(f"server {server.id} has come back with {write}, which nobody has written")
+                raise InvariantError(f"server {server.id} has come back with {write}, which nobody has written")
         self._ghost.held[server.id] = {key: write.version for key, write in store.items()}
         self.check_acknowledged(server)
 
@@ -62,7 +62,7 @@ class Invariants:
         store = server.store()
         for key, timestamp in self._ghost.acknowledged.get(server.id, {}).items():
             if key not in store or store[key].timestamp < timestamp:
-                raise Violation(f"server {server.id} had acknowledged a put of {key!r} at {timestamp}; it is lost")
+                raise InvariantError(f"server {server.id} had acknowledged a put of {key!r} at {timestamp}; it is lost")
 
     def check_convergence(self, partition: list[SimulatedServer], before: dict[int, dict[bytes, Version]]) -> None:
         """Check that a partition's stores are equal, and hold the largest versions that any of them held *before*."""
@@ -70,22 +70,22 @@ class Invariants:
         store = first.store()
         for server in partition:
             if server.store() != store:
-                raise Violation(
+                raise InvariantError(
                     f"servers {first.id} and {server.id} know of the same writes, but hold {store} and {server.store()}"
                 )
             for key, version in before.get(server.id, {}).items():
                 if key not in store or store[key].version < version:
-                    raise Violation(f"server {server.id} held {version} of {key!r}; now all hold {store.get(key)}")
+                    raise InvariantError(f"server {server.id} held {version} of {key!r}; now all hold {store.get(key)}")
                 last = self._ghost.issued[self._ghost.writes[dot_of(version)].value]
                 if self._ghost.issued[store[key].value] < last:
-                    raise Violation(f"{store[key]} has won over a later put, which server {server.id} held")
+                    raise InvariantError(f"{store[key]} has won over a later put, which server {server.id} held")
             self.check_acknowledged(server)
 
     def check_isolation(self, server: SimulatedServer, timestamps: list[int]) -> None:
         """Check that a server has received no write of the batch in progress, which has these *timestamps*."""
         for write in server.store().values():
             if write.timestamp in timestamps and write.server != server.id:
-                raise Violation(f"server {server.id} has received {write} before its batch was released")
+                raise InvariantError(f"server {server.id} has received {write} before its batch was released")
 
     # -- answers -------------------------------------------------------------------------------------------
 
@@ -106,7 +106,7 @@ class Invariants:
     ) -> None:
         """Check the outcome of a get, and the session guarantees."""
         if type(outcome) is not type(expected) or (outcome != expected and not isinstance(expected, Unsatisfied)):
-            raise Violation(f"get {client.id} {key!r}: {outcome}, not {expected}")
+            raise InvariantError(f"get {client.id} {key!r}: {outcome}, not {expected}")
         if isinstance(outcome, Value):
             self._check_read(client, key, outcome.value)
 
@@ -114,10 +114,10 @@ class Invariants:
         """Check Read Your Writes and Monotonic Reads."""
         write = self._ghost.write_of(value)
         if write is None or write.key != key:
-            raise Violation(f"get {client.id} {key!r}: {value!r}, which nobody has put there")
+            raise InvariantError(f"get {client.id} {key!r}: {value!r}, which nobody has put there")
         seen = self._ghost.seen.get((client.id, key), 0)
         if write.timestamp < seen:
-            raise Violation(f"get {client.id} {key!r}: {value!r}, older than what the session has seen")
+            raise InvariantError(f"get {client.id} {key!r}: {value!r}, older than what the session has seen")
         self._ghost.seen[client.id, key] = write.timestamp
 
     def check_failed_put(
@@ -132,7 +132,7 @@ class Invariants:
         else:  # a server that crashed during the put may have logged it
             expected = UncertainPut if len(survivors) < len(asked) else Refusal
         if type(outcome) is not expected:
-            raise Violation(f"a put of {client.id}: {outcome}, not {expected.__name__}")
+            raise InvariantError(f"a put of {client.id}: {outcome}, not {expected.__name__}")
 
     def check_batch_command(
         self,
@@ -151,9 +151,9 @@ class Invariants:
             self.check_get(client, key, outcome, self.expected_answer(client, key, {server: current.get(key)}))
             return
         if not isinstance(outcome, Stored) or outcome.server != server:
-            raise Violation(f"a put of {client.id} in a batch: {outcome}")
+            raise InvariantError(f"a put of {client.id} in a batch: {outcome}")
         self._ghost.acknowledge(client.id, server, key, outcome.timestamp)
         write = self._ghost.write_of(command.value)
         if write is None:
-            raise Violation(f"a put of {client.id} in a batch: {outcome}, but it was never logged")
+            raise InvariantError(f"a put of {client.id} in a batch: {outcome}, but it was never logged")
         current[key] = max(write, current.get(key, write), key=lambda write: write.version)

@@ -11,7 +11,7 @@ import msgpack
 
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL
-from checking.simulator.ghost_state import Violation
+from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
 from formats.messages import Operation, Write
@@ -220,7 +220,7 @@ class SimulatedStabilize:
     def contexts(self) -> dict[int, bytes]:
         self._passes += 1
         if self._passes > MAX_PASSES:
-            raise Violation("stabilize does not terminate")
+            raise InvariantError("stabilize does not terminate")
         return self._world.contexts()
 
     def pull(self, step: dict[int, list[int]]) -> bool:

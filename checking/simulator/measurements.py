@@ -274,7 +274,7 @@ def plot_staleness(path: Path) -> None:
 
 # -- how a write spreads over a hundred servers: for the lesson ---------------------------------------------
 
-RUMOUR_SERVERS = 100
+LESSON_SERVERS = 100
 
 LESSON_TOPOLOGIES = ("star", "random", "tree", "grid")
 """The topologies shown. A full mesh of this size is slow to simulate, and a chain would need 100 intervals."""
@@ -282,7 +282,7 @@ LESSON_TOPOLOGIES = ("star", "random", "tree", "grid")
 COLOURS = ("#1b6ca8", "#b3541e", "#2e7d32", "#7b3fa0")
 WIDTH, HEIGHT, LEFT, BOTTOM, TOP, RIGHT = 760, 340, 56, 44, 16, 92
 
-EXPLAINED = (
+LESSON_CAPTION = (
     "This chart comes from a deterministic simulation of the real server code, with time counted in gossip intervals. "
     "One server accepts a write, and each curve shows how many servers have it. A server waits one interval before "
     "it forwards an update. In the star, the write starts at the hub, so all other servers get it at once. In a tree "
@@ -293,7 +293,7 @@ EXPLAINED = (
 
 @cache
 def _spread() -> dict[str, tuple[ReplicationCost, list[tuple[float, int]]]]:
-    return {name: spread(topology(name, RUMOUR_SERVERS), 1) for name in LESSON_TOPOLOGIES}
+    return {name: spread(topology(name, LESSON_SERVERS), 1) for name in LESSON_TOPOLOGIES}
 
 
 def table() -> str:
@@ -303,8 +303,8 @@ def table() -> str:
         "|---|---|---|---|---|",
     ]
     for name, ((rounds, messages, _), _) in _spread().items():
-        links = sum(map(len, topology(name, RUMOUR_SERVERS).values())) // 2
-        rows.append(f"| {name} | {links:,} | {rounds:.1f} | {messages:,} | {messages / RUMOUR_SERVERS:.1f} |")
+        links = sum(map(len, topology(name, LESSON_SERVERS).values())) // 2
+        rows.append(f"| {name} | {links:,} | {rounds:.1f} | {messages:,} | {messages / LESSON_SERVERS:.1f} |")
     return "\n".join(rows)
 
 
@@ -318,15 +318,15 @@ def picture() -> str:
         return LEFT + across * time / end
 
     def y(count: int) -> float:
-        return TOP + down * (1 - count / RUMOUR_SERVERS)
+        return TOP + down * (1 - count / LESSON_SERVERS)
 
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" '
         'font-family="sans-serif" font-size="12" role="img">',
-        f"<title>How many of {RUMOUR_SERVERS} servers have a write, by time in gossip intervals</title>",
+        f"<title>How many of {LESSON_SERVERS} servers have a write, by time in gossip intervals</title>",
         f'<rect width="{WIDTH}" height="{HEIGHT}" fill="#fff"/>',
     ]
-    for count in range(0, RUMOUR_SERVERS + 1, RUMOUR_SERVERS // 4):
+    for count in range(0, LESSON_SERVERS + 1, LESSON_SERVERS // 4):
         parts.append(f'<path d="M{LEFT} {y(count):.1f}H{WIDTH - RIGHT}" stroke="#ddd"/>')
         parts.append(f'<text x="{LEFT - 8}" y="{y(count) + 4:.1f}" text-anchor="end">{count}</text>')
     for time in range(int(end) + 1):

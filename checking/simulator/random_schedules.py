@@ -105,7 +105,7 @@ def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
 
 
 def run_in_memory(schedule: list[Step], observe: Callable[[Step], None] = lambda _: None) -> None:
-    """Run a schedule with its files on a RAM disk, if there is one. Raises Violation."""
+    """Run a schedule with its files on a RAM disk, if there is one. Raises InvariantError."""
     memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder:
         run(schedule, Path(folder, "disks"), observe)

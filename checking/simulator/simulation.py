@@ -53,14 +53,14 @@ import model
 import router
 import storage
 from checking.simulator.cluster import GOSSIP_INTERVAL
-from checking.simulator.ghost_state import Violation
+from checking.simulator.ghost_state import InvariantError
 from checking.simulator.master_calls import Interleaving, SimulatedBatchCalls, SimulatedStabilize
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
 from control.stabilize import stabilize
 from formats.messages import Command, Operation, Stored, pack_operation, unpack_operation
 from formats.wal import StorageError
-from protocol.batch import Batch, Undone
+from protocol.batch import Batch, Retry
 from protocol.peer import ExchangesPausedError
 from protocol.session import RefusedError, ServerLostError, Session, Token
 
@@ -108,7 +108,7 @@ class Simulation(World):
         self._values = 0
 
     def step(self, step: Step) -> None:
-        """Run one step and check the invariants. Raises Violation."""
+        """Run one step and check the invariants. Raises InvariantError."""
         getattr(self, f"_step_{step.word}")(step.first, step.second)
         self.check_touched()
 
@@ -217,7 +217,7 @@ class Simulation(World):
         except StorageError:
             return
         except ExchangesPausedError as error:
-            raise Violation("exchanges are still paused after the batch") from error
+            raise InvariantError("exchanges are still paused after the batch") from error
         self.check_convergence(before)
 
     # -- puts and gets -------------------------------------------------------------------------------------
@@ -265,7 +265,7 @@ class Simulation(World):
                 decision = server.peer.execute([operation], self.now)
             except CrashError as crash:
                 self.kill(server)
-                raise ServerLostError(cut_short=True) from crash
+                raise ServerLostError(may_have_executed=True) from crash
             except StorageError as error:
                 raise RefusedError(str(error)) from error
             accepted_by.append(server_id)
@@ -302,7 +302,7 @@ class Simulation(World):
         undone = []
         for command, outcome in zip(commands, outcomes, strict=True):
             client = self.clients[command.ids[0]]
-            if isinstance(outcome, Undone):
+            if isinstance(outcome, Retry):
                 undone.append((client, command, outcome.timestamp))
             else:
                 server = server_of[client.id]
@@ -334,10 +334,12 @@ class Simulation(World):
         """
         server, *alternatives = servers[reader.id]
         if alternatives:
-            raise Violation(f"a get of {reader.id} was batched, so it could not fail over to {alternatives}")
+            raise InvariantError(f"a get of {reader.id} was batched, so it could not fail over to {alternatives}")
         for client in retrying:
             if self._running_servers(client)[:1] == [server]:
-                raise Violation(f"a get of {reader.id} ran before an earlier command of {client.id} that fails over")
+                raise InvariantError(
+                    f"a get of {reader.id} ran before an earlier command of {client.id} that fails over"
+                )
 
     def _batch_commands(self, clients: list[SimulatedClient], first_key: int, count: int) -> list[Command]:
         """Generate *count* puts and gets, by these clients in turn."""
@@ -386,15 +388,17 @@ class Simulation(World):
                 break
             self.tick(GOSSIP_INTERVAL)
         else:
-            raise Violation("gossip does not stop")
+            raise InvariantError("gossip does not stop")
         contexts = self.contexts()
         for partition in router.find_partitions(self.links):
             if len({contexts[server_id] for server_id in partition}) > 1:
-                raise Violation(f"gossip has stopped, but servers {sorted(partition)} know of different writes")
+                raise InvariantError(f"gossip has stopped, but servers {sorted(partition)} know of different writes")
             for server_id in partition:
                 peer = self.servers[server_id].peer
                 if peer.model.largest_timestamp and not peer.router.reachable() >= partition:
-                    raise Violation(f"server {server_id} does not know that it can reach all of {sorted(partition)}")
+                    raise InvariantError(
+                        f"server {server_id} does not know that it can reach all of {sorted(partition)}"
+                    )
         self.check_convergence(before)
 
     def _is_idle(self, server: int) -> bool:
@@ -419,7 +423,7 @@ def small_limits() -> Iterator[None]:
 
 
 def run(schedule: list[Step], folder: Path, observe: Callable[[Step], None] = lambda _: None) -> None:
-    """Run a schedule on a new cluster, with disks in the temporary directory *folder*. Raises Violation.
+    """Run a schedule on a new cluster, with disks in the temporary directory *folder*. Raises InvariantError.
 
     *observe* is called before each step.
     """

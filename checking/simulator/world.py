@@ -6,7 +6,7 @@ from pathlib import Path
 
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL, SimulatedCluster
-from checking.simulator.ghost_state import GhostState, Violation
+from checking.simulator.ghost_state import GhostState, InvariantError
 from checking.simulator.invariants import Invariants
 from checking.simulator.nodes import (
     Background,
@@ -38,7 +38,7 @@ TIMEOUT = 5.0
 
 
 class World(SimulatedCluster):
-    """A simulated cluster with faults. Any method raises Violation if an invariant does not hold."""
+    """A simulated cluster with faults. Any method raises InvariantError if an invariant does not hold."""
 
     def __init__(self, folder: Path) -> None:
         """Start the initial cluster, with its disks in the empty directory *folder*."""
@@ -94,7 +94,7 @@ class World(SimulatedCluster):
         """Issue *count* consecutive timestamps and return the first."""
         timestamp = self._clock.next(count)
         if timestamp <= self._last_timestamp:
-            raise Violation(f"the clock has issued {timestamp} after {self._last_timestamp}")
+            raise InvariantError(f"the clock has issued {timestamp} after {self._last_timestamp}")
         self._last_timestamp = timestamp + count - 1
         return timestamp
 
@@ -113,10 +113,10 @@ class World(SimulatedCluster):
         background = Background()
         log = Storage(server.folder, incarnation, start_executor=lambda: background, progress=background)
         recovery = log.recover()
-        if recovery.damages and server.id not in self.corrupted:
-            raise Violation(f"server {server.id} reports corruption in intact files: {recovery.damages}")
+        if recovery.corruptions and server.id not in self.corrupted:
+            raise InvariantError(f"server {server.id} reports corruption in intact files: {recovery.corruptions}")
         self.corrupted.discard(server.id)
-        peer.recover(recovery.deltas, bool(recovery.damages))
+        peer.recover(recovery.deltas, bool(recovery.corruptions))
         log.start(peer.model)
         server.peer, server.disk, server.crash_point = peer, FaultyDisk(server, log, background, self.ghost), None
         server.freeze, server.fsync_fails, server.asked = None, False, {}
@@ -236,7 +236,7 @@ class World(SimulatedCluster):
             if exchange is not None:
                 self.failed(server.id, exchange)
         if not self._link_is_intact(message) and server.peer.model.context != before:
-            raise Violation(f"server {server.id} has learnt something over a link that was broken")
+            raise InvariantError(f"server {server.id} has learnt something over a link that was broken")
 
     def _receiver_is_alive(self, message: GossipMessage) -> bool:
         return self.peers.get(message.receiver.router.server) is message.receiver
@@ -278,7 +278,7 @@ class World(SimulatedCluster):
         assert message.body is not None
         answer = server.peer.answer_pull(GossipRequest.from_bytes(message.body), self.now)
         if answer is not None and not self.links.are_linked(message.sender.router.server, server.id):
-            raise Violation(f"server {server.id} has answered a server that it has no link to")
+            raise InvariantError(f"server {server.id} has answered a server that it has no link to")
         link = message.sender.link(server.id)
         channel = link.channels.answers if link is not None and link.channels is not None else None
         self._send(server.peer, message.sender, message.number, False, answer, channel)

@@ -28,8 +28,8 @@ from formats.files import Lock, make_folder
 from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import process_table, tls, tracing, transport
-from rpc.forking import allow_descriptors, inherit
-from rpc.spawner import GC_THRESHOLDS, Roles, SpawnerService, kill_in_session
+from rpc.forking import inherit, raise_descriptor_limit
+from rpc.spawner import GC_THRESHOLDS, ForkService, Roles, kill_in_session
 from rpc.tls import Credentials
 from storage import cut_batch, folder_of, holds_store
 
@@ -76,7 +76,7 @@ class AgentConfig(NamedTuple):
 # -- the service -----------------------------------------------------------------------------------------
 
 
-class AgentService(SpawnerService):
+class AgentService(ForkService):
     """The calls that the master makes to an agent."""
 
     def __init__(self, roles: Roles, run_directory: str, address_prefix: str, stores: Path) -> None:
@@ -97,7 +97,7 @@ class AgentService(SpawnerService):
         """Return whether a server's folder has any files."""
         return holds_store(folder_of(self._stores, server_id))
 
-    def exposed_cut_batch(self, server_id: int, batch: int, fsync: str) -> str | None:
+    def exposed_cut_group(self, server_id: int, batch: int, fsync: str) -> str | None:
         """Remove a batch from a dead server's log. Return the error text if that fails."""
         try:
             cut_batch(folder_of(self._stores, server_id), batch, fsync)
@@ -116,7 +116,7 @@ class AgentService(SpawnerService):
     def exposed_try_connect(self, address: str, timeout: float) -> str:
         """Return why this host can't connect to *address*, or "" if it can."""
         error = tls.try_connect(tls.endpoint_of(address), timeout)
-        return "" if error is None else transport.why(error)
+        return "" if error is None else transport.describe_error(error)
 
     def exposed_clock(self) -> int:
         """Read the clock that this host's traces use, in nanoseconds."""
@@ -165,7 +165,7 @@ class _DirectoryLockedError(StorageError):
 
 def _describe(error: BaseException) -> str:
     named = f"{error.filename}: {error.strerror}" if isinstance(error, OSError) and error.filename else None
-    return named or transport.why(error) or type(error).__name__
+    return named or transport.describe_error(error) or type(error).__name__
 
 
 def _report(message: dict[str, Any]) -> None:
@@ -193,11 +193,11 @@ class _Agent:
     def __init__(self, config: AgentConfig, folder: str) -> None:
         """Prepare the folders and start listening. Raises OSError, StorageError."""
         os.umask(0o077)
-        allow_descriptors()
+        raise_descriptor_limit()
         _adopt_orphans()
         self._config = config
         self._run = RunDirectory(folder)
-        self._run.note_spawner(os.getpid())
+        self._run.record_spawner(os.getpid())
         self._stores = Path(config.data_directory) if config.data_directory else self._run.make_stores()
         check_length(self._stores)
         if config.data_directory:
@@ -209,7 +209,7 @@ class _Agent:
         self._children_sentinel, self._children_writer = os.pipe()
         agent_sentinel, self._agent_writer = os.pipe()
         inherit(self._children_writer, agent_sentinel)
-        transport.let_in(None, agent_sentinel)
+        transport.allow_master(None, agent_sentinel)
         self._address_prefix = f"tls:{config.ip or _ssh_server_ip()}"
         self._listener = transport.listen(transport.new_address(self._address_prefix, "agent"))
 

@@ -28,7 +28,7 @@ from control.remote import bootstrap
 from control.remote.backend import HostInfo
 from control.remote.host_list import natural_key
 from control.settings import Engine
-from rpc.connection import why
+from rpc.connection import describe_error
 from rpc.deadline import Deadline
 
 ANSWER_SECONDS = 10.0
@@ -113,7 +113,7 @@ class DaskCluster:
                         self._address, security=self._security, timeout=ANSWER_SECONDS, set_as_default=False
                     )
                 except Exception as error:  # Dask and tornado raise many kinds
-                    raise EngineError(f"{self._address}: {why(error) or type(error).__name__}") from error
+                    raise EngineError(f"{self._address}: {describe_error(error) or type(error).__name__}") from error
                 self._client.subscribe_topic(TOPIC, self._on_event)
             return self._client
 
@@ -161,4 +161,4 @@ def _reason(error: OSError) -> str:
     if isinstance(error, ssl.SSLError) and error.reason:
         reason = error.reason.lower().replace("_", " ")
         return f"it does not accept the certificate of --tls-cert: {reason}" if "alert" in reason else reason
-    return why(error)
+    return describe_error(error)

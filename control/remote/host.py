@@ -87,7 +87,7 @@ class RemoteHost:
         """Wait until the agent's connection closes, and then abort all other connections to this host."""
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         poller = select.poll()
-        poller.register(watched, transport.ENDED)
+        poller.register(watched, transport.HANGUP)
         poller.poll()
         with watched:
             if watched.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) in UNREACHABLE:
@@ -183,7 +183,7 @@ class RemoteHost:
         return str(self._agent.call("renew_fingerprint", server_id))
 
     def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
-        error = self._agent.call("cut_batch", server_id, batch, fsync)
+        error = self._agent.call("cut_group", server_id, batch, fsync)
         if error is not None:
             raise StorageError(error)
 
@@ -209,7 +209,7 @@ class RemoteHost:
     def request_shutdown(self) -> None:
         """Ask the agent to shut down, without waiting."""
         try:
-            self._agent.tell("end")
+            self._agent.notify("end")
         except transport.CallError:
             pass  # it is gone
 

@@ -19,11 +19,11 @@ from control.remote.pool import HostPool
 from control.run_directory import RunDirectory
 from control.settings import Engine, Settings
 from formats.limits import EXIT_TIMEOUT_SECONDS
-from rpc.spawner import Spawner
+from rpc.spawner import ForkServer
 from storage import folder_of, holds_store
 
 
-class EngineHosts:
+class Placement:
     """The `Hosts` of a run with `--hosts` or `--engine`."""
 
     def __init__(
@@ -52,9 +52,9 @@ class EngineHosts:
         self._turn = 0
         self._known_losses = 0
         # This fork server starts nothing. It only removes the run's local files if the master is killed.
-        self._janitor = Spawner(dict, run.path, run.remove_folders, settings.timeout)
+        self._janitor = ForkServer(dict, run.path, run.remove_folders, settings.timeout)
         try:
-            run.note_spawner(self._janitor.pid)
+            run.record_spawner(self._janitor.pid)
             self._pool = HostPool(engine, settings, run, warn)
         except BaseException:
             self._janitor.end(EXIT_TIMEOUT_SECONDS)
@@ -62,11 +62,11 @@ class EngineHosts:
         self.missing = [f"host {name} is not used: {reason}" for name, reason in self._pool.errors.items()]
         """Warnings about the hosts that could not be used at the start."""
 
-    def lost_one(self) -> bool:
+    def has_new_loss(self) -> bool:
         before, self._known_losses = self._known_losses, self._pool.count_losses()
         return self._known_losses > before
 
-    def of_server(self, server_id: int) -> Host:
+    def host_for_server(self, server_id: int) -> Host:
         if server_id not in self._store_hosts:
             host = self._choose(server_id)
             self._check_no_local_store(server_id, host)
@@ -81,7 +81,7 @@ class EngineHosts:
         self._chosen[server_id] = host
         return host
 
-    def of_client(self, client_id: int) -> Host:
+    def host_for_client(self, client_id: int) -> Host:
         previous = self._chosen.get(client_id)
         host = self._pool.hosts[previous.name] if previous else None
         if host is None or host.is_lost:
@@ -89,7 +89,7 @@ class EngineHosts:
         self._chosen[client_id] = host
         return host
 
-    def keep_place(self, server_id: int) -> None:
+    def record_placement(self, server_id: int) -> None:
         host = self._chosen[server_id]
         if self._data is not None:
             if self._store_hosts.get(server_id) != host.name:

@@ -148,11 +148,11 @@ class HostPool:
         except (transport.CallError, OSError) as error:
             self._backend.stop_agent(info)
             ip, port = tls.endpoint_of(greeting["address"])
-            reason = transport.why(error)
+            reason = transport.describe_error(error)
             raise EngineError(f"its agent can't be reached from here at {ip}: {reason} (port {port})") from error
 
     def _add(self, host: RemoteHost) -> None:
-        self._run.note_agent(Agent(host.name, *host.endpoint, self._engine.host_timeout))
+        self._run.record_agent(Agent(host.name, *host.endpoint, self._engine.host_timeout))
         if host.name in self.hosts:
             self._replaced += 1
         self.hosts[host.name] = host
@@ -185,11 +185,11 @@ class HostPool:
             try:
                 offsets |= host.fetch_traces(folder)
             except (OSError, transport.CallError) as error:
-                self._warn(f"the traces of host {host.name} could not be fetched: {transport.why(error)}")
+                self._warn(f"the traces of host {host.name} could not be fetched: {transport.describe_error(error)}")
         try:
             tracing.align_clocks(folder, offsets)
         except (OSError, ValueError, TypeError) as error:
-            self._warn(f"the clocks of the traces in {folder} could not be aligned: {transport.why(error)}")
+            self._warn(f"the clocks of the traces in {folder} could not be aligned: {transport.describe_error(error)}")
 
 
 def _open_backend(engine: Engine) -> Backend:

@@ -55,8 +55,8 @@ def test_argument_suggestions(line: str, expected: str) -> None:
 
 
 def test_command_suggestions() -> None:
-    assert {suggestion.word for suggestion in suggestions([], CLUSTER, [])} == {*grammar.ALL_WORDS}
-    assert {suggestion.word for suggestion in suggestions(["help"], CLUSTER, [])} == {*grammar.ALL_WORDS, *TOPICS}
+    assert {suggestion.word for suggestion in suggestions([], CLUSTER, [])} == {*grammar.ALL_COMMANDS}
+    assert {suggestion.word for suggestion in suggestions(["help"], CLUSTER, [])} == {*grammar.ALL_COMMANDS, *TOPICS}
 
 
 @given(st.text(max_size=30) | st.lists(st.sampled_from(["put", "get", "5", " ", "k", "help"])).map(" ".join))
@@ -82,7 +82,7 @@ def test_quoted_key_hint(line: str) -> None:
     assert "quotes" not in "".join(part.text for part in hint(line.replace('"', "").replace("'", "")))
 
 
-@pytest.mark.parametrize("name", grammar.ALL_WORDS)
+@pytest.mark.parametrize("name", grammar.ALL_COMMANDS)
 @pytest.mark.parametrize("spelt", [str.lower, str.upper])
 def test_any_letter_case(name, spelt):
     assert hint(f"{spelt(name)} ") == hint(f"{name} ")

@@ -30,8 +30,8 @@ def test_index(tmp_path: Path, term: str) -> None:
 
 def test_pages_and_cross_references() -> None:
     assert {*PAGES} >= {*grammar.COMMANDS}
-    assert {*PAGES} <= {*grammar.ALL_WORDS}
-    known = {*grammar.ALL_WORDS, *TOPICS}
+    assert {*PAGES} <= {*grammar.ALL_COMMANDS}
+    known = {*grammar.ALL_COMMANDS, *TOPICS}
     for page in PAGES.values():
         assert {*page.see_also} <= known
     for topic in TOPICS.values():

@@ -19,7 +19,7 @@ from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_
 
 from rpc.tracing import read_run
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
-from tools.dev.oracle import random_script
+from tools.dev.random_scripts import random_script
 from tools.report.builder import build_timeline
 
 

@@ -168,7 +168,7 @@ def test_internal_error_is_one_line(capfd: pytest.CaptureFixture[str]) -> None:
     try:
         assert prompt.Prompt(runner)._run_line("status"), "the session continues"
     finally:
-        transport.interrupt_by(None)
+        transport.set_interrupt_fd(None)
     assert re.fullmatch(r"error: status: internal error: AttributeError: .*\n", capfd.readouterr().err)
     assert runner.failed
 

@@ -54,8 +54,10 @@ def test_link_matrix() -> None:
 def test_shaped_links() -> None:
     two = overview(mesh(range(2)))
     assert not any("delay" in line for line in draw(two, 100))
-    assert draw(two._replace(usual_shape="20ms"), 100)[-1] == "delay, jitter and loss: all links between servers: 20ms"
-    shaped = two._replace(usual_shape="20ms", shapes={(0, 1): "200ms 10%", (0, 5): "0ms"})
+    assert (
+        draw(two._replace(default_shape="20ms"), 100)[-1] == "delay, jitter and loss: all links between servers: 20ms"
+    )
+    shaped = two._replace(default_shape="20ms", shapes={(0, 1): "200ms 10%", (0, 5): "0ms"})
     assert draw(shaped, 200)[-1] == (
         "delay, jitter and loss: 0 and 1: 200ms 10%; 0 and 5: 0ms; all others between servers: 20ms"
     )

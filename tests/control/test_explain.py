@@ -23,7 +23,7 @@ class FixedView:
     def connections(self, client: int) -> tuple[int, ...]:
         return self._connections if client == 5 else ()
 
-    def standing(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
+    def current_values(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
         return self._held
 
 
@@ -35,26 +35,26 @@ def make_tracker(
 
 def test_no_err_dep_until_restart() -> None:
     tracker = make_tracker((1,))
-    assert tracker.is_sure(5, b"k")
+    assert tracker.rules_out_err_dep(5, b"k")
     tracker.done(PUT, Stored(1, 7), "line 1")
-    assert tracker.is_sure(5, b"k") and tracker.is_sure(5, b"other")
+    assert tracker.rules_out_err_dep(5, b"k") and tracker.rules_out_err_dep(5, b"other")
     tracker.done(Command("joinServer", (2,)), Done(), "line 2")
-    assert tracker.is_sure(5, b"k")
+    assert tracker.rules_out_err_dep(5, b"k")
     tracker.done(Command("joinServer", (1,)), Done(), "line 3")
-    assert not tracker.is_sure(5, b"k")
+    assert not tracker.rules_out_err_dep(5, b"k")
     tracker.done(GET, Value(b"v", 1, 7), "line 4")
-    assert tracker.is_sure(5, b"k")
+    assert tracker.rules_out_err_dep(5, b"k")
 
 
 def test_err_dep_possible_on_another_server() -> None:
     tracker = make_tracker((2,))
     tracker.done(PUT, Stored(1, 7), "line 1")
-    assert not tracker.is_sure(5, b"k")
-    assert tracker.is_sure(6, b"k")
+    assert not tracker.rules_out_err_dep(5, b"k")
+    assert tracker.rules_out_err_dep(6, b"k")
     tracker.done(GET, Unsatisfied(), "line 2")
-    assert not tracker.is_sure(5, b"k")
+    assert not tracker.rules_out_err_dep(5, b"k")
     tracker.died(5)
-    assert tracker.is_sure(5, b"k"), "a new session"
+    assert tracker.rules_out_err_dep(5, b"k"), "a new session"
 
 
 def test_write_arrives_after_the_get() -> None:

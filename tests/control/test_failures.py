@@ -19,9 +19,10 @@ from formats.messages import Operation
 from formats.wal import pack_record
 from protocol.session import ServerLostError
 from rpc import transport
-from server import Options, Server, _Service
+from server import Server, ServerOptions, _Service
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Output, run, wait_until
-from tools.dev.oracle import Oracle, random_script
+from tools.dev.oracle import Oracle
+from tools.dev.random_scripts import random_script
 
 NO_GOSSIP = ("--gossip-interval", "0")
 
@@ -417,7 +418,7 @@ def test_out_of_descriptors() -> None:
 
 
 def test_busy_server_answers_ping() -> None:
-    busy = Server(Options(3, 1, "unused", 0.0, "never", 5.0, False))
+    busy = Server(ServerOptions(3, 1, "unused", 0.0, "never", 5.0, False))
     service = _Service(busy)
     with busy._lock, ThreadPoolExecutor(1) as pool:
         assert pool.submit(service.called, "ping", ()).result(LIMIT_SECONDS) is None
@@ -428,7 +429,7 @@ def test_unsent_put_is_not_uncertain(tmp_path: Path) -> None:
     client.exposed_connect(0, transport.new_address(str(tmp_path), "nobody"), 1.0)
     with pytest.raises(ServerLostError) as lost:
         client._ask(0, Operation(b"k", b"v", 1, None))
-    assert not lost.value.cut_short
+    assert not lost.value.may_have_executed
 
 
 def test_shutdown_after_client_crash() -> None:

@@ -12,7 +12,7 @@ from control import grammar
 from control.grammar import COMMANDS, CommandError, parse
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Command
-from formats.text import unseen
+from formats.text import first_invisible
 
 ID_WORDS = ("id", "id1", "id2", "clientId", "serverId")
 
@@ -70,7 +70,7 @@ def test_typo_suggestions(word: str, meant: str) -> None:
 
 
 def test_interactive_commands_not_suggested() -> None:
-    assert grammar.unknown(b"statsu", grammar.ALL_WORDS) == "unknown command: statsu; did you mean status?"
+    assert grammar.unknown(b"statsu", grammar.ALL_COMMANDS) == "unknown command: statsu; did you mean status?"
     assert error_of(b"statsu") == "unknown command: statsu"
 
 
@@ -267,7 +267,7 @@ OPERATION_LINES = st.one_of(
 
 def operation_of(line: bytes) -> Command | None:
     """Parse a put or get with the pattern that batching uses."""
-    match = grammar.OPERATION.fullmatch(line.strip(grammar.BLANKS))
+    match = grammar.OPERATION.fullmatch(line.strip(grammar.SPACE_OR_TAB))
     if match is None:
         return None
     client, key, value, reader, read = match.groups()
@@ -285,7 +285,7 @@ def test_batch_pattern_agrees_with_parser(line: bytes) -> None:
         command = parse(line)
     except CommandError:
         command = None
-    assume(not unseen(line))
+    assume(not first_invisible(line))
     assert operation_of(line) == (command if command and command.name in ("put", "get") else None)
 
 

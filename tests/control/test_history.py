@@ -14,7 +14,7 @@ import pytest
 from checking.history.verdict import check
 from daadkvs import Run
 from tools.dev.driver import MasterProcess, run, wait_until
-from tools.dev.oracle import random_script
+from tools.dev.random_scripts import random_script
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\n"
 

@@ -35,7 +35,7 @@ def replace(owner, name, by):
     by.__annotations__ = getattr(owner, name).__annotations__
     setattr(owner, name, by)
 
-S, C, W, P = server._Service, client._Client, watchdog.Watchdog, spawner.SpawnerService
+S, C, W, P = server._Service, client._Client, watchdog.Watchdog, spawner.ForkService
 exec(sys.argv.pop(1))
 import master
 sys.exit(master.main())
@@ -130,11 +130,11 @@ NO_CLIENT = [f"{name}: client 5 is not running" for name in ("put", "get")]
     ("replacement", "errors"),
     [
         (
-            "replace(S, 'exposed_execute_batch', only_server(0, fail, S.exposed_execute_batch))",
+            "replace(S, 'exposed_execute_group', only_server(0, fail, S.exposed_execute_group))",
             [f"put: {FAILED}{ON_PURPOSE}", *NO_SERVER],
         ),
         (
-            "replace(C, 'exposed_execute_batch', only_client(5, fail, C.exposed_execute_batch))",
+            "replace(C, 'exposed_execute_group', only_client(5, fail, C.exposed_execute_group))",
             [f"put: {CLIENT}{ON_PURPOSE}", *NO_CLIENT],
         ),
     ],
@@ -151,5 +151,5 @@ def test_failure_in_batch_is_reported(replacement: str, errors: list[str]) -> No
 )
 def test_release_is_sent_only_if_needed(options: tuple[str, ...], released: bool) -> None:
     """Only gossip and interval fsync wait for a release."""
-    result = run_replaced("replace(S, 'exposed_release_batch', fail)", BATCH, *options, pipeline=True)
+    result = run_replaced("replace(S, 'exposed_release_group', fail)", BATCH, *options, pipeline=True)
     assert (FAILED in result.stderr) is released

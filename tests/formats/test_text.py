@@ -14,7 +14,7 @@ from formats import text
 
 
 def test_bom_at_line_start() -> None:
-    assert text.clean(text.MARK + b"a\n" + text.MARK + b"b" + text.MARK) == b"a\nb" + text.MARK + b"\n"
+    assert text.clean(text.BOM + b"a\n" + text.BOM + b"b" + text.BOM) == b"a\nb" + text.BOM + b"\n"
 
 
 @given(st.binary(max_size=80), st.lists(st.integers(0, 80), max_size=4))
@@ -56,8 +56,8 @@ def test_visible_escapes_controls() -> None:
 
 
 def test_invisible_characters() -> None:
-    assert text.unseen("colour\xa0".encode()) == "U+00A0 (no-break space)"
-    assert text.unseen(b"a \tb\xff") == text.unseen("Zoë 👩\u200d🚀".encode()) == ""
+    assert text.first_invisible("colour\xa0".encode()) == "U+00A0 (no-break space)"
+    assert text.first_invisible(b"a \tb\xff") == text.first_invisible("Zoë 👩\u200d🚀".encode()) == ""
 
 
 def test_printable() -> None:

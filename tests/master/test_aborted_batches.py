@@ -27,8 +27,8 @@ from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling, slept
 
 from checking.history.verdict import check
 from formats.messages import Operation, pack_columns
-from rpc.tracing import given_up
-from server import Options, Server
+from rpc.tracing import count_aborted_batches
+from server import Server, ServerOptions
 from tools.dev.driver import MasterProcess, Result, run, state, wait_until
 
 pytestmark = pytest.mark.long
@@ -152,7 +152,7 @@ def compare(seed: int, folder: Path) -> Comparison:
     one_by_one = run_file(script, "--gossip-interval", "0", "--no-pipeline")
     options = (*plan.options, "--gossip-interval", "0", "--trace", str(trace))
     batched = run_stalling(script, *options, random=random, stops=plan.stops)
-    done = Comparison(batched, one_by_one, given_up(trace))
+    done = Comparison(batched, one_by_one, count_aborted_batches(trace))
     shutil.rmtree(folder)
     return done
 
@@ -203,7 +203,7 @@ def test_random_scripts_with_gossip(pytestconfig: pytest.Config, tmp_path: Path)
 
 def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
     """The other clients have been told that the batch was aborted, and their gets will be retried."""
-    server = Server(Options(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
+    server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
     get, put = Operation(b"k", None, 1, None), Operation(b"k", b"new", 2, None)
     assert server.execute_batch(1, 5, 2, pack_columns([get])) is None
@@ -212,7 +212,7 @@ def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
 
 
 def test_log_renewal_waits_for_release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    server = Server(Options(0, 1, str(tmp_path / "server-0"), 0.0, "interval", 10.0, True))
+    server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "interval", 10.0, True))
     server.recover()
     real_fsync, failed = os.fsync, Event()
 

@@ -23,7 +23,7 @@ from support.stalls import slept
 
 from checking.history.verdict import check
 from tools.dev.driver import MasterProcess, run, state, wait_until
-from tools.dev.oracle import random_script
+from tools.dev.random_scripts import random_script
 
 EPISODES = 12
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from support.elsewhere import environment
-from support.transcripts import Ground, Story
+from support.transcripts import Backend, Transcript
 
 from tools.dev.driver import ROOT, MasterProcess
 
@@ -20,7 +20,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return environment(tmp_path_factory.mktemp("elsewhere"))
 
 
-class OtherSystem(Ground):
+class OtherSystem(Backend):
     """Runs the master in that Python."""
 
     def __init__(self, directory: Path, python: Path) -> None:
@@ -34,4 +34,4 @@ class OtherSystem(Ground):
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
     lines = path.read_bytes().split(b"\n")
-    assert Story(lines, OtherSystem(tmp_path / "data", python)).tell() == lines
+    assert Transcript(lines, OtherSystem(tmp_path / "data", python)).run() == lines

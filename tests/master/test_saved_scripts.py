@@ -65,7 +65,7 @@ def test_saved_script_runs(saved: bytes, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("begin", "named"),
-    [(b"\x1f\x8b", "gzip"), (text.MARK + b"<html>", "HTML"), (b"PK\x03\x04", "zip"), (b"{\\rtf1", "Rich")],
+    [(b"\x1f\x8b", "gzip"), (text.BOM + b"<html>", "HTML"), (b"PK\x03\x04", "zip"), (b"{\\rtf1", "Rich")],
 )
 def test_non_text_is_not_executed(begin: bytes, named: str) -> None:
     result = run(begin + b"\n" + CLEAN.encode())

@@ -13,7 +13,8 @@ import pytest
 from support.results import assert_errors, assert_silent
 
 from tools.dev.driver import ROOT, MasterProcess, Result, command, run
-from tools.dev.oracle import Oracle, check, random_script
+from tools.dev.oracle import Oracle, check
+from tools.dev.random_scripts import random_script
 
 INTERVALS = ("0", "0.002", "0.01", "1")
 PAIR = "joinServer 0\njoinClient 5 0\n"

@@ -37,7 +37,7 @@ try:
     for number in range(5):
         folder = f"{sys.argv[2]}/{number}"
         os.mkdir(folder)
-        started = spawner.Spawner(load_roles, folder, lambda folder=folder: os.rmdir(folder), 10.0)
+        started = spawner.ForkServer(load_roles, folder, lambda folder=folder: os.rmdir(folder), 10.0)
         assert started.start("client", 5, "client-5")
         started.end(10.0)
 finally:

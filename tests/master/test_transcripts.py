@@ -28,7 +28,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from support.transcripts import Ground, Story
+from support.transcripts import Backend, Transcript
 
 TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"))
 
@@ -36,7 +36,7 @@ TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     lines = path.read_bytes().split(b"\n")
-    actual = Story(lines, Ground(tmp_path / "data")).tell()
+    actual = Transcript(lines, Backend(tmp_path / "data")).run()
     if pytestconfig.getoption("--rewrite"):
         path.write_bytes(b"\n".join(actual))
     else:

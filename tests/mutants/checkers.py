@@ -73,8 +73,8 @@ MUTANTS = [
     Mutant(
         "history: the invoke line is written only on completion",
         "control/history.py",
-        "            self.under_way += 1\n        self.flush()\n",
-        "            self.under_way += 1\n",
+        "            self.in_flight += 1\n        self.flush()\n",
+        "            self.in_flight += 1\n",
         pytest_run("tests/control/test_history.py", "-k", "invoke_is_written"),
     ),
     Mutant(

@@ -23,7 +23,7 @@ PUZZLES = pytest_run("tests/checking/history/test_checker.py", "-k", "puzzles")
 
 RELAYS = pytest_run("tests/checking/history/test_checker.py", "-k", "relay")
 
-OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "tiny_scripts_have", "--seeds", "24")
+OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "matches_brute_force", "--seeds", "24")
 
 
 class Mutant(NamedTuple):

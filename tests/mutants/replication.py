@@ -49,7 +49,7 @@ MUTANTS = [
     Mutant(
         "contexts are trusted after corruption",
         "protocol/peer.py",
-        "self.model.apply(writes, None if damaged else context)",
+        "self.model.apply(writes, None if corrupted else context)",
         "self.model.apply(writes, context)",
     ),
     Mutant(
@@ -101,7 +101,8 @@ MUTANTS = [
     Mutant(
         "a put does not fail over",
         "protocol/session.py",
-        "                self.mark(server, False)\n                cut_short = cut_short or loss.cut_short",
+        "                self.mark(server, False)\n"
+        "                may_have_executed = may_have_executed or loss.may_have_executed",
         "                return UncertainPut(timestamp)",
     ),
     Mutant(
@@ -238,8 +239,8 @@ MUTANTS = [
     Mutant(
         "a retried command gets a new timestamp",
         "protocol/batch.py",
-        "Undone(self._first_timestamp + position)",
-        "Undone(None)",
+        "Retry(self._first_timestamp + position)",
+        "Retry(None)",
         differential=aborted_batches("both_ways", 3),
     ),
     Mutant(
@@ -303,8 +304,8 @@ MUTANTS = [
     Mutant(
         "only the last failed server makes a put uncertain",
         "protocol/session.py",
-        "cut_short = cut_short or loss.cut_short",
-        "cut_short = loss.cut_short",
+        "may_have_executed = may_have_executed or loss.may_have_executed",
+        "may_have_executed = loss.may_have_executed",
         pytest_run("tests/protocol/test_session.py", "-k", "cut_short"),
     ),
     Mutant(

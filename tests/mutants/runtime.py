@@ -66,7 +66,7 @@ MUTANTS = [
     Mutant(
         "old files are deleted before the snapshot is synced",
         "storage.py",
-        "self._syncs_snapshots = durable or kept",
+        "self._syncs_snapshots = durable or persistent",
         "self._syncs_snapshots = durable",
         pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),
     ),
@@ -87,7 +87,7 @@ MUTANTS = [
     Mutant(
         "answers to notifications are never read",
         "control/supervisor.py",
-        "client.remote.tell(name, *args)",
+        "client.remote.notify(name, *args)",
         "client.remote.send(name, *args)",
         pytest_run("tests/control/test_failures.py", "-k", "idle_client"),
     ),

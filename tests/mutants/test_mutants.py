@@ -68,7 +68,7 @@ def test_mutant_is_caught(mutant: Mutant, tmp_path: Path, request: pytest.Fixtur
     if mutant.catcher is SIMULATOR:
         done = run(tmp_path, ("scripts/simulate.py", "--replay", str(schedule_of(mutant))))
         assert done.returncode == 1, done.stdout + done.stderr
-        assert re.search("^Violation: ", done.stdout, re.MULTILINE), done.stdout
+        assert re.search("^InvariantError: ", done.stdout, re.MULTILINE), done.stdout
 
 
 @pytest.mark.long
@@ -93,7 +93,7 @@ def make(mutant: Mutant, folder: Path) -> None:
 def assert_catches(folder: Path, catcher: tuple[str, ...]) -> None:
     done = run(folder, catcher)
     assert done.returncode == 1, done.stdout + done.stderr
-    assert re.search("^(seed .*: Violation: |FAILED tests/)", done.stdout, re.MULTILINE), done.stdout
+    assert re.search("^(seed .*: InvariantError: |FAILED tests/)", done.stdout, re.MULTILINE), done.stdout
 
 
 def schedule_of(mutant: Mutant) -> Path:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from formats.messages import NoValue, Operation, Stored, Unsatisfied, Value
 from model import Decision, Model
-from protocol.batch import Answers, Batch, MemberAnswer, ServerBatches, SubBatch, Undone
+from protocol.batch import Answers, Batch, MemberAnswer, Retry, ServerBatches, SubBatch
 from protocol.session import Session
 from vector_clock import Replica
 
@@ -114,8 +114,8 @@ def test_aborted_commands_keep_timestamps(
     answered = batch.finish(calls)
     assert set(answered) == {client for client, _, _ in commands if SERVER_OF[client] == 0}
     for timestamp, ((client, _, _), outcome) in enumerate(zip(commands, batch.outcomes(answered), strict=True), 100):
-        assert isinstance(outcome, Undone) == (SERVER_OF[client] == 1)
-        if isinstance(outcome, Undone):
+        assert isinstance(outcome, Retry) == (SERVER_OF[client] == 1)
+        if isinstance(outcome, Retry):
             assert outcome.timestamp == timestamp
 
 

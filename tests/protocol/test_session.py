@@ -330,7 +330,7 @@ def test_put_cut_short_is_uncertain() -> None:
     """The failed server may have stored it, whereas a refusal would mean that no server has."""
 
     def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
-        raise ServerLostError(cut_short=True) if server == 0 else RefusedError("the disk is full")
+        raise ServerLostError(may_have_executed=True) if server == 0 else RefusedError("the disk is full")
 
     def session() -> Session:
         made = Session()
@@ -341,7 +341,7 @@ def test_put_cut_short_is_uncertain() -> None:
     assert session().execute(b"k", b"v", 7, ask) == UncertainPut(7)
 
     def ask_and_lose(server: int, operation: Operation) -> tuple[Any, Version | None]:
-        raise ServerLostError(cut_short=server == 0)  # the other one was dead before
+        raise ServerLostError(may_have_executed=server == 0)  # the other one was dead before
 
     assert session().execute(b"k", b"v", 7, ask_and_lose) == UncertainPut(7)
     assert session().execute(b"k", None, 7, ask_and_lose) == Unusable()

@@ -14,9 +14,9 @@ from support.terminal import Terminal
 
 from rpc import tracing
 from rpc.tracing import TraceEvent, read_run
-from scripts.workload import Plan, Sizes, Workload
+from scripts.workload import Sizes, Workload, WorkloadPlan
 from tools.dev.driver import MasterProcess, processes, run, wait_until
-from tools.report.builder import tell
+from tools.report.builder import build_timeline
 from tools.report.svg import draw
 
 NO_GOSSIP = ("--gossip-interval", "0")
@@ -38,7 +38,9 @@ def wait_until_in_flight(folder: Path, process: str) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_shaping_does_not_change_output(seed: int) -> None:
-    plan = Plan(80, 4, 4, ("full", "chain", "tree")[seed], 0.5, 8, "uniform", Sizes("3-9"), 40, 15, 25, 20, seed)
+    plan = WorkloadPlan(
+        80, 4, 4, ("full", "chain", "tree")[seed], 0.5, 8, "uniform", Sizes("3-9"), 40, 15, 25, 20, seed
+    )
     lines = list(Workload(plan).lines())
     plain = run("\n".join(lines), *NO_GOSSIP)
     rng = Random(seed)
@@ -102,7 +104,7 @@ def test_messages_are_delayed_in_order(tmp_path: Path) -> None:
         lost += len(events(tmp_path, f"server-{caller}", "lost"))
     assert delayed >= 10
     assert lost > 0
-    timeline = tell(read_run(tmp_path))
+    timeline = build_timeline(read_run(tmp_path))
     assert len(timeline.losses) == lost
     for loss in timeline.losses:
         caller = loss.receiver if loss.answer else loss.sender

@@ -20,9 +20,9 @@ import pytest
 import rpyc
 from rpyc.core import brine, consts, netref
 from rpyc.utils.factory import unix_connect
-from support.lone_server import GET, MIB, Host, connect, hosted, packed, used
+from support.lone_server import GET, MIB, Host, connect, hosted, used
 
-from formats.messages import Operation
+from formats.messages import Operation, pack_operation
 from rpc import transport
 from rpc.connection import SERVICE_ID
 from rpc.process_table import memory
@@ -254,7 +254,7 @@ def test_stalled_sender_is_dropped(tmp_path: Path, part: bytes) -> None:
 def test_stalled_reader_is_dropped(tmp_path: Path) -> None:
     with hosted(tmp_path, stall_seconds=0.2) as host:
         host.put(b"k", b"x" * MIB, 2)
-        ask = request(0, *boxed((consts.LABEL_VALUE, packed(Operation(b"k", None, 3, None)))))
+        ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3, None)))))
         with closing(connect(host.path)) as peer:
             send_all(peer, ask * 50)
             host.wait_until_at_rest()
@@ -350,14 +350,14 @@ def test_pipelined_calls(host: Host) -> None:
     with host.caller() as caller:
         sent = []
         for number in range(count):
-            sent.append(caller.send("execute", packed(Operation(b"k%d" % number, b"v", 2 + number, None))))
+            sent.append(caller.send("execute", pack_operation(Operation(b"k%d" % number, b"v", 2 + number, None))))
         answered = [msgpack.unpackb(pending.wait())[1] for pending in reversed(sent)]
     assert [timestamp for timestamp, *_ in answered] == list(reversed(range(2, 2 + count)))
     counters = [counter for _, _, _, counter, _ in answered]
     assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
 
 
-METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_batch", "pull", "batch_answers")
+METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "group_answers")
 
 
 @pytest.mark.parametrize("method", METHODS)

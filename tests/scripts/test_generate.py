@@ -17,7 +17,7 @@ from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 
 from checking.history.verdict import check
-from scripts.workload import Plan, add_options
+from scripts.workload import WorkloadPlan, add_options
 from tools.dev.driver import ROOT, run
 
 pytestmark = pytest.mark.long
@@ -156,7 +156,7 @@ def test_help_explains_every_option() -> None:
     parser = argparse.ArgumentParser(add_help=False)
     add_options(parser)
     shown = "".join(generate("--help").stdout.split())
-    assert {action.dest for action in parser._actions} == set(Plan._fields)
+    assert {action.dest for action in parser._actions} == set(WorkloadPlan._fields)
     for action in parser._actions:
         assert action.help and action.option_strings[0] in shown
         assert "".join(f"{action.help} (default: {action.default})".split()) in shown

@@ -29,7 +29,7 @@ def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
         (
             "simulate.py",
             "--topology ring",
-            "--topology and --writes are for one large cluster: --servers says how large",
+            "--topology and --writes require --servers, and cannot be used with --plot",
         ),
         ("simulate.py", "--seed x", "argument --seed: not a whole number from 0 up: 'x'"),
         ("chaos.py", "--rounds 0", "argument --rounds: not a whole number from 1 up: '0'"),

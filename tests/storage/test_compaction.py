@@ -21,7 +21,7 @@ from checking.simulator.nodes import Background
 from formats import wal
 from formats.messages import Operation
 from model import Model
-from server import Options, Server
+from server import Server, ServerOptions
 from tools.dev.driver import LIMIT_SECONDS
 from vector_clock import Replica
 
@@ -313,7 +313,7 @@ def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, mon
         syncs.add((os.path.basename(os.readlink(f"/proc/self/fd/{fd}")), threading.get_ident() == executing))
         real_fsync(fd)
 
-    server = Server(Options(0, 2, str(folders.new()), 0.0, "always", 10.0, True))
+    server = Server(ServerOptions(0, 2, str(folders.new()), 0.0, "always", 10.0, True))
     server.recover()
     monkeypatch.setattr(os, "fsync", fsync)
     deadline = time.monotonic() + LIMIT_SECONDS

@@ -37,12 +37,12 @@ class RecordedIncarnation(Incarnation):
         folder: Path,
         incarnation: int = 1,
         fsync: str = "always",
-        kept: bool = False,
+        persistent: bool = False,
         background: Background | None = None,
     ) -> None:
         self.began = len(disk.events)
         self.background = background
-        super().__init__(folder, incarnation, fsync, kept, background)
+        super().__init__(folder, incarnation, fsync, persistent, background)
         self.written: list[Write] = self.model.writes()
         self.states = [self.state()]
         self.times = [len(disk.events)]
@@ -291,7 +291,7 @@ def test_compaction_loses_no_flushed_data(
     rng = Random(seed)
     disk, folder = watched(folders)
     with disk:
-        replica = RecordedIncarnation(disk, folder, fsync="never", kept=True, background=background)
+        replica = RecordedIncarnation(disk, folder, fsync="never", persistent=True, background=background)
         for _ in range(6):
             run_workload(replica, rng, 20)
             for path in (*folder.iterdir(), folder, folder.parent, folder.parent.parent):  # kernel writeback

@@ -20,7 +20,7 @@ from checking.simulator.nodes import Background
 from formats import wal
 from formats.wal import StorageError
 from model import Model, unpack_delta
-from server import Options, Server
+from server import Server, ServerOptions
 from storage import Storage, cut_batch
 from tools.dev.driver import ROOT
 from vector_clock import Replica
@@ -198,7 +198,7 @@ def test_recovery_shows_progress(folders: Folders, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(zlib, "crc32", watched("checked", zlib.crc32, lambda data, *_: len(data)))
     opened = Storage(replica.folder, 2, fsync, progress=progress)
     recovery = opened.recover()
-    assert bool(recovery.damages) == (problem != "none")
+    assert bool(recovery.corruptions) == (problem != "none")
     model = Model(Replica(0, 2))
     for delta in recovery.deltas:
         watch("applied", len(delta))
@@ -227,7 +227,7 @@ def test_server_reports_recovery_progress(folders: Folders, monkeypatch: pytest.
         return real_read(*arguments)
 
     monkeypatch.setattr(os, "pread", read)
-    server = Server(Options(0, 2, str(replica.folder), 0.0, "never", 10.0, True))
+    server = Server(ServerOptions(0, 2, str(replica.folder), 0.0, "never", 10.0, True))
     thread = threading.Thread(target=server.recover)
     thread.start()
     seen = [-1]

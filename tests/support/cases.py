@@ -11,7 +11,7 @@ from tools.grading.bug_search.portable import Commands
 from tools.grading.case import Case
 from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import RunResult
-from tools.grading.settings import Settings
+from tools.grading.settings import CaseSettings
 from tools.grading.suite import make_case
 
 SCRIPT = b"""\
@@ -32,7 +32,7 @@ CORRECT = b"a:red\nb:big\na:red\nb:big\nc:ERR_KEY\na:red\n"
 
 def case(script: bytes = SCRIPT, **settings: object) -> Case:
     """Build a case from a script."""
-    return make_case("case", script.split(b"\n"), Settings().changed(settings))
+    return make_case("case", script.split(b"\n"), CaseSettings().changed(settings))
 
 
 def marked(output: bytes, ending: str = "ended", script: bytes = SCRIPT, **settings: object) -> Mark:

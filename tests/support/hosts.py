@@ -17,8 +17,10 @@ import pytest
 
 from support import unauthenticated
 from support.unauthenticated import Attempt
-from tools.dev.lab import LabCluster, LabHost, ssh_in_a_lab, why_no_ssh, why_not
-from tools.dev.lab_cluster import cluster_in_a_lab
+from tools.dev.lab import LabHost, why_no_lab
+from tools.dev.lab_cluster import LabCluster
+from tools.dev.lab_dask import dask_lab
+from tools.dev.lab_ssh import ssh_lab, why_no_ssh
 
 BACKENDS = ("ssh", "dask")
 
@@ -33,14 +35,14 @@ def parametrize_backends(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture(scope="session")
-def hosts_can_be_had() -> None:
+def needs_lab() -> None:
     """Skip the test if a lab is unavailable."""
-    if reason := why_not():
+    if reason := why_no_lab():
         pytest.skip(f"the lab is unavailable: {reason}")
 
 
 @pytest.fixture(scope="session")
-def clusters_can_be_had(hosts_can_be_had: None) -> None:
+def needs_dask_lab(needs_lab: None) -> None:
     """Skip the test if a lab with Dask is unavailable."""
     _need("distributed", "cryptography")
 
@@ -53,22 +55,22 @@ def _need(*packages: str) -> None:
 def _cluster(backend: str) -> AbstractContextManager[LabCluster]:
     _need("cryptography", *(["distributed"] if backend == "dask" else []))
     if backend == "dask":
-        return cluster_in_a_lab(WORKERS, ["outsider"])
+        return dask_lab(WORKERS, ["outsider"])
 
     if reason := why_no_ssh():
         pytest.skip(f"ssh is unavailable: {reason}")
-    return ssh_in_a_lab(WORKERS, ["outsider"])
+    return ssh_lab(WORKERS, ["outsider"])
 
 
 @pytest.fixture(scope="session")
-def cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
+def cluster(needs_lab: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """Provide a shared cluster, which tests must leave as they found it."""
     with _cluster(request.param) as cluster:
         yield cluster
 
 
 @pytest.fixture
-def fresh_cluster(hosts_can_be_had: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
+def fresh_cluster(needs_lab: None, request: pytest.FixtureRequest) -> Iterator[LabCluster]:
     """Provide a cluster that the test may break."""
     with _cluster(request.param) as cluster:
         yield cluster

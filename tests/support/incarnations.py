@@ -40,7 +40,7 @@ class Incarnation:
         folder: Path,
         incarnation: int = 1,
         fsync: str = "never",
-        kept: bool = False,
+        persistent: bool = False,
         executor: Executor | None = None,
         start_executor: Callable[[], Executor] | None = None,
     ) -> None:
@@ -49,9 +49,11 @@ class Incarnation:
         if executor is not None:
             start_executor = partial(next, itertools.repeat(executor))
         progress = executor if isinstance(executor, Background) else None
-        self.storage = Storage(folder, incarnation, fsync, kept=kept, start_executor=start_executor, progress=progress)
+        self.storage = Storage(
+            folder, incarnation, fsync, persistent=persistent, start_executor=start_executor, progress=progress
+        )
         recovery = self.storage.recover()
-        self.corruptions = recovery.damages
+        self.corruptions = recovery.corruptions
         self.model = Model(Replica(0, incarnation))
         for delta in recovery.deltas:
             writes, context = unpack_delta(delta)

@@ -24,8 +24,6 @@ from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 MIB = 1 << 20
 
 
-packed = pack_operation  # ALIAS
-
 GET = pack_operation(Operation(b"first", None, 3, None))
 
 
@@ -51,7 +49,8 @@ import socket, sys
 import server
 from rpc import transport
 address, folder, transport.STALL_SECONDS = sys.argv[1], sys.argv[2], float(sys.argv[3])
-server.main(transport.listen(address), socket.socket(fileno=0), server.Options(3, 1, folder, 0.01, "never", 5.0, False))
+options = server.ServerOptions(3, 1, folder, 0.01, "never", 5.0, False)
+server.main(transport.listen(address), socket.socket(fileno=0), options)
 """
 
 

@@ -21,7 +21,7 @@ def is_idle(line: bytes) -> bool:
     return not line.strip() or line.strip().startswith(b"#")
 
 
-class Ground:
+class Backend:
     """Where a transcript runs: on this machine, with its stores in *directory*."""
 
     def __init__(self, directory: Path) -> None:
@@ -36,17 +36,17 @@ class Ground:
         return self.directory / name
 
 
-class Story:
+class Transcript:
     """A transcript that is being run."""
 
-    def __init__(self, lines: list[bytes], ground: Ground) -> None:
+    def __init__(self, lines: list[bytes], backend: Backend) -> None:
         self._lines = lines
-        self._ground = ground
+        self._backend = backend
         self._options = ["--gossip-interval", "0"]
         self._master: MasterProcess | None = None
         self._waiting = b""  # commands to be sent with the next one
 
-    def tell(self) -> list[bytes]:
+    def run(self) -> list[bytes]:
         """Run the transcript; returns its lines with the actual output in place of the expected output."""
         actual: list[bytes] = []
         try:
@@ -71,7 +71,7 @@ class Story:
         word, *rest = line.decode("utf-8", "surrogateescape").split(" ")
         if word == "@options":
             assert self._master is None, "@options must precede the commands"
-            self._options = [option.replace("{data}", str(self._ground.directory)) for option in rest]
+            self._options = [option.replace("{data}", str(self._backend.directory)) for option in rest]
         elif word in SIGNALS:
             self._running().signal(" ".join(rest), SIGNALS[word])
         elif word == "@restart":
@@ -79,12 +79,12 @@ class Story:
         elif word == "@await":
             return self._await(line.removeprefix(b"@await "), expected)
         elif word == "@damage":
-            path = self._ground.find(rest[0])
+            path = self._backend.find(rest[0])
             data = bytearray(path.read_bytes())
             data[len(data) // 2] ^= 0xFF
             path.write_bytes(data)
         elif word == "@remove":
-            shutil.rmtree(self._ground.find(rest[0]))
+            shutil.rmtree(self._backend.find(rest[0]))
         elif self._master is not None or not is_idle(line):
             return self._printed(line)
         return []
@@ -95,7 +95,7 @@ class Story:
             return []
         output = self._running().do(self._waiting + line)
         self._waiting = b""
-        where = str(self._ground.directory).encode()
+        where = str(self._backend.directory).encode()
         actual = [error.encode("utf-8", "surrogateescape").replace(where, b"{data}") for error in output.errors]
         errors = [b"! " + re.sub(rb"offset \d+: [^;]*", b"offset N: damage", error) for error in actual]
         return errors + [b"> " + printed for printed in output.stdout.split(b"\n")[:-1]]
@@ -112,7 +112,7 @@ class Story:
 
     def _running(self) -> MasterProcess:
         if self._master is None:
-            self._master = self._ground.start(self._options)
+            self._master = self._backend.start(self._options)
         return self._master
 
     def _stop(self) -> None:

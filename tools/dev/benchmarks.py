@@ -33,7 +33,7 @@ from tools.dev.measure import (
     timed_master,
 )
 from tools.dev.scale_benchmarks import disk, gossip_50, large_values, scale_50, scale_200, scale_1000, slow_disk
-from tools.report.builder import tell
+from tools.report.builder import build_timeline
 
 
 def interpreters(count: int) -> float:
@@ -301,7 +301,7 @@ def delays() -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
         script = cluster(2, 1) + "".join(f"put 100 k{number} v\nstabilize\n" for number in range(100))
         run_script(script, "--gossip-interval", "0", "--delay", "20ms", "--trace", folder)
-        story = tell(read_run(Path(folder)))
+        story = build_timeline(read_run(Path(folder)))
     ends = [(story.events[one.sent], story.events[one.received]) for one in story.messages if one.name == "pull"]
     times = [received.time - sent.time for sent, received in ends]
     off = abs(statistics.median(times) - 20_000) / 1e3

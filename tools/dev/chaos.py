@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import re
-import signal
 import tempfile
 import threading
 import time
@@ -16,82 +13,9 @@ from random import Random
 from typing import NamedTuple
 
 from rpc import tracing
-from tools.dev.driver import MasterProcess, Output, processes, run_directory, states, wait_until
-
-TIMEOUT_SECONDS = 1.0
-
-FREEZES_SECONDS = {0.01: 6, 0.05: 6, 0.2: 6, 0.4: 3, 0.6 * TIMEOUT_SECONDS: 4, 1.6 * TIMEOUT_SECONDS: 1}
-"""Freeze durations and their weights.
-
-After half a timeout a server stops waiting for a client; after a whole one the process is considered dead.
-"""
-
-EVENTS_PER_SECOND = 25
-CALM_EVENTS_PER_SECOND = 8
-
-
-class Nemesis:
-    """Kills, freezes and wakes processes of a run at random instants until `stop` is called."""
-
-    def __init__(self, conversation: MasterProcess, random: Random, log: list[str], calm: bool) -> None:
-        """Start injecting faults. A *calm* nemesis acts rarely and mostly freezes clients."""
-        self.kills: Counter[str] = Counter()
-        self._conversation = conversation
-        self._random = random
-        self._log = log
-        self._calm = calm
-        self._over = threading.Event()
-        self._frozen: list[tuple[float, int]] = []  # (when to wake it, process id)
-        self._thread = threading.Thread(target=self._run)
-        self._thread.start()
-
-    def stop(self) -> None:
-        """Stop injecting faults and resume all frozen processes."""
-        self._over.set()
-        self._thread.join()
-        self._wake(float("inf"))
-
-    def _run(self) -> None:
-        rate, weights = (CALM_EVENTS_PER_SECOND, (6, 1, 93)) if self._calm else (EVENTS_PER_SECOND, (86, 4, 10))
-        while not self._over.wait(self._random.expovariate(rate)):
-            self._wake(time.monotonic())
-            self._act(weights)
-
-    def _act(self, weights: tuple[int, int, int]) -> None:
-        """Kill or freeze a random process. *weights* are for servers, watchdogs and clients."""
-        found = self._conversation.pids()
-        (kind,) = self._random.choices(("server", "watchdog", "client"), weights)
-        victims = sorted(name for name in found if name.startswith(kind))
-        freeze = self._random.random() < (0.95 if kind == "client" else 0.25)
-        (seconds,) = self._random.choices(tuple(FREEZES_SECONDS), tuple(FREEZES_SECONDS.values()))
-        if victims:
-            self._hit(name := self._random.choice(victims), found[name], seconds if freeze else 0.0)
-
-    def _hit(self, name: str, pid: int, freeze: float) -> None:
-        try:
-            os.kill(pid, signal.SIGSTOP if freeze else signal.SIGKILL)
-        except ProcessLookupError:
-            return
-        self._log.append(f"{time.monotonic():.4f} {f'freeze for {freeze} s' if freeze else 'kill'} {name}")
-        if freeze:
-            self._frozen.append((time.monotonic() + freeze, pid))
-        else:
-            self.kills[name.split()[0]] += 1
-            wait_until(lambda: all(state in "ZXx" for state in states(pid)), f"the end of {name}")
-
-    def _wake(self, now: float) -> None:
-        for when, pid in [frozen for frozen in self._frozen if frozen[0] <= now]:
-            self._frozen.remove((when, pid))
-            wake(pid)
-
-
-def wake(pid: int) -> None:
-    """Resume a process, if it still exists."""
-    try:
-        os.kill(pid, signal.SIGCONT)
-    except ProcessLookupError:
-        pass
-
+from tools.dev.chaos_checker import ChaosChecker, ViolationError
+from tools.dev.driver import MasterProcess, Output, processes, run_directory, wait_until
+from tools.dev.nemesis import TIMEOUT_SECONDS, Nemesis, wake
 
 SERVERS = (0, 1, 2, 3, 4)
 CLIENTS = tuple(range(10, 20))
@@ -151,7 +75,7 @@ class Round:
             traced=self.random.random() < 0.5,
             delay=self.random.choice(("0ms", "0ms", "2ms")),
         )
-        self.judge = ChaosChecker()
+        self.checker = ChaosChecker()
         self.log: list[str] = []
         self.kills: Counter[str] = Counter()
         self.epochs = EPOCHS
@@ -162,7 +86,7 @@ class Round:
             self._options += ["--delay", self.plan.delay]
         if self.plan.limit is not None:
             self._options += ["--group-limit", str(self.plan.limit)]
-        self._conversation: MasterProcess
+        self._master: MasterProcess
 
     def run(self) -> None:
         """Run the round. Raises ViolationError, and AssertionError if something is left behind or hangs."""
@@ -174,10 +98,10 @@ class Round:
                 self._options += ["--trace", str(trace)]
             epochs = self.epochs
             while epochs:
-                with self._start() as self._conversation:
+                with self._start() as self._master:
                     epochs = self._run_master(epochs)
                 if self.plan.traced:
-                    self.judge.counts["aborted batches in traced rounds"] += tracing.given_up(trace)
+                    self.checker.counts["aborted batches in traced rounds"] += tracing.count_aborted_batches(trace)
 
     def _make_folder(self, stack: ExitStack) -> str:
         """Make a data directory, which *stack* removes."""
@@ -189,7 +113,7 @@ class Round:
 
     def _nemesis(self, calm: bool) -> Nemesis:
         """Start injecting an epoch's faults."""
-        return Nemesis(self._conversation, self.random, self.log, calm)
+        return Nemesis(self._master, self.random, self.log, calm)
 
     def _run_master(self, epochs: int) -> int:
         """Run epochs until none is left, or the master is killed; returns how many are left."""
@@ -214,7 +138,7 @@ class Round:
     def _kill_master(self) -> None:
         """Kill the master in the middle of a script, which makes all of its puts uncertain."""
         script = self._script(200, calm=False)
-        self._conversation.send(script)
+        self._master.send(script)
         threading.Event().wait(self.random.random() / 20)  # so that the kill comes at a random instant
         self._kill()
         self.log.append(f"{time.monotonic():.4f} kill master")
@@ -222,15 +146,15 @@ class Round:
         for line in script.splitlines():
             if line.startswith(b"put"):
                 _, _, key, value = line.split(b" ", 3)
-                self.judge.mark_uncertain(key, value)
+                self.checker.mark_uncertain(key, value)
         for client in CLIENTS:
-            self.judge.forget(client)
+            self.checker.forget(client)
 
     def _kill(self) -> None:
         """Kill the master by SIGKILL, and wait for the end of all its processes."""
-        directory = run_directory(self._conversation.process.pid)
-        self._conversation.process.kill()
-        self._conversation.process.wait()
+        directory = run_directory(self._master.process.pid)
+        self._master.process.kill()
+        self._master.process.wait()
         if directory is not None:
             for pid in processes(directory).values():
                 wake(pid)  # a frozen process cannot notice that the master is gone
@@ -238,8 +162,8 @@ class Round:
 
     def _do(self, script: bytes) -> None:
         self.log += [f"{time.monotonic():.4f} send {line[:100]!r}" for line in script.splitlines()]
-        output = self._conversation.do(script)
-        self._check(script.splitlines(), output, self._conversation.numbers)
+        output = self._master.do(script)
+        self._check(script.splitlines(), output, self._master.numbers)
 
     def _check(self, lines: list[bytes], output: Output, numbers: list[int]) -> None:
         """Check the output of some commands. *numbers* has the line number of each error."""
@@ -250,7 +174,7 @@ class Round:
             errors.setdefault(number, []).append(error)
         answers = output.stdout.splitlines()
         for number, line in enumerate(lines, 1):
-            self.judge.outcome(line, errors.get(number, []), answers)
+            self.checker.outcome(line, errors.get(number, []), answers)
         if answers:
             raise ViolationError(f"unexpected output: {answers}")
 
@@ -271,8 +195,8 @@ class Round:
             moves = [b"breakConnection %d %d\n" % (client, server) for server in away]
             self._do(b"joinClient %d %d\n" % (client, home) + b"".join(moves))
         self._do(b"stabilize\n")
-        self.judge.stores(
-            {server: self._conversation.do(b"printStore %d" % server).stdout.splitlines() for server in SERVERS}
+        self.checker.stores(
+            {server: self._master.do(b"printStore %d" % server).stdout.splitlines() for server in SERVERS}
         )
 
     def _script(self, length: int, calm: bool) -> bytes:
@@ -300,8 +224,8 @@ class Round:
         return lines
 
     def _put(self, key: bytes, size: int) -> bytes:
-        value = (b"v%d" % (self.judge.last + 1)).ljust(size, b".")
-        self.judge.put(key, value)
+        value = (b"v%d" % (self.checker.last + 1)).ljust(size, b".")
+        self.checker.put(key, value)
         return b"put %d %s %s" % (self.random.choice(CLIENTS), key, value)
 
     def _line(self, kind: str) -> bytes:
@@ -349,139 +273,7 @@ def run_rounds(
             error.add_note(f"to run a similar round: scripts/chaos.py --seed {current.seed} --rounds 1")
             raise
         killed += current.kills
-        counts += current.judge.counts
+        counts += current.checker.counts
         done += 1
         progress(f"{done} rounds, {killed.total()} kills")
     return killed, counts, done
-
-
-NOTICES = re.compile(
-    r"\w+: (server|client) (\d+) (died(?: with its host, \S+)?|made no progress for \S+ s, and was killed)"
-)
-"""Errors that report another process's death. The command itself still runs."""
-
-FAILURES = re.compile(
-    r"(put|get): ("
-    r"client \d+ is not running(?P<cut>; uncertain: the value may stand later)?|"
-    r"client \d+ has no connection|"
-    r"client \d+ has only server \d+, which is not running|"
-    r"none of the servers of client \d+ is running: .*|"
-    r"(?P<uncertain>uncertain: the server was lost before it answered; the value may stand later))"
-)
-"""The reasons for which a put or get may fail."""
-
-TOPOLOGY_FAILURES = re.compile(
-    r"joinServer: server \d+ (is already running|is not running|could not be started: .*)|"
-    r"joinClient: (client \d+ could not be started: .*|client \d+ is not running|server \d+ is not running)|"
-    r"(kill|print)\w+: server \d+ is not running|"
-    r"(break|create)Connection: (server|client) \d+ is not running|"
-    r"(break|create)Connection: id \d+ is unknown: .*"
-)
-
-
-class ViolationError(Exception):
-    """The master printed something that the contract does not allow."""
-
-
-class ChaosChecker:
-    """Tracks puts and sessions, and raises ViolationError for an impossible answer."""
-
-    def __init__(self) -> None:
-        self.last = 0  # the number of the latest put
-        self.puts: dict[bytes, tuple[bytes, int]] = {}  # value -> its key, and the number of its put
-        self.acknowledged: dict[bytes, int] = {}  # key -> the last put that was certainly stored
-        self.uncertain: dict[bytes, set[int]] = {}  # key -> puts that may have been stored
-        self.seen: dict[tuple[int, bytes], int] = {}  # (client, key) -> the last put that the client has made or read
-        self.counts: Counter[str] = Counter()
-
-    def put(self, key: bytes, value: bytes) -> None:
-        """Note a put that is going to be sent. No value may be put twice."""
-        self.last += 1
-        self.puts[value] = key, self.last
-
-    def outcome(self, line: bytes, errors: list[str], answers: list[bytes]) -> None:
-        """Check a finished command, given its *errors*. A get consumes the first of *answers*."""
-        failure = self._take_errors(line, errors)
-        self.counts["commands"] += 1
-        word, *words = line.split(b" ", 3)
-        if word == b"put":
-            self._conclude_put(int(words[0]), words[1], words[2], failure)
-        elif word == b"get" and failure is None:
-            if not answers:
-                raise ViolationError(f"{line!r} has printed nothing")
-            self._conclude_get(int(words[0]), words[1], answers.pop(0))
-
-    def _take_errors(self, line: bytes, errors: list[str]) -> re.Match[str] | None:
-        """Check a command's error lines. Return the reason why it failed, or None."""
-        failure = None
-        for error in errors:
-            notice = NOTICES.fullmatch(error)
-            if notice is not None:
-                if notice[1] == "client":
-                    self.forget(int(notice[2]))
-                self.counts[re.sub(r"\d+ ", "", error.partition(": ")[2]).partition(" for ")[0]] += 1
-                continue
-            allowed = FAILURES if line.startswith((b"put", b"get")) else TOPOLOGY_FAILURES
-            match = allowed.fullmatch(error)
-            if match is None or failure is not None or not error.startswith(line.split()[0].decode()):
-                raise ViolationError(f"{line!r}: {error}")
-            failure = match
-        return failure
-
-    def forget(self, client: int) -> None:
-        """Forget a client that has died: the next one with its id begins a new session."""
-        for seen in [seen for seen in self.seen if seen[0] == client]:
-            del self.seen[seen]
-
-    def _conclude_put(self, client: int, key: bytes, value: bytes, failure: re.Match[str] | None) -> None:
-        number = self.puts[value][1]
-        if failure is None:
-            self.acknowledged[key] = self.seen[client, key] = number
-            self.counts["acknowledged puts"] += 1
-        elif failure["uncertain"] or failure["cut"]:
-            self.mark_uncertain(key, value)
-        else:
-            del self.puts[value]  # it was not executed, so no client may ever read it
-
-    def mark_uncertain(self, key: bytes, value: bytes) -> None:
-        """Record that a put may or may not have been stored."""
-        self.uncertain.setdefault(key, set()).add(self.puts[value][1])
-        self.counts["uncertain puts"] += 1
-
-    def _number(self, key: bytes, value: bytes, where: str) -> int:
-        known, number = self.puts.get(value, (b"", 0))
-        if known != key:
-            raise ViolationError(f"{where}: {value!r}, which was never put there")
-        return number
-
-    def _conclude_get(self, client: int, key: bytes, answer: bytes) -> None:
-        where = f"get {client} {key.decode()}"
-        if not answer.startswith(key + b":"):
-            raise ViolationError(f"{where}: {answer!r}")
-        value, seen = answer[len(key) + 1 :], self.seen.get((client, key), 0)
-        if value in (b"ERR_KEY", b"ERR_DEP"):
-            if bool(seen) != (value == b"ERR_DEP"):
-                raise ViolationError(f"{where}: {value.decode()}, where the session had seen put {seen}")
-            return
-        number = self._number(key, value, where)
-        if number < seen:
-            raise ViolationError(f"{where}: put {number}, where the session had seen put {seen}")
-        self.seen[client, key] = number
-
-    def stores(self, stores: dict[int, list[bytes]]) -> None:
-        """Check the printStore output of all servers after they were reconnected and stabilized."""
-        first = stores[min(stores)]
-        for server, store in stores.items():
-            if store != first:
-                differing = [line[:40] for line in sorted(set(store) ^ set(first))]
-                raise ViolationError(f"servers {min(stores)} and {server} differ after stabilize: {differing}")
-        found = dict(line.split(b":", 1) for line in first)
-        if list(found) != sorted(found) or len(found) != len(first):
-            raise ViolationError(f"printStore is not sorted: {first}")
-        for key in sorted({*found, *self.acknowledged}):
-            number = self._number(key, found[key], "printStore") if key in found else 0
-            last = self.acknowledged.get(key, 0)
-            if number != last and not (number > last and number in self.uncertain.get(key, ())):
-                raise ViolationError(f"printStore: {key!r} has put {number}; put {last} had been acknowledged")
-            self.acknowledged[key] = number
-        self.uncertain.clear()

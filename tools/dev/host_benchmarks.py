@@ -13,7 +13,8 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from typing import NamedTuple
 
-from tools.dev.lab import ssh_in_a_lab, why_no_ssh, why_not
+from tools.dev.lab import why_no_lab
+from tools.dev.lab_ssh import ssh_lab, why_no_ssh
 from tools.dev.measure import (
     Row,
     alternate,
@@ -37,16 +38,16 @@ LOCAL = Place((), ())
 
 def _unavailable() -> str | None:
     missing = [name for name in ("distributed", "cryptography") if find_spec(name) is None]
-    return f"{' and '.join(missing)} are not installed" if missing else why_no_ssh() or why_not()
+    return f"{' and '.join(missing)} are not installed" if missing else why_no_ssh() or why_no_lab()
 
 
 @contextmanager
 def _hosts(count: int, with_dask: bool = False) -> Iterator[Place]:
     """Create *count* lab hosts, reached over ssh or Dask."""
-    from tools.dev.lab_cluster import cluster_in_a_lab
+    from tools.dev.lab_dask import dask_lab
 
     names = [f"host{number}" for number in range(count)]
-    with cluster_in_a_lab(names) if with_dask else ssh_in_a_lab(names) as made:
+    with dask_lab(names) if with_dask else ssh_lab(names) as made:
         yield Place(made.prefix, tuple(made.options))
 
 

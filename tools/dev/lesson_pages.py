@@ -195,7 +195,7 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
     yield "## What happened"
     if lesson.timeline is None:
         yield f"![The number of servers that have the write, over time, for several topologies]({lesson.name}.svg)"
-        yield _paragraph(measurements.EXPLAINED)
+        yield _paragraph(measurements.LESSON_CAPTION)
         yield measurements.table()
         return
     yield f"![The space-time diagram of this run]({lesson.name}.svg)"

@@ -208,7 +208,7 @@ def disk() -> list[Row]:
             start = time.perf_counter()
             storage.append(pack_delta(decision.writes), model)
             slowest = max(slowest, time.perf_counter() - start)
-            model.take(decision)
+            model.commit(decision)
             size = sum(path.stat().st_size for path in (folder / "server-0").iterdir())
             if batch % 1000 == 10:  # from here on, all keys have values of one size
                 encoded = len(pack_delta(model.writes()))
@@ -249,7 +249,7 @@ def slow_disk() -> list[Row]:
     try:
         with ThreadPoolExecutor(1) as background:
             model = Model(Replica(0, 1))
-            storage = Storage(folder / "server-0", 1, kept=True, start_executor=lambda: background)
+            storage = Storage(folder / "server-0", 1, persistent=True, start_executor=lambda: background)
             assert not list(storage.recover().deltas)
             storage.start(model)
             while len(snapshots) < 2:
@@ -259,7 +259,7 @@ def slow_disk() -> list[Row]:
                 start = time.perf_counter()
                 storage.append(pack_delta(decision.writes), model)
                 slowest = max(slowest, time.perf_counter() - start)
-                model.take(decision)
+                model.commit(decision)
                 if timestamp % 100 == 0:
                     snapshots |= {path.name for path in (folder / "server-0").glob("snapshot.?")}
             storage.close()

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from tools.grading.allowed import Allowed
 from tools.grading.settings import (
-    Settings,
+    CaseSettings,
 )
 
 Line = tuple[bytes, bytes]
@@ -84,7 +84,7 @@ class Case:
     """Every key in the script."""
     allowed: Allowed
     """Not computed if only the guarantees are checked."""
-    settings: Settings = field(default_factory=Settings)
+    settings: CaseSettings = field(default_factory=CaseSettings)
     reasons: Mapping[int, Mapping[bytes, tuple[str, ...]]] = field(default_factory=dict)
     """Explanations of the correct answers, by line and key. `explain` adds them when they are needed."""
     expected_output: bytes | None = field(default=None, compare=False)
@@ -167,6 +167,6 @@ class Case:
             tuple(questions),
             frozenset(map(from_text, data["keys"])),
             Allowed(tuple(steps)),
-            Settings(**{**data["settings"], "tags": tuple(data["settings"]["tags"])}),
+            CaseSettings(**{**data["settings"], "tags": tuple(data["settings"]["tags"])}),
             reasons,
         )

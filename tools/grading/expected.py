@@ -35,7 +35,7 @@ from itertools import groupby, permutations
 from typing import NamedTuple
 
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize
-from router import components
+from router import find_partitions
 from tools.grading.allowed import Allowed, Step
 from tools.grading.case import ERRORS, Case, to_text
 from tools.grading.matching import match
@@ -204,7 +204,9 @@ def _links(plan: Plan) -> Iterator[_Partitions]:
             elif change.what in ("link", "unlink"):
                 for one, other in permutations(change.ids):
                     (graph[one].add if change.what == "link" else graph[one].discard)(other)
-        yield _Partitions(line, tuple(frozenset(partition) for partition in components(graph) if len(partition) > 1))
+        yield _Partitions(
+            line, tuple(frozenset(partition) for partition in find_partitions(graph) if len(partition) > 1)
+        )
 
 
 class _KeyTracker:

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from control.explain import unbound
+from control.explain import describe_unconstrained
 from formats.text import shown
 from rpc.tracing import TraceError, read_run
 from tools.grading.case import Case
@@ -91,7 +91,7 @@ def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterat
     operation = timeline.events[event].operation
     done = timeline.operations[operation] if operation is not None else None
     if done is not None and value == (done.value if done.outcome == "value" else done.outcome):
-        unconstrained = unbound(
+        unconstrained = describe_unconstrained(
             timeline.processes[done.client], done.key
         )  # "any value is allowed" doesn't explain this one
         yield from (sentence for sentence in done.why if sentence != unconstrained)

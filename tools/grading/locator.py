@@ -21,7 +21,7 @@ from typing import NamedTuple
 from formats.text import listed
 from tools.grading.archives import ArchiveError, Unpacker, is_archive
 from tools.grading.folders import student_entries, visible_entries
-from tools.grading.settings import Rules
+from tools.grading.settings import SubmissionSettings
 from tools.grading.view import shebang
 
 PROGRAMS = ("master", "master.py")
@@ -66,7 +66,7 @@ class Location(NamedTuple):
 class Locator:
     """Searches one submission. Its methods raise OSError and ArchiveError."""
 
-    def __init__(self, folder: Path, rules: Rules) -> None:
+    def __init__(self, folder: Path, rules: SubmissionSettings) -> None:
         self._rules = rules
         self._unpacker = Unpacker()
         self._unpacked: dict[Path, Path] = {}

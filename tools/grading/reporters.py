@@ -19,7 +19,7 @@ import formats.text
 from formats.text import listed
 from tools.grading.case import Case
 from tools.grading.marking import NOTHING, Difference
-from tools.grading.scoring import CaseResult, SubmissionResult, points_of
+from tools.grading.scoring import CaseResult, SubmissionResult, total_points
 
 printable = partial(formats.text.printable, limit=500, ellipsis="…")
 """Escape and shorten one line of a report."""
@@ -70,7 +70,7 @@ def text(result: SubmissionResult) -> Iterator[str]:
     for item in result.cases:
         yield f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}  {summary(item)}"
         if not item.passed:
-            yield from (f"          {line}".rstrip() for line in mistakes(item))
+            yield from (f"          {line}".rstrip() for line in failure_details(item))
         else:
             yield from (f"          {printable(note)}" for note in item.shown.notes)
 
@@ -98,7 +98,7 @@ def summary(result: CaseResult) -> str:
     return answers if mark.differences or not mark.notes else f"{answers}, but the run has other problems"
 
 
-def mistakes(result: CaseResult) -> Iterator[str]:
+def failure_details(result: CaseResult) -> Iterator[str]:
     """Yield the lines that describe why a test failed."""
     mark = result.shown
     for note in mark.notes:
@@ -186,7 +186,7 @@ def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
     buffer = io.StringIO()
     rows = csv.writer(buffer, lineterminator="\n")
     rows.writerow(["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"])
-    rows.writerow(["(points)", points_of(cases), *(case.settings.points for case in cases), ""])
+    rows.writerow(["(points)", total_points(cases), *(case.settings.points for case in cases), ""])
     for result in results:
         scores = [item.score for item in result.cases] or [0] * len(cases)
         message = result.problem or " ".join(result.notes)
@@ -233,7 +233,7 @@ def junit(results: Sequence[SubmissionResult]) -> str:
         properties = Properties()  # type: ignore[no-untyped-call]
         properties.add_property(Property("score", f"{result.score:g}/{result.case.settings.points:g}"))
         case.append(properties)  # type: ignore[no-untyped-call]
-        return case if result.passed else failed(case, summary(result), "\n".join(mistakes(result)))
+        return case if result.passed else failed(case, summary(result), "\n".join(failure_details(result)))
 
     document = JUnitXml("grading")
     for result in results:
@@ -275,7 +275,7 @@ def _diagnosis(result: CaseResult) -> Iterator[str]:
     yield f"  message: {json.dumps(summary(result), ensure_ascii=False)}"
     if not result.passed:
         yield "  details:"
-        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in mistakes(result))
+        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in failure_details(result))
     yield "  ..."
 
 
@@ -344,7 +344,7 @@ def _details(result: CaseResult) -> Iterator[str]:
     yield f"<details><summary>{html.escape(printable(result.case.name))}</summary>"
     yield ""
     yield "<pre>"
-    yield from (html.escape(line) for line in mistakes(result))
+    yield from (html.escape(line) for line in failure_details(result))
     yield "</pre>"
     yield "</details>"
     yield ""

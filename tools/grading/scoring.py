@@ -79,7 +79,7 @@ class SubmissionResult:
     @property
     def max_score(self) -> float:
         """The points available."""
-        return points_of([test.case for test in self.cases]) if self.cases else self.possible
+        return total_points([test.case for test in self.cases]) if self.cases else self.possible
 
     @property
     def seconds(self) -> float:
@@ -87,7 +87,7 @@ class SubmissionResult:
         return round(sum(case.seconds for case in self.cases), 3)
 
 
-def points_of(cases: Sequence[Case]) -> float:
+def total_points(cases: Sequence[Case]) -> float:
     """Add up the points available for these tests."""
     return round(sum(case.settings.points for case in cases), 4)
 
@@ -166,4 +166,4 @@ def collect(
             found.setdefault(owner, []).append(result)
         done.sort(key=lambda test: test.number)
         details = submission.problem, submission.notes, submission.built
-        yield SubmissionResult(submission.name, tuple(done), *details, points_of(cases))
+        yield SubmissionResult(submission.name, tuple(done), *details, total_points(cases))

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, Self
 
-from formats.text import printable, unseen
+from formats.text import first_invisible, printable
 
 VISIBILITIES = ("visible", "hidden", "after_due_date", "after_published")
 """The names are Gradescope's."""
@@ -47,7 +47,7 @@ class _Overridable:
 
 
 @dataclass(frozen=True)
-class Settings(_Overridable):
+class CaseSettings(_Overridable):
     """How a test is run and scored."""
 
     points: float = 1.0
@@ -85,7 +85,7 @@ class Settings(_Overridable):
 
 
 @dataclass(frozen=True)
-class Rules(_Overridable):
+class SubmissionSettings(_Overridable):
     """How a submission is built and started."""
 
     master: str = ""
@@ -138,12 +138,12 @@ _HEADER = re.compile(r"#:(.*)")
 class SettingsFile:
     """The contents of tests.toml."""
 
-    defaults: Settings = field(default_factory=Settings)
+    defaults: CaseSettings = field(default_factory=CaseSettings)
     tests: dict[str, dict[str, Any]] = field(default_factory=dict)
-    rules: Rules = field(default_factory=Rules)
+    rules: SubmissionSettings = field(default_factory=SubmissionSettings)
     submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def for_test(self, name: str, lines: list[bytes]) -> Settings:
+    def for_test(self, name: str, lines: list[bytes]) -> CaseSettings:
         """Return the settings of one script. Raises SettingError.
 
         [tests.NAME] overrides the script's header, which overrides [defaults].
@@ -151,7 +151,7 @@ class SettingsFile:
         return self.defaults.changed(_parse_header(lines)).changed(self.tests.get(name, {}))
 
 
-_SUBMISSION_SETTINGS = {item.name for item in fields(Rules)} - {item.name for item in fields(Settings)}
+_SUBMISSION_SETTINGS = {item.name for item in fields(SubmissionSettings)} - {item.name for item in fields(CaseSettings)}
 """The settings in [defaults] that apply to submissions rather than tests."""
 
 
@@ -163,7 +163,7 @@ def parse_settings(text: str) -> SettingsFile:
         known = "[defaults], [tests.NAME] and [submissions.NAME]"
         raise SettingError(f"unknown table {min(unknown)!r}; the tables are {known}")
     named: dict[str, dict[str, Any]] = {}
-    for kind, settings in (("tests", Settings()), ("submissions", Rules())):
+    for kind, settings in (("tests", CaseSettings()), ("submissions", SubmissionSettings())):
         table = tables.get(kind, {})
         if not isinstance(table, dict) or not all(isinstance(item, dict) for item in table.values()):
             raise SettingError(f"settings belong in tables [{kind}.NAME]")
@@ -172,13 +172,15 @@ def parse_settings(text: str) -> SettingsFile:
                 settings.changed(given)
             except SettingError as error:
                 raise SettingError(f"{kind.removesuffix('s')} {name!r}: {error}") from None
-        named[kind] = {composed(name): given for name, given in table.items()}
+        named[kind] = {normalize_name(name): given for name, given in table.items()}
     defaults = tables.get("defaults", {})
     if not isinstance(defaults, dict):
         raise SettingError("[defaults] must be a table")
     rules = {name: value for name, value in defaults.items() if name.replace("-", "_") in _SUBMISSION_SETTINGS}
     others = {name: value for name, value in defaults.items() if name not in rules}
-    return SettingsFile(Settings().changed(others), named["tests"], Rules().changed(rules), named["submissions"])
+    return SettingsFile(
+        CaseSettings().changed(others), named["tests"], SubmissionSettings().changed(rules), named["submissions"]
+    )
 
 
 _DEEP_KEY = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){20}""")
@@ -194,12 +196,12 @@ def _parse_toml(text: str) -> dict[str, Any]:
     except RecursionError:
         pass
     except ValueError as error:
-        hidden = unseen(text.encode())
+        hidden = first_invisible(text.encode())
         raise SettingError(f"{error}; it contains {hidden}, which is invisible" if hidden else str(error)) from None
     raise SettingError("the settings are nested too deeply")
 
 
-def composed(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Normalize a name to NFC, because macOS may store an accent as a separate character."""
     return unicodedata.normalize("NFC", name)
 

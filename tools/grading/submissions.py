@@ -24,7 +24,7 @@ from tools.grading.crashes import failure_lines
 from tools.grading.interpreters import base_python, execution_problem, imported_packages, interpreter_of, own_packages
 from tools.grading.locator import PROGRAMS, Location, Locator, abbreviate, actual_name
 from tools.grading.sandbox import Input, Limits, RunResult
-from tools.grading.settings import Rules
+from tools.grading.settings import SubmissionSettings
 from tools.grading.workers import ROOT, Job, Workers
 
 T = TypeVar("T")
@@ -74,7 +74,7 @@ class Submission:
     name: str
     origin: Path | None = None
     """The folder, archive or single file that was handed in."""
-    rules: Rules = field(default_factory=Rules)
+    rules: SubmissionSettings = field(default_factory=SubmissionSettings)
     as_is: bool = False
     """Start in a plain copy of `origin`, without unpacking archives or searching for the program."""
     aliases: tuple[str, ...] = ()

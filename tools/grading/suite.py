@@ -24,11 +24,11 @@ from tools.grading.case import Case, CaseCommand, Question
 from tools.grading.expected import ExpectationError, allowed_by_output, allowed_by_plan
 from tools.grading.settings import (
     MAX_SETTINGS_BYTES,
-    Rules,
+    CaseSettings,
     SettingError,
-    Settings,
     SettingsFile,
-    composed,
+    SubmissionSettings,
+    normalize_name,
     parse_settings,
     template,
 )
@@ -61,15 +61,15 @@ class Suite(NamedTuple):
     cases: tuple[Case, ...]
     problems: tuple[str, ...]
     """One line for each file that was skipped, with the reason."""
-    rules: Rules = Rules()
+    rules: SubmissionSettings = SubmissionSettings()
     """The defaults for all submissions."""
     exceptions: Mapping[str, Mapping[str, Any]] = {}
     """Overrides of the rules, by submission name."""
 
-    def rules_of(self, submission: str, master: str | None = None) -> Rules:
+    def rules_of(self, submission: str, master: str | None = None) -> SubmissionSettings:
         """Return the rules for a submission. *master* is its command, unless it has one of its own."""
         rules = self.rules.changed({"master": master}) if master else self.rules
-        return rules.changed(self.exceptions.get(composed(submission), {}))
+        return rules.changed(self.exceptions.get(normalize_name(submission), {}))
 
 
 class _Files(NamedTuple):
@@ -85,12 +85,15 @@ def _find_files(folder: Path) -> _Files:
     """Separate scripts from expected outputs. Raises SuiteError."""
     files = [path for path in _entries(folder) if path.is_file() and path.name.lower() != FILE]
     scripts = {
-        name: path for path in files if path.suffix in SUFFIXES for name in (composed(path.stem), composed(path.name))
+        name: path
+        for path in files
+        if path.suffix in SUFFIXES
+        for name in (normalize_name(path.stem), normalize_name(path.name))
     }
     outputs: dict[Path, list[Path]] = {path: [] for path in files if path.suffix in SUFFIXES}
     problems = []
     for path in files:
-        named = _OUTPUT.fullmatch(composed(path.name))
+        named = _OUTPUT.fullmatch(normalize_name(path.name))
         if not named or (path in outputs and (named[1] not in scripts or _has_commands(path))):
             continue
         outputs.pop(path, None)
@@ -140,12 +143,12 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     """
     files, problems = _find_files(folder)
     given = read_settings(folder)
-    only = [composed(name) for name in only]
+    only = [normalize_name(name) for name in only]
     cases: dict[str, Case] = {}
-    unknown = sorted({*given.tests, *only} - {composed(path.stem) for path in files})
+    unknown = sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files})
     problems += [f"{folder}: there is no test {name!r}" for name in unknown]
     for path, outputs in files.items():
-        name = composed(path.stem)
+        name = normalize_name(path.stem)
         if only and name not in only:
             continue
         try:
@@ -179,7 +182,7 @@ def read_settings(folder: Path) -> SettingsFile:
 
 def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, overrides: Mapping[str, Any]) -> Case:
     """Read one script and its expected output, if it has one. Raises SuiteError."""
-    name = composed(path.stem)
+    name = normalize_name(path.stem)
     try:
         if len(outputs) > 1:
             raise ExpectationError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
@@ -208,7 +211,7 @@ def _read_lines(path: Path) -> list[bytes]:
     return text.split(b"\n")[:-1]
 
 
-def make_case(name: str, lines: Sequence[bytes], settings: Settings) -> Case:
+def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case:
     """Build a case from the lines of a script. Raises ExpectationError if the script can't be used as a test."""
     if settings.check == "guarantees" and len(lines) > MAX_GUARANTEE_LINES:
         raise ExpectationError(f"the guarantees can be checked for at most {MAX_GUARANTEE_LINES:,} lines")
@@ -253,9 +256,9 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, CaseCommand], dict[
     return commands, errors
 
 
-def write_start_file(folder: Path) -> Path:
+def write_template(folder: Path) -> Path:
     """Write a tests.toml template and return its path. Raises SuiteError, also if the file exists."""
-    path, text = folder / FILE, template(composed(script.stem) for script in _find_files(folder).outputs)
+    path, text = folder / FILE, template(normalize_name(script.stem) for script in _find_files(folder).outputs)
     try:
         with path.open("x", encoding="utf-8") as file:
             file.write(text)

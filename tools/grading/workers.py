@@ -70,8 +70,8 @@ class Workers:
         """Configure up to *number* workers, which start on demand.
 
         With *isolate*, programs run in namespaces if the kernel allows it, and then can't see the *hidden* paths.
-        They run as *user*, if one is given. *own* names the module for `warm` jobs: a worker calls its `get_ready`
-        once, and its `be_master` in each fork.
+        They run as *user*, if one is given. *own* names the module for `warm` jobs: a worker calls its `preload`
+        once, and its `run_master` in each fork.
         """
         self.user = user
         self.folder = Path()

@@ -184,7 +184,7 @@ class Workspace:
     def _preloaded_master(self) -> EntryPoint:
         assert self._config.own
         module = import_module(self._config.own)
-        module.get_ready()
+        module.preload()
         gc.freeze()
-        entry_point: EntryPoint = module.be_master
+        entry_point: EntryPoint = module.run_master
         return entry_point

@@ -13,7 +13,7 @@ from itertools import product
 
 from checking.outcomes.analysis import outcomes
 from protocol.shaping import Shape
-from router import components
+from router import find_partitions
 from tools.play.lessons import Exercise
 from tools.play.live_cluster import Json
 
@@ -42,7 +42,7 @@ class GoalStep:
     @property
     def is_partitioned(self) -> bool:
         """Whether some running servers cannot reach each other."""
-        return len(components(self.links)) > 1
+        return len(find_partitions(self.links)) > 1
 
     def holders(self, write: GoalStep) -> set[int]:
         """Return the running servers that hold the version that a put wrote or a get read."""
@@ -192,7 +192,7 @@ def _lossy_then_broken(attempt: Attempt) -> bool:
 
 def _stays_in_pair(attempt: Attempt) -> bool:
     return any(
-        [len(part) for part in components(step.links)] == [2, 2] and len(step.holders(put)) == 2
+        [len(part) for part in find_partitions(step.links)] == [2, 2] and len(step.holders(put)) == 2
         for step, put in attempt.with_earlier_puts("stabilize")
     )
 

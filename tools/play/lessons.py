@@ -13,7 +13,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
-from control.script_reader import EXAMPLES, example_names
+from control.examples import EXAMPLES, example_names
 from formats.text import capital
 
 ANSWER = "# Answer: "

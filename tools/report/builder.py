@@ -57,9 +57,6 @@ def build_timeline(traces: Mapping[str, Iterable[TraceEvent]]) -> RunTimeline:
     return TimelineBuilder(traces).timeline
 
 
-tell = build_timeline
-
-
 def _name_order(process: str) -> tuple[int, int]:
     kind, _, node_id = process.partition(" ")
     return ("master", "client", "server").index(kind), int(node_id or 0)
@@ -506,7 +503,7 @@ class TimelineBuilder:
         self._joining = {server for server in self._joining if not links.get(server)}
         for server in self._joining:
             links.pop(server, None)
-        partitions = sorted(sorted(partition) for partition in router.components(links))
+        partitions = sorted(sorted(partition) for partition in router.find_partitions(links))
         if partitions != self._partitions:
             self._partitions = partitions
             self.timeline.partitions.append((event, partitions))

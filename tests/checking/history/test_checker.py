@@ -29,7 +29,7 @@ from support.random_histories import RandomRun, puzzle, tamper
 
 from checking.history.verdict import Verdict, check
 from tools.dev.driver import run
-from tools.dev.oracle import random_script
+from tools.dev.random_scripts import random_script
 
 # -- real runs ---------------------------------------------------------------------------------------------
 

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from random import Random
 
 import pytest
-from support.every import TooMany, every_output, tiny_script
+from support.brute_force_outcomes import TooManyStatesError, every_output, tiny_script
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import schedule_of, text
-from scripts.workload import TOPOLOGIES, Plan, Sizes, Workload
+from scripts.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 from tools.dev.driver import ROOT, MasterProcess, run
 
 RUNS_PER_SEED = 5
@@ -42,7 +42,7 @@ def shift_ids(script: str, by: int) -> str:
 
 def medium_script(rng: Random) -> str:
     """Generate a random script of about 50 lines."""
-    plan = Plan(
+    plan = WorkloadPlan(
         operations=30,
         servers=rng.randint(2, 5),
         clients=rng.randint(1, 5),
@@ -133,7 +133,7 @@ def compare(seed: object, deaths: int) -> bool:
     script = tiny_script(Random(str(seed)))
     try:
         expected = every_output(script, deaths)
-    except TooMany:
+    except TooManyStatesError:
         return False
     found = outcomes(script.encode(), deaths=deaths)
     assert found.is_complete
@@ -246,7 +246,7 @@ def test_work_grows_linearly(repeated: str, ending: str) -> None:
 
 
 def hundred_lines(stabilize_every: int) -> bytes:
-    plan = Plan(85, 5, 5, "full", 0.5, 20, "uniform", Sizes("16"), stabilize_every, 0, 0, 0, 1)
+    plan = WorkloadPlan(85, 5, 5, "full", 0.5, 20, "uniform", Sizes("16"), stabilize_every, 0, 0, 0, 1)
     return "\n".join(Workload(plan).lines()).encode()
 
 

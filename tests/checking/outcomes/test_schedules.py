@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 
 import pytest
-from support.every import tiny_script
+from support.brute_force_outcomes import tiny_script
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.schedules import play

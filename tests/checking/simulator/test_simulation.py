@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from checking.simulator.ghost_state import Violation
+from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, WEIGHTS, check_seed, check_seeds, decode
 from checking.simulator.simulation import Simulation, Step, small_limits
 from scripts.simulate import replay
@@ -73,7 +73,7 @@ def test_missing_schedule(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
 def test_failure_is_shrunk(monkeypatch: pytest.MonkeyPatch) -> None:
     def forgets(simulation: Simulation, client: int, key: int) -> None:
         if simulation.clients[101].session.seen(b"b"):
-            raise Violation("an injected failure")
+            raise InvariantError("an injected failure")
 
     monkeypatch.setattr(Simulation, "_step_disconnect", forgets)
     failure = check_seed(3)

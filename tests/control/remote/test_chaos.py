@@ -8,10 +8,8 @@ from __future__ import annotations
 import pytest
 
 from tools.dev.chaos import EPOCHS, run_rounds
-from tools.dev.lab_cluster import (
-    ClusterRound,
-    LabDaskCluster,
-)
+from tools.dev.lab_chaos import ClusterRound
+from tools.dev.lab_dask import LabDaskCluster
 
 pytestmark = pytest.mark.long
 

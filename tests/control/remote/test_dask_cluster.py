@@ -8,11 +8,8 @@ import sys
 
 import pytest
 
-from tools.dev.lab_cluster import (
-    LabDaskCluster,
-    LabMasterProcess,
-    run_on,
-)
+from tools.dev.lab_cluster import LabMasterProcess, run_on
+from tools.dev.lab_dask import LabDaskCluster
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", ["dask"], indirect=True)]
 

@@ -19,8 +19,10 @@ from support.hosts import BACKENDS
 from support.terminal import Terminal
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Output, command, wait_until
-from tools.dev.lab import LabCluster, LabHost, SshCluster, only_child
-from tools.dev.lab_cluster import LabDaskCluster, LabMasterProcess, run_on
+from tools.dev.lab import LabHost, only_child
+from tools.dev.lab_cluster import LabCluster, LabMasterProcess, run_on
+from tools.dev.lab_dask import LabDaskCluster
+from tools.dev.lab_ssh import SshCluster
 
 pytestmark = pytest.mark.long
 

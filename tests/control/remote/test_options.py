@@ -17,10 +17,7 @@ import pytest
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
 from tools.dev.lab import Lab
-from tools.dev.lab_cluster import (
-    TlsFiles,
-    write_credentials,
-)
+from tools.dev.lab_dask import TlsFiles, write_credentials
 
 pytestmark = pytest.mark.long
 
@@ -207,7 +204,7 @@ openssl req $key -subj /CN=me -keyout me.key | openssl x509 -req -CA ca.pem -CAk
 """
 
 
-@pytest.mark.usefixtures("clusters_can_be_had")
+@pytest.mark.usefixtures("needs_dask_lab")
 def test_authority_without_key_usage() -> None:
     """Dask accepts the certificates that plain openssl commands create, although strict X.509 checks don't."""
     with Lab(["head"]) as lab:

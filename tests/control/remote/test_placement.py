@@ -11,7 +11,7 @@ import pytest
 from control.data_directory import DataDirectory
 from formats.wal import StorageError
 from tools.dev.driver import Result, run
-from tools.dev.lab import SshCluster
+from tools.dev.lab_ssh import SshCluster
 
 
 def test_hosts_file_round_trip(tmp_path: Path) -> None:

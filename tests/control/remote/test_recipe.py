@@ -13,9 +13,9 @@ import pytest
 
 from tools.dev.driver import ROOT, run, wait_until
 from tools.dev.lab import Lab, LabHost
-from tools.dev.lab_cluster import write_credentials
+from tools.dev.lab_dask import write_credentials
 
-pytestmark = [pytest.mark.long, pytest.mark.usefixtures("clusters_can_be_had")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("needs_dask_lab")]
 
 NAMES = ("driver", "head", "alpha", "beta", "gamma")
 

@@ -12,8 +12,8 @@ from support.hosts import BACKENDS
 
 from rpc import tracing
 from tools.dev.driver import ROOT, run, wait_until
-from tools.dev.lab import LabCluster
 from tools.dev.lab_cluster import (
+    LabCluster,
     LabMasterProcess,
     run_on,
 )

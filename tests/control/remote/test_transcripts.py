@@ -13,11 +13,10 @@ from pathlib import Path
 
 import pytest
 from support.hosts import parametrize_backends
-from support.transcripts import Ground, Story
+from support.transcripts import Backend, Transcript
 
 from tools.dev.driver import MasterProcess
-from tools.dev.lab import LabCluster
-from tools.dev.lab_cluster import LabMasterProcess
+from tools.dev.lab_cluster import LabCluster, LabMasterProcess
 
 pytestmark = pytest.mark.long
 
@@ -30,7 +29,7 @@ FEW = {path.stem.partition("-")[0]: path for path in reversed(TRANSCRIPTS)}.valu
 NUMBERS = count(1)
 
 
-class ClusterBackend(Ground):
+class ClusterBackend(Backend):
     """Runs a transcript on a lab cluster, with a data directory of the same name on each host."""
 
     def __init__(self, cluster: LabCluster) -> None:
@@ -54,10 +53,10 @@ class ClusterBackend(Ground):
 
 
 @pytest.fixture
-def ground(cluster: LabCluster) -> Iterator[ClusterBackend]:
-    ground = ClusterBackend(cluster)
-    yield ground
-    ground.clear()
+def backend(cluster: LabCluster) -> Iterator[ClusterBackend]:
+    backend = ClusterBackend(cluster)
+    yield backend
+    backend.clear()
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -66,6 +65,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     parametrize_backends(metafunc)
 
 
-def test_transcript_on_several_hosts(path: Path, ground: ClusterBackend) -> None:
+def test_transcript_on_several_hosts(path: Path, backend: ClusterBackend) -> None:
     lines = path.read_bytes().split(b"\n")
-    assert Story(lines, ground).tell() == lines
+    assert Transcript(lines, backend).run() == lines

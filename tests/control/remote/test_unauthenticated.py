@@ -6,12 +6,8 @@ import pytest
 from support.hosts import UnauthenticatedClient, parametrize_backends
 
 from tools.dev.driver import MasterProcess
-from tools.dev.lab import LabCluster
-from tools.dev.lab_cluster import (
-    LabMasterProcess,
-    ports,
-    write_credentials,
-)
+from tools.dev.lab_cluster import LabCluster, LabMasterProcess, ports
+from tools.dev.lab_dask import write_credentials
 
 pytestmark = pytest.mark.long
 

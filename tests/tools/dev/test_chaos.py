@@ -6,7 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tools.dev.chaos import Round, ViolationError, run_rounds
+from tools.dev.chaos import Round, run_rounds
+from tools.dev.chaos_checker import ViolationError
 from tools.dev.driver import MasterProcess, Output
 
 pytestmark = pytest.mark.long
@@ -62,9 +63,9 @@ def check(output: Output, numbers: list[int], stores: dict[int, list[bytes]]) ->
     current = Round(0)
     for line in SCRIPT.splitlines():
         if line.startswith(b"put"):
-            current.judge.put(*line.split()[2:])
+            current.checker.put(*line.split()[2:])
     current._check(SCRIPT.splitlines(), output, numbers)
-    current.judge.stores(stores)
+    current.checker.stores(stores)
 
 
 def test_accepts_real_output(recorded: Recorded) -> None:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tools.dev.oracle import OBSERVER, check
+from tools.dev.oracle import check
+from tools.dev.random_scripts import OBSERVER
 
 
 def test_rejects_wrong_output() -> None:

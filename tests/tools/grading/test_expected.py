@@ -8,8 +8,8 @@ from random import Random
 from typing import Any
 
 import pytest
+from support.brute_force_outcomes import every_output_of_any_order
 from support.cases import CORRECT, case, marked, small_script, wrong_lines
-from support.every import every_output_of_any_order
 
 from checking.outcomes.analysis import outcomes
 from tools.grading import expected

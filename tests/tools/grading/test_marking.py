@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from support.cases import CORRECT, case, marked
 
-from tools.grading.reporters import mistakes, to_dict
+from tools.grading.reporters import failure_details, to_dict
 from tools.grading.scoring import CaseResult, SubmissionResult
 from tools.grading.settings import CONFLICTS
 
@@ -16,7 +16,7 @@ CUT = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nbreakConnect
 def test_unmatched_lines_are_shown(pattern: str) -> None:
     output = b"hello\n" + CORRECT.replace(b"c:ERR_KEY", b"not found")
     result = CaseResult(case(), 1, (marked(output, pattern=pattern),), 0)
-    text = "\n".join(mistakes(result))
+    text = "\n".join(failure_details(result))
     assert "unmatched not found" in text and "(nothing)" not in text
     (difference,) = to_dict([SubmissionResult("ann", (result,))], [])["submissions"][0]["tests"][0]["differences"]
     assert (difference["came"], difference["unmatched"]) == ("(nothing)", ["not found"])

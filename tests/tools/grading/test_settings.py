@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tools.grading.settings import SettingError, Settings, parse_settings
+from tools.grading.settings import CaseSettings, SettingError, parse_settings
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ from tools.grading.settings import SettingError, Settings, parse_settings
 )
 def test_invalid_setting(given_settings: dict[str, object], why: str) -> None:
     with pytest.raises(SettingError) as refused:
-        Settings().changed(given_settings)
+        CaseSettings().changed(given_settings)
     assert str(refused.value).startswith(why)
 
 

@@ -21,7 +21,7 @@ from tools.grading.expected import ExpectationError
 from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.output import ParsedOutput
 from tools.grading.patterns import candidate_patterns, resemble_answers
-from tools.grading.settings import Settings
+from tools.grading.settings import CaseSettings
 from tools.grading.suite import make_case
 
 _FAILURES_IN_A_ROW = 3
@@ -66,7 +66,7 @@ class BugSearch:
     """One search. `findings` is always up to date, so the search may be interrupted at any point."""
 
     def __init__(
-        self, runner: TrialRunner, settings: Settings, shrink_seconds: float, progress: Callable[[float, str], None]
+        self, runner: TrialRunner, settings: CaseSettings, shrink_seconds: float, progress: Callable[[float, str], None]
     ) -> None:
         """Use *settings* for generated scripts. *progress* receives the seconds searched and the current activity."""
         self.findings: dict[str, Finding] = {}  # by kind, or in a replay by script and kind
@@ -225,7 +225,7 @@ class BugSearch:
         return trials
 
 
-def _case_of(name: str, script: Commands, settings: Settings) -> Case | None:
+def _case_of(name: str, script: Commands, settings: CaseSettings) -> Case | None:
     """Make a case, or return None if the script has too many outputs for a strict check."""
     try:
         return make_case(name, [command.text for command in script], settings)

@@ -15,10 +15,10 @@ from typing import Any
 
 from formats.text import printable
 from tools.grading.case import Case
-from tools.grading.reporters import mistakes, summary
+from tools.grading.reporters import failure_details, summary
 from tools.grading.sandbox import Limits
 from tools.grading.scoring import CaseResult, Grader
-from tools.grading.settings import Rules
+from tools.grading.settings import SubmissionSettings
 from tools.grading.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.workers import Workers
 
@@ -42,7 +42,7 @@ def main(source: Path, root: Path) -> int:
         metadata.chmod(0o600)
     prepared = json.loads((source / PREPARED).read_text("utf-8"))
     cases = [Case.from_dict(case) for case in prepared["cases"]]
-    limits, rules = Limits(**prepared["limits"]), Rules().changed(prepared["rules"])
+    limits, rules = Limits(**prepared["limits"]), SubmissionSettings().changed(prepared["rules"])
     submitters = _submitters(metadata)
     for name, overrides in prepared["exceptions"].items():
         if name.casefold() in submitters:
@@ -100,7 +100,7 @@ def _test(number: int, case: Case, result: CaseResult | None) -> dict[str, Any]:
     if result is None:
         output = ["The autograder was stopped before this test finished, possibly because it ran out of memory."]
     else:
-        output = [summary(result), *(() if result.passed else mistakes(result))]
+        output = [summary(result), *(() if result.passed else failure_details(result))]
     return {
         "name": printable(case.name, 500),
         "number": str(number),

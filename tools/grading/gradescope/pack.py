@@ -16,7 +16,7 @@ from typing import Any
 from tools.grading.case import Case
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.sandbox import Limits
-from tools.grading.settings import Rules
+from tools.grading.settings import SubmissionSettings
 from tools.grading.workers import ROOT
 
 _MODULES = ("tools/grading/**/*.py", "formats/text.py", "formats/limits.py")
@@ -28,7 +28,7 @@ _TIME_BUDGET = 0.9
 """The fraction of Gradescope's timeout that the build and the tests may use."""
 
 
-def time_for_tests(total: float, rules: Iterable[Rules]) -> float:
+def time_for_tests(total: float, rules: Iterable[SubmissionSettings]) -> float:
     """Return how many of Gradescope's *total* seconds remain after the longest build that *rules* allow."""
     return _TIME_BUDGET * total - max((rule.build_timeout for rule in rules if rule.build), default=0.0)
 
@@ -49,7 +49,7 @@ def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], flo
 def pack(
     path: Path,
     cases: Sequence[Case],
-    rules: Rules,
+    rules: SubmissionSettings,
     exceptions: Mapping[str, Mapping[str, Any]],
     limits: Limits,
     requirements: bytes | None = None,

@@ -29,12 +29,12 @@ class State(NamedTuple):
     printed: bytes
 
 
-class TooMany(Exception):
+class TooManyStatesError(Exception):
     """The script has too many states to enumerate."""
 
 
 def every_output(script: str, deaths: int = 0) -> set[bytes]:
-    """Return all possible outputs. Lines must be well formed, but commands may fail. Raises TooMany."""
+    """Return all possible outputs. Lines must be well formed, but commands may fail. Raises TooManyStatesError."""
     lines = [line.split(maxsplit=3) for line in script.splitlines()]
     return set(_outputs(lines, deaths))
 
@@ -93,7 +93,7 @@ class _Enumerator:
                         self._states.add(after)
                         frontier.append(after)
             if len(self._states) > MAX_STATES:
-                raise TooMany
+                raise TooManyStatesError
 
     def _holds(self, state: State, server: int, store: Store) -> State:
         """Return the state in which a server holds *store* and has sent it to its neighbours."""

@@ -1,0 +1,20 @@
+"""Find the example scripts by their short names."""
+
+from __future__ import annotations
+
+import os
+
+EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(__file__))), "examples")
+
+SCRIPT_ENDING = ".txt"
+
+
+def example_names() -> list[str]:
+    """List the short names of the example scripts, such as `tour` and `2-sessions`."""
+    return sorted(name.removesuffix(SCRIPT_ENDING) for name in os.listdir(EXAMPLES) if name.endswith(SCRIPT_ENDING))
+
+
+def script_path(name: str) -> str:
+    """Resolve a script name: an existing file, or else an example, given as `tour` or `examples/tour.txt`."""
+    example = os.path.join(EXAMPLES, name.removeprefix("examples/").removesuffix(SCRIPT_ENDING) + SCRIPT_ENDING)
+    return example if not os.path.lexists(name) and os.path.exists(example) else name

@@ -1,0 +1,128 @@
+"""Chaos rounds on a Dask cluster in a lab, with faults that affect whole hosts."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from contextlib import ExitStack
+from itertools import count
+from random import Random
+
+from checking.history.verdict import check
+from tools.dev.chaos import Round
+from tools.dev.chaos_checker import ViolationError
+from tools.dev.driver import MasterProcess
+from tools.dev.lab import LabHost
+from tools.dev.lab_cluster import LabMasterProcess
+from tools.dev.lab_dask import LabDaskCluster
+from tools.dev.nemesis import Nemesis, wake
+
+HOST_TIMEOUT_SECONDS = 1.0
+
+OUTAGE_SECONDS = (0.1, 0.4, HOST_TIMEOUT_SECONDS + 2.0)
+"""The durations of network outages. Only the last is long enough to lose a host."""
+
+HOST_EVENTS = {True: 0.08, False: 0.03}
+"""Whether the epoch is calm -> the fraction of faults that affect a whole host."""
+
+RUNS = count(1)
+
+
+class ClusterNemesis(Nemesis):
+    """A nemesis that also kills workers and agents, and disconnects one host at a time."""
+
+    def __init__(self, master: LabMasterProcess, random: Random, log: list[str], calm: bool) -> None:
+        assert isinstance(master.cluster, LabDaskCluster)
+        self._cluster = master.cluster
+        self._where = master.where
+        self._host_fraction = HOST_EVENTS[calm]
+        self._cut: list[tuple[float, LabHost]] = []  # (time to reconnect, host)
+        self.stable_at = 0.0
+        """The time after which past outages can no longer cause the loss of a host."""
+        self.without_worker: dict[str, int] = {}
+        """Host whose worker was killed -> its number of registrations before that."""
+        super().__init__(master, random, log, calm)
+
+    def _act(self, weights: tuple[int, int, int]) -> None:
+        if self._cut or self._random.random() >= self._host_fraction:
+            super()._act(weights)
+            return
+        host = self._random.choice(self._cluster.workers)
+        event = self._random.choice((self._kill_worker, self._kill_agent, self._disconnect, self._disconnect))
+        event(host)
+
+    def _kill_worker(self, host: LabHost) -> None:
+        workers = [process.pid for process in host.processes() if process.title.startswith("dask worker [")]
+        if workers and host.name not in self.without_worker:
+            self.without_worker[host.name] = self._cluster.registrations(host)
+            self._hit(f"worker {host.name}", workers[0], 0.0)
+
+    def _kill_agent(self, host: LabHost) -> None:
+        for name, (where, pid) in self._where().items():
+            if where is host and name.startswith("agent"):
+                self._hit(name, pid, 0.0)
+
+    def _disconnect(self, host: LabHost) -> None:
+        seconds = self._random.choice(OUTAGE_SECONDS)
+        host.cut()
+        self.kills["network"] += 1
+        self._log.append(f"{time.monotonic():.4f} cut {host.name} for {seconds} s")
+        self._cut.append((time.monotonic() + seconds, host))
+
+    def _wake(self, now: float) -> None:
+        super()._wake(now)
+        for when, host in [cut for cut in self._cut if cut[0] <= now]:
+            self._cut.remove((when, host))
+            host.reconnect()
+            self.stable_at = time.monotonic() + 2 * HOST_TIMEOUT_SECONDS
+
+
+class ClusterRound(Round):
+    """A chaos round on several hosts, which also checks the last master's history.
+
+    It always uses --data-dir, because temporary stores are removed with their agent.
+    """
+
+    def __init__(self, seed: int, cluster: LabDaskCluster) -> None:
+        super().__init__(seed)
+        self.plan = self.plan._replace(keep=True, traced=False)
+        self._cluster = cluster
+        self._nemeses: list[ClusterNemesis] = []
+        self._options += ["--host-timeout", str(HOST_TIMEOUT_SECONDS)]
+        self._master: LabMasterProcess
+
+    def _make_folder(self, stack: ExitStack) -> str:
+        return f"/tmp/home/chaos-{next(RUNS)}"
+
+    def _start(self) -> MasterProcess:
+        self._nemeses.clear()
+        return LabMasterProcess(self._cluster, *self._options, "--history", "/tmp/home/history")
+
+    def _nemesis(self, calm: bool) -> Nemesis:
+        self._nemeses.append(ClusterNemesis(self._master, self.random, self.log, calm))
+        return self._nemeses[-1]
+
+    def _run_master(self, epochs: int) -> int:
+        left = super()._run_master(epochs)
+        if left == 0:
+            verdict = check(self._cluster.driver.path("/tmp/home/history"))
+            self.checker.counts[f"histories that are {verdict.verdict}"] += 1
+            if verdict.verdict == "invalid":
+                raise ViolationError(f"the history is invalid: {verdict.why}")
+        return left
+
+    def _heal(self) -> None:
+        """Wait until every host has a worker and all host timeouts have expired."""
+        for nemesis in self._nemeses:
+            time.sleep(max(0.0, nemesis.stable_at - time.monotonic()))
+            for host in self._cluster.workers:
+                if host.name in nemesis.without_worker:
+                    self._cluster.await_worker(host, nemesis.without_worker.pop(host.name))
+
+    def _kill(self) -> None:
+        os.kill(self._master.master_pid, signal.SIGKILL)
+        self._master.process.wait()
+        for pid in self._master.pids().values():
+            wake(pid)  # a frozen process cannot notice that the master is gone
+        self._master.await_cleanup()
