@@ -9,8 +9,8 @@ joinServer. A replica numbers the writes that it accepts 1, 2, 3 and so on. The 
 called a *dot*. A dot identifies one write and is never reused.
 
 A *vector clock* maps replicas to counters. It *covers* a dot if its counter for that replica is at least as large.
-Clock A *happened before* clock B if B covers every dot that A covers, and more. If each covers a dot that the other
-does not, the two are *concurrent*.
+Write A *happened before* write B if B's clock covers A's dot. If neither clock covers the other write's dot, the two
+writes are *concurrent*.
 
 Every write has a *version*:
 
@@ -19,7 +19,8 @@ Every write has a *version*:
 
 `past` is the write's vector clock. It covers the versions of the key that the writing session had seen, the write's own
 dot, and all earlier dots of the same replica. Two writes accepted by one replica are therefore never concurrent. For
-writes of other replicas, the clock records what the *session* had seen, regardless of what the server held.
+writes of other replicas, the clock records what the *session* had seen, regardless of what the server held. So a write
+does not inherit the clocks of other sessions' writes to its replica, and a causal chain through one goes unrecorded.
 
 Conflicts are resolved by *last-writer-wins*: versions compare as tuples, so the larger timestamp wins. If one write
 happened before another, it also has the smaller timestamp, so this total order extends happened-before. Replicas

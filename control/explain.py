@@ -2,8 +2,9 @@
 
 `explain` turns a `GetFacts` record into sentences. A report fills that record from the traces of all processes
 (tools/report/explanations.py). A running master fills it with `SessionTracker`, which knows only the outcomes of
-commands and what the servers hold just after the get. If gossip replicates a write in between, the explanation says
-so. No other command may change a store in between, so a get that can return ERR_DEP (see `rules_out_err_dep`) is never batched.
+commands and what the servers hold just after the get. If gossip replicates a write in between, the explanation says so.
+No other command may change a store in between, so a get that can return ERR_DEP (see `rules_out_err_dep`) is never
+batched.
 """
 
 from __future__ import annotations
