@@ -84,7 +84,8 @@ lock: .venv/ready
 		&& lock scripts/requirements-plots.txt -c requirements-dev.txt pyproject.toml --extra plots "$$@" \
 		&& lock scripts/requirements-grading.txt -c requirements-dev.txt pyproject.toml --extra grading "$$@" \
 		&& lock scripts/requirements-fuzz.txt -c requirements-dev.txt pyproject.toml --extra fuzz "$$@" \
-		&& lock scripts/requirements-cluster.txt -c requirements-dev.txt pyproject.toml --extra cluster "$$@"
+		&& lock scripts/requirements-cluster.txt -c requirements-dev.txt pyproject.toml --extra cluster "$$@" \
+		&& lock tests/requirements-slurm.txt -c scripts/requirements-cluster.txt --group slurm "$$@"
 
 clean:
 	rm -rf .venv master daadkvs lesson book .hypothesis .mypy_cache .ruff_cache

@@ -28,7 +28,7 @@ if __name__ == "__main__" and "--coverage" in sys.argv:
     need("atheris", "requirements-fuzz.txt")
     import atheris
 
-    with atheris.instrument_imports(include=["control.grammar", "control.script_reader"]):
+    with atheris.instrument_imports(include=["control.grammar", "control.line_reader", "control.script_reader"]):
         import control.script_reader  # noqa: F401 - also imports control.grammar
 
 from tools.dev import fuzz

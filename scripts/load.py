@@ -115,7 +115,7 @@ class Load:
 
 def _usage(pids: list[int]) -> Usage:
     memory = [process_table.memory(pid) / (1 << 20) for pid in pids]
-    descriptors = sum(map(process_table.descriptors, pids))
+    descriptors = sum(len(process_table.descriptors(pid)) for pid in pids)
     threads = sum(int(process_table.status(pid)["Threads"]) for pid in pids)
     return Usage(sum(memory), max(memory), descriptors, threads)
 

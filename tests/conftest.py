@@ -111,5 +111,5 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default=SEARCHES["hosts"],
         help="repeat each multi-host failure N times and run all transcripts on hosts (default: a sample, once)",
     )
-    parser.addoption("--search", action="store_true", help="also find each mutant by random simulation")
+    parser.addoption("--search", action="store_true", help="run the long searches for mutants and grading bugs")
     parser.addoption("--rewrite", action="store_true", help="update the transcripts with their actual output")

@@ -58,7 +58,7 @@ def test_files_agree_on_versions() -> None:
             assert first.setdefault(package, versions) == versions, package
 
 
-@pytest.mark.parametrize("path", [*LOCKS, "scripts/requirements-lock.txt"])
+@pytest.mark.parametrize("path", [*LOCKS, "scripts/requirements-lock.txt", "tests/requirements-slurm.txt"])
 def test_no_file_names_an_index(path: str) -> None:
     text = (ROOT / path).read_text()
     assert pinned(ROOT / path)

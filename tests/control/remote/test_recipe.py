@@ -80,7 +80,7 @@ def test_manual_setup(lab: Lab) -> None:
     assert printed
 
 
-@pytest.mark.skipif(find_spec("dask_jobqueue") is None, reason="not applicable without dask-jobqueue")
+@pytest.mark.skipif(find_spec("dask_jobqueue") is None, reason="needs tests/requirements-slurm.txt")
 def test_slurm_recipe_exposes_no_dashboard(lab: Lab) -> None:
     """Slurm itself is replaced by an `sbatch` that runs each job on the spot."""
     from control.remote.certificates import CertificateAuthority

@@ -139,7 +139,7 @@ def test_other_python_version(cluster: SshCluster) -> None:
     siblings = Path(sys.base_prefix).parent.glob("*3.1[2-9]*/bin/python3")
     python = os.environ.get("DAADKVS_OTHER_PYTHON") or max(siblings, default=None)
     if python is None:
-        pytest.skip("not applicable without a second Python; set DAADKVS_OTHER_PYTHON")
+        pytest.skip("needs a second Python; set DAADKVS_OTHER_PYTHON")
     assert run_on(cluster, "alpha", "--host-python", str(python)) == SUCCESS
 
 
