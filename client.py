@@ -155,8 +155,8 @@ class _Client(transport.Service):
             answered = self._call(server, "execute", pack_operation(operation))
         except transport.ResourceLimitError as error:
             raise RefusedError(str(error)) from error
-        except delayed_calls.CallCancelledError as displaced:  # the master has stopped waiting for the outcome
-            raise RefusedError("gave up waiting") from displaced
+        except delayed_calls.CallCancelledError as cancelled:  # the master has stopped waiting for the outcome
+            raise RefusedError("gave up waiting") from cancelled
         except transport.CallError as failure:
             self._record_loss(server, _cause_of(failure))
             raise ServerLostError(may_have_executed=not isinstance(failure, transport.UnreachableError)) from failure

@@ -444,6 +444,7 @@ class _Service(transport.Service):
         """Return the next chunk, or b"" after the last."""
         return next(self._chunks, b"")
 
+    # Some RPC names say "group" for a batch. They must not change, because traces record them.
     def exposed_group_answers(self, batch_id: int, session: int) -> Answers | None:
         return self._server.batch_answers(batch_id, session)
 

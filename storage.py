@@ -255,7 +255,7 @@ class Storage:
         self._generations.log.append(kind, body, self._fsync == "always")
 
     def renew(self, source: SnapshotSource) -> None:
-        """If an fsync of the log has failed, write all of *source* as a new generation. Raises StorageError.
+        """Write all of *source* as a new generation if an fsync of the log has failed. Raises StorageError.
 
         Appends fail until this succeeds, because it is unknown how much of the log is on stable storage.
         """

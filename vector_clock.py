@@ -6,7 +6,8 @@ The order of writes
 -------------------
 A *replica* is one *incarnation* of one server: its id, plus a unique timestamp that the master issues with each
 joinServer. A replica numbers the writes that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
-called a *dot*. A dot identifies one write and is never reused.
+called a *dot*. A dot identifies one write and is never reused. (A running server also starts a new incarnation if a
+retried put reaches it out of order; see protocol/batch.py.)
 
 A *vector clock* maps replicas to counters. It *covers* a dot if its counter for that replica is at least as large.
 Write A *happened before* write B if B's clock covers A's dot. If neither clock covers the other write's dot, the two
@@ -353,8 +354,8 @@ class HybridClock:
     ) -> None:
         """Create a clock that reads the wall-clock time from *now*, in microseconds since 1970.
 
-        *bound* is the bound that the previous run reserved, or 0. *reserve* must save a new bound to disk before it
-        returns. Pass None if timestamps need not increase across runs.
+        Timestamps start above *bound*, the upper bound that the previous run saved. *reserve* is called with each new
+        bound, and must save it to disk before returning. Omit both if timestamps need not increase across runs.
         """
         self._now = now
         self._last = bound

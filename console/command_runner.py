@@ -13,7 +13,7 @@ from control.advice import Advice
 from control.cluster import Cluster
 from control.explain import SessionTracker
 from control.history import History, begin_history
-from control.script_reader import Step, parse_step
+from control.script_reader import ScriptStep, parse_step
 from control.settings import Arguments, begin_trace
 from formats.messages import Command, Outcome
 from rpc import tracing, transport
@@ -68,7 +68,7 @@ class CommandRunner:
         self.failed = failed_before or not succeeded
         return succeeded
 
-    def run_step(self, step: Step, timestamp: int | None = None, interactive: bool = False) -> None:
+    def run_step(self, step: ScriptStep, timestamp: int | None = None, interactive: bool = False) -> None:
         """Run one line, and print its answer or error.
 
         *timestamp* is given when a command of an aborted batch is retried. *interactive* errors have no line number.
@@ -84,7 +84,7 @@ class CommandRunner:
             self._execute(step, step.command, timestamp)
         self.flush()
 
-    def begin_step(self, step: Step, is_retry: bool = False, interactive: bool = False) -> None:
+    def begin_step(self, step: ScriptStep, is_retry: bool = False, interactive: bool = False) -> None:
         """Attribute subsequent errors to this step."""
         self._location = "" if interactive else f"{step.where}: "
         self._command_name = step.command.name if step.command else ""
@@ -94,7 +94,7 @@ class CommandRunner:
         """Attribute subsequent errors to an interactive command, or to no command if the name is empty."""
         self._location, self._command_name = "", command_name
 
-    def _execute(self, step: Step, command: Command, timestamp: int | None) -> None:
+    def _execute(self, step: ScriptStep, command: Command, timestamp: int | None) -> None:
         if warning := self.advice.key_warning(command.key):
             self.warning(warning)
         if tracing.on:
@@ -108,7 +108,7 @@ class CommandRunner:
         else:
             self.complete(step, command, outcome)
 
-    def _inspect(self, step: Step, command: Command) -> None:
+    def _inspect(self, step: ScriptStep, command: Command) -> None:
         try:
             if command.name == grammar.STATUS:
                 self.output.status(step, self.cluster.status())
@@ -118,7 +118,7 @@ class CommandRunner:
         except Exception as error:
             self.internal_error(command.name, error)
 
-    def complete(self, step: Step, command: Command, outcome: Outcome) -> None:
+    def complete(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         """Record a successful command. Its answer is printed by the next `flush`."""
         if self.history is not None:
             self.history.complete(command, outcome)

@@ -19,7 +19,7 @@ from control.cluster import Cluster
 from control.explain import SessionTracker
 from control.grammar import UncertainPutError
 from control.membership import Overview
-from control.script_reader import Step
+from control.script_reader import ScriptStep
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
@@ -46,7 +46,7 @@ class JsonOutput(TrackedOutput):
     def end_file(self) -> None:
         self._step = None
 
-    def begin_step(self, step: Step, is_retry: bool) -> None:
+    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
         self._step = step if step.number else None  # a snapshot does not count as a line
         if not is_retry:
             self._step_start = time.monotonic_ns()
@@ -57,7 +57,7 @@ class JsonOutput(TrackedOutput):
 
     # -- replies ----------- -------------------------------------------------------------------------------
 
-    def answer(self, step: Step, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         super().answer(step, command, outcome)
         self._snapshots.note(command, outcome)
         fields, now = self._reply_fields(step, "ok"), time.monotonic_ns()
@@ -78,7 +78,7 @@ class JsonOutput(TrackedOutput):
                 }
         self._add_timed(fields, now)
 
-    def status(self, step: Step, overview: Overview) -> None:
+    def status(self, step: ScriptStep, overview: Overview) -> None:
         self._add_timed({**self._reply_fields(step, "ok"), "status": _status(overview)})
 
     def snapshot(self, cluster: Cluster, since: int) -> None:
@@ -88,7 +88,7 @@ class JsonOutput(TrackedOutput):
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)
 
-    def skip(self, step: Step) -> None:
+    def skip(self, step: ScriptStep) -> None:
         self._add_timed(self._reply_fields(step, "skipped"))
 
     def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
@@ -119,7 +119,7 @@ class JsonOutput(TrackedOutput):
         location: dict[str, Any] = {"line": self._step.number} if self._step else {}
         return location if self._file is None else {**location, "file": self._file}
 
-    def _reply_fields(self, step: Step | None, kind: str) -> dict[str, Any]:
+    def _reply_fields(self, step: ScriptStep | None, kind: str) -> dict[str, Any]:
         """Make *step* the current step, and return the fields that describe it."""
         self._step = step
         fields = {"type": kind, **self._location()}

@@ -117,9 +117,10 @@ class LineEditor:
 
     @contextmanager
     def _deferring_signals(self) -> Iterator[list[int]]:
-        """Make signals abort the line, and handle them at the end of the block. Yield the list of deferred signals.
+        """Defer signals until the end of the block, and yield the list that collects them.
 
-        asyncio wakes up for any handled signal as long as it has a handler of its own, here the one for SIGWINCH.
+        A signal also aborts the line being edited. It wakes the event loop because prompt_toolkit handles SIGWINCH
+        through asyncio, which then wakes up for every handled signal.
         """
         deferred: list[int] = []
 

@@ -12,7 +12,7 @@ from typing import Literal, Protocol
 from console import terminal
 from console.status import wrapped
 from control.examples import script_path
-from control.script_reader import Script, Step
+from control.script_reader import Script, ScriptStep
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
 EOF_KEYS = (b"", b"\x04", b"\x00")
@@ -61,7 +61,7 @@ class PlayerConsole(Protocol):
     def show(self, text: str) -> None:
         """Write to the terminal."""
 
-    def run_step(self, step: Step) -> None:
+    def run_step(self, step: ScriptStep) -> None:
         """Run one step, and print its answer or error."""
 
     def inspect(self, name: str) -> None:
@@ -79,7 +79,7 @@ class Player:
         self._format_line = line_formatter(console.terminal_fd)
         self._script = Script(self._file.fileno(), f"{name}: line", self._show)
         self._line = b""
-        self._paused: Step | None = None
+        self._paused: ScriptStep | None = None
 
     def starts_with_join(self) -> bool:
         """Check whether the first command is joinServer, which suggests that the script expects an empty cluster."""
@@ -181,7 +181,7 @@ def _skip_sequence() -> None:
 
 
 def _open(name: str) -> FileIO:
-    """Open a regular file. Raises OSError for anything else, because a pipe or device could block for ever."""
+    """Open a regular file. Raises OSError for anything else, because a pipe or device could block forever."""
     fd = os.open(script_path(os.path.expanduser(name)), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     mode = os.fstat(fd).st_mode
     if not stat.S_ISREG(mode):

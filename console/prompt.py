@@ -39,7 +39,7 @@ from console.text_output import PromptOutput, coloured
 from control import grammar
 from control.explain import Explanations, SessionTracker
 from control.membership import Overview
-from control.script_reader import Step
+from control.script_reader import ScriptStep
 from rpc import tracing, transport
 
 if TYPE_CHECKING:
@@ -327,7 +327,7 @@ class Prompt:
         else:
             self._why()
 
-    def run_step(self, step: Step) -> None:
+    def run_step(self, step: ScriptStep) -> None:
         """Run one step of a script."""
         with self._indicating_wait():
             self._runner.run_step(step)

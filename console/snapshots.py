@@ -1,8 +1,11 @@
 """The `snapshot` command: what has changed in the cluster since the previous snapshot (docs/json.md).
 
-The cost of a snapshot follows the changes, not the size of the stores. Each server is sent the context that it reported
-last time, and answers with the writes that this context does not cover. Without gossip only commands change a store, so
-after puts only the servers that accepted them are asked. Likewise, a client is asked only about the keys it has used.
+The cost of a snapshot depends on how much has changed, not on the size of the stores:
+
+- The master sends each server the context that it reported last time, and gets only the writes beyond that context.
+- With gossip off, a put changes only the server that accepted it, so the other servers are not queried.
+- A client is asked only about the keys that it has used.
+
 Exchanges and lost messages are read from the trace files.
 """
 
@@ -53,7 +56,7 @@ class SnapshotTracker:
     """Takes the snapshots of one run."""
 
     def __init__(self, start: int, describe: Callable[[Overview], Json]) -> None:
-        """*start* is when the run began, in monotonic nanoseconds. *describe* returns the `status` field."""
+        """Track a run that began at *start*, in monotonic nanoseconds. *describe* returns the `status` field."""
         self.number = 0
         """The number of the latest snapshot."""
         self._start = start

@@ -29,7 +29,7 @@ MIN_TEXT_WIDTH = 20
 CHANGED = "* has changed since the last status"
 
 
-class _Row(NamedTuple):
+class _StatusRow(NamedTuple):
     """The row of a server or client. *cells* are the columns after the process."""
 
     id: int
@@ -71,9 +71,9 @@ def _draw(overview: Overview, width: int, before: Overview | None, counted: bool
     return lines
 
 
-def _merge_rows(rows: Iterable[_Row], merge: bool) -> Iterator[tuple[str, ...]]:
+def _merge_rows(rows: Iterable[_StatusRow], merge: bool) -> Iterator[tuple[str, ...]]:
     """Yield the cells of each row. With *merge*, rows that differ only in id and process become one."""
-    groups: dict[tuple[object, ...], list[_Row]] = {}
+    groups: dict[tuple[object, ...], list[_StatusRow]] = {}
     for row in rows:
         groups.setdefault((row.state, row.cells, row.changed, None if merge else row.id), []).append(row)
     for first, *others in groups.values():
@@ -107,7 +107,7 @@ def _servers(
     yield "server", "state", "process", head if as_matrix else "links", "reaches", "store"
     summary = _summarize(overview)
     previous = _summarize(before) if before is not None else summary
-    rows: list[_Row] = []
+    rows: list[_StatusRow] = []
     for partition in partitions:
         for server in partition:
             links = overview.links[server]
@@ -119,10 +119,12 @@ def _servers(
                 shown = "all others" if links == {*partition} - {server} != set() else _ranges(links) or "none"
             changed = summary[server] != previous.get(server)
             cells = (shown, _describe_reach(server, partition, overview), _describe_store(server, partition, overview))
-            rows.append(_Row(server, _process(overview, server, overview.servers[server]), "up", cells, changed))
+            rows.append(_StatusRow(server, _process(overview, server, overview.servers[server]), "up", cells, changed))
     yield from _merge_rows(rows, merge)
     killed = [server for server, pid in sorted(overview.servers.items()) if pid is None]
-    rows = [_Row(server, "", "killed", ("", "", ""), summary[server] != previous.get(server)) for server in killed]
+    rows = [
+        _StatusRow(server, "", "killed", ("", "", ""), summary[server] != previous.get(server)) for server in killed
+    ]
     yield from _merge_rows(rows, merge)
 
 
@@ -238,14 +240,14 @@ def _count(context: Context) -> int:
 
 def _clients(overview: Overview, before: Overview | None) -> Iterator[tuple[str, ...]]:
     yield "client", "state", "process", "connections, in order"
-    rows: list[_Row] = []
+    rows: list[_StatusRow] = []
     for client_id, client in sorted(overview.clients.items()):
         changed = before is not None and before.clients.get(client_id) != client
         if client.pid is None:
-            rows.append(_Row(client_id, "", "died", ("",), changed))
+            rows.append(_StatusRow(client_id, "", "died", ("",), changed))
         else:
             process = _process(overview, client_id, client.pid)
-            rows.append(_Row(client_id, process, "up", (_connections(client, overview),), changed))
+            rows.append(_StatusRow(client_id, process, "up", (_connections(client, overview),), changed))
     yield from _merge_rows(rows, merge=len(rows) > MAX_CLIENT_ROWS)
 
 

@@ -10,7 +10,7 @@ from control.cluster import Cluster
 from control.explain import Explanations, SessionTracker
 from control.grammar import UncertainPutError
 from control.membership import Overview
-from control.script_reader import Step
+from control.script_reader import ScriptStep
 from formats.messages import Command, NoValue, Outcome, Unsatisfied, Value
 from formats.output import printed
 from formats.text import visible
@@ -37,7 +37,7 @@ class TextOutput:
     def __init__(self) -> None:
         self._chunks: list[bytes] = []
 
-    def answer(self, step: Step, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         """Buffer the answer to a successful command."""
         self._chunks += printed(command, outcome)
 
@@ -80,7 +80,7 @@ class TextOutput:
     def begin_file(self, name: str | None) -> None:
         """Note the start of a script. *name* is None for standard input."""
 
-    def begin_step(self, step: Step, is_retry: bool) -> None:
+    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
         """Note the start of a step. *is_retry* means that it was already started in a batch that aborted."""
 
     def end_file(self) -> None:
@@ -90,13 +90,13 @@ class TextOutput:
         """Check whether this output format allows a put, or a get (*value* is None), to join a batch."""
         return True
 
-    def status(self, step: Step, overview: Overview) -> None:
+    def status(self, step: ScriptStep, overview: Overview) -> None:
         """Answer the `status` command."""
 
     def snapshot(self, cluster: Cluster, since: int) -> None:
         """Answer the `snapshot` command."""
 
-    def skip(self, step: Step) -> None:
+    def skip(self, step: ScriptStep) -> None:
         """Answer a blank line or a comment."""
 
 
@@ -108,12 +108,12 @@ class TrackedOutput(TextOutput):
     def __init__(self, tracker: SessionTracker) -> None:
         super().__init__()
         self.tracker = tracker
-        self._step: Step | None = None
+        self._step: ScriptStep | None = None
 
-    def begin_step(self, step: Step, is_retry: bool) -> None:
+    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
         self._step = step
 
-    def answer(self, step: Step, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         super().answer(step, command, outcome)
         self.tracker.done(command, outcome, step.where)
 
@@ -143,7 +143,7 @@ class PromptOutput(TrackedOutput):
         self.explanations = explanations
         self._unexplained: tuple[str, Command] | None = None
 
-    def answer(self, step: Step, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
             self.explanations.add(step.where, command, self.tracker.why_answered(command, outcome), outcome)
         super().answer(step, command, outcome)

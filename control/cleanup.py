@@ -77,9 +77,9 @@ class Cleanup:
         """Kill the processes and remove the directories."""
         agents = _agents(self._orphans_only)  # first, because a run's directory disappears with its master
         if not self._orphans_only:
-            spawners = _spawners()
+            fork_servers = _fork_servers()
             self._kill_matching(
-                "master", lambda pid, argv: _is_master(pid, argv, spawners, self._commands, self._tool_names)
+                "master", lambda pid, argv: _is_master(pid, argv, fork_servers, self._commands, self._tool_names)
             )
         for run in _runs():
             try:
@@ -223,7 +223,7 @@ def _agents(orphans_only: bool) -> list[Agent]:
     return list(found.values())
 
 
-def _spawners() -> set[int]:
+def _fork_servers() -> set[int]:
     """Return the ids of the fork servers. Members of their sessions are not masters."""
     owners = (run_directory.read_owner(run.folder) for run in _runs())
     found = [owner.spawner for owner in owners if owner is not None and owner.spawner is not None]
@@ -231,7 +231,10 @@ def _spawners() -> set[int]:
 
 
 def _paths() -> tuple[set[str], dict[int, str]]:
-    """Return the candidate run directories, and by process id, /proc paths to deleted ones that are still in use."""
+    """Find candidate run directories, including deleted ones that are still a process's working directory.
+
+    Return the paths of the existing ones, and a map from process id to /proc path for the deleted ones.
+    """
     paths = set()
     for base in run_directory.search_paths():
         try:
@@ -300,12 +303,12 @@ def _belongs_to_run(pid: int, argv: list[str], run: _OpenRunDirectory, owner: Ow
 
 
 def _is_master(
-    pid: int, argv: list[str], spawners: set[int], commands: Collection[str], tool_names: Collection[str]
+    pid: int, argv: list[str], fork_servers: set[int], commands: Collection[str], tool_names: Collection[str]
 ) -> bool:
     """Check by its command line whether a process is a master of this checkout. See `Cleanup` for the arguments."""
     script = _script(argv)
     try:
-        if script is None or os.getsid(pid) in spawners:
+        if script is None or os.getsid(pid) in fork_servers:
             return False
         found = os.stat(os.path.join(process_table.working_directory(pid) or "/nowhere", script))
         if any(os.path.samestat(found, os.stat(command)) for command in commands):

@@ -51,7 +51,7 @@ class UncertainPutError(CommandError):
 
 
 class Syntax(NamedTuple):
-    """The arguments of a command. *words* are their names, and the first *ids* of them are ids."""
+    """The arguments of a command. *words* lists their names, and *ids* counts the leading ones that are ids."""
 
     ids: int
     words: tuple[str, ...]

@@ -109,15 +109,15 @@ class LocalHost:
         self._stores = data_directory or run.make_stores()
         check_length(self._stores)
         transport.check_socket_directory(run.path)
-        self._spawner = ForkServer(load_roles, run.path, run.remove_folders, timeout)
+        self._fork_server = ForkServer(load_roles, run.path, run.remove_folders, timeout)
         try:
-            run.record_spawner(self._spawner.pid)
+            run.record_fork_server(self._fork_server.pid)
         except OSError:
             self.end()
             raise
 
     def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
-        return self._spawner.start(role, node_id, name)
+        return self._fork_server.start(role, node_id, name)
 
     def new_address(self, name: str) -> str:
         return transport.new_address(self._run.path, name)
@@ -126,7 +126,7 @@ class LocalHost:
         return transport.Remote(address, timeout)
 
     def kill(self, pid: int, timeout: float) -> bool:
-        return self._spawner.kill(pid, timeout)
+        return self._fork_server.kill(pid, timeout)
 
     def activity(self, pid: int) -> tuple[int, bool]:
         return process_table.activity(pid)
@@ -160,4 +160,4 @@ class LocalHost:
         pass
 
     def end(self) -> None:
-        self._spawner.end(EXIT_TIMEOUT_SECONDS)
+        self._fork_server.end(EXIT_TIMEOUT_SECONDS)

@@ -103,7 +103,7 @@ class RunDirectory:
         self.temporary.insert(0, stores)
         return Path(stores)
 
-    def record_spawner(self, pid: int) -> None:
+    def record_fork_server(self, pid: int) -> None:
         """Record the fork server in `owner`. Raises OSError."""
         self._record_process("spawner", process(pid))
 

@@ -12,7 +12,7 @@ MAX_TAKEN_LINES = 10_000
 """The most lines that one `Script.take` returns, so that a flood of comments can't delay pending output."""
 
 
-class Step(NamedTuple):
+class ScriptStep(NamedTuple):
     """A parsed line: a command, a syntax error, or neither if it is blank or a comment."""
 
     where: str
@@ -25,13 +25,13 @@ class Step(NamedTuple):
     """The stripped line. It is kept only for `--json` and for errors, and only up to `MAX_LINE` bytes."""
 
 
-def parse_step(line: bytes, where: str, number: int = 0, for_programs: bool = False) -> Step:
+def parse_step(line: bytes, where: str, number: int = 0, for_programs: bool = False) -> ScriptStep:
     """Parse a line. A syntax error is returned in the step, not raised."""
     text = line.strip(grammar.SPACE_OR_TAB) if len(line) <= grammar.MAX_LINE else b""
     try:
-        return Step(where, grammar.parse(line, for_programs), "", number, text if for_programs else b"")
+        return ScriptStep(where, grammar.parse(line, for_programs), "", number, text if for_programs else b"")
     except grammar.CommandError as error:
-        return Step(where, None, str(error), number, text)
+        return ScriptStep(where, None, str(error), number, text)
 
 
 class RawLines(NamedTuple):
@@ -47,7 +47,7 @@ class Script:
     def __init__(
         self, fd: int, name: str, show: Callable[[bytes], None] | None = None, for_programs: bool = False
     ) -> None:
-        """Read from *fd*. *name* precedes the line number in `Step.where`.
+        """Read from *fd*. *name* precedes the line number in `ScriptStep.where`.
 
         *show* is called with every line that `next` reads, including comments. *for_programs* selects the grammar of
         `--json`, in which blank lines and comments are steps too.
@@ -66,7 +66,7 @@ class Script:
         """The error that stopped reading, or ""."""
         return self._reader.failure
 
-    def next(self) -> Step | None:
+    def next(self) -> ScriptStep | None:
         """Wait for the next step and return it, or None at the end of the script."""
         while (line := self._reader.next()) is not None:
             if (step := self._consume(line)) is not None:
@@ -96,17 +96,19 @@ class Script:
         self.position += len(taken) + sum(map(len, taken))
         return RawLines(first_number, taken)
 
-    def steps(self, raw: RawLines) -> Iterator[Step]:
+    def steps(self, raw: RawLines) -> Iterator[ScriptStep]:
         """Parse lines that `take` returned."""
         for number, line in enumerate(raw.lines, raw.first_number):
             if (step := self._parse(number, line)) is not None:
                 yield step
 
-    def _consume(self, line: bytes | OversizedLine) -> Step | None:
+    def _consume(self, line: bytes | OversizedLine) -> ScriptStep | None:
         self.number += 1
         if isinstance(line, OversizedLine):
             self.position += line.limit + 1
-            return Step(f"{self._name} {self.number}", None, f"the line is longer than {line.limit} bytes", self.number)
+            return ScriptStep(
+                f"{self._name} {self.number}", None, f"the line is longer than {line.limit} bytes", self.number
+            )
         self.position += len(line) + 1
         if self._show is not None:
             self._show(line)
@@ -116,7 +118,7 @@ class Script:
             return step._replace(number=0)
         return step
 
-    def _parse(self, number: int, line: bytes) -> Step | None:
+    def _parse(self, number: int, line: bytes) -> ScriptStep | None:
         if line[:1] in (b"", b"#") and not self._for_programs:
             return None
         step = parse_step(line, f"{self._name} {number}", number, self._for_programs)

@@ -277,7 +277,10 @@ class Supervisor:
             self.take_down(lost)
 
     def lose_reported(self, losses: Mapping[int, str]) -> None:
-        """Report and kill the servers that another process has lost: "died", "silent", or an error message."""
+        """Report and kill the servers that another process found to have failed.
+
+        *losses* maps each server to the cause: "died", "silent" (timed out) or an error message.
+        """
         self.lose({server_id: self.diagnose(server_id, how) for server_id, how in losses.items()})
 
     def diagnose(self, server_id: int, loss: str) -> transport.CallError:

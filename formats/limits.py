@@ -60,5 +60,5 @@ def client_timeout(timeout: float, servers: int, value_bytes: int) -> float:
 
 
 def grace_period(timeout: float, servers: int) -> float:
-    """Return the extra seconds that a client gives each busy server: together, half of the client's own timeout."""
+    """Return the extra seconds that a client waits for a busy server. Its servers share half a timeout equally."""
     return timeout / (2 * servers)

@@ -300,7 +300,7 @@ class Scan:
         return max(self.lineage or 0, max(batches, default=0), max(map(largest_in, self.deltas()), default=0))
 
     def final_batch_offset(self, batch: int) -> int | None:
-        """Return the offset of a batch's record, or None unless it is the last record, corrupt ones included."""
+        """Return the offset of a batch's record, or None if it is missing or any record, even corrupt, follows it."""
         if not self.records:
             return None
         last = self.records[-1]

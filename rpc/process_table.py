@@ -164,20 +164,20 @@ def descriptors(pid: int) -> list[int]:
 # -- parsing -----------------------------------------------------------------------------------------------
 
 
-class _Stat(NamedTuple):
+class _ProcessStat(NamedTuple):
     state: str
     parent: int
     start_time: str
 
 
-def _stat(process: int | str) -> _Stat | None:
+def _stat(process: int | str) -> _ProcessStat | None:
     """Parse the stat file of a process or of PID/task/THREAD. Return None if it has exited."""
     try:
         with open(f"/proc/{process}/stat", encoding="utf-8", errors="replace") as file:
             fields = file.read().rpartition(")")[2].split()  # the name in parentheses may contain anything
     except OSError:
         return None
-    return _Stat(state=fields[0], parent=int(fields[1]), start_time=fields[19]) if fields else None
+    return _ProcessStat(state=fields[0], parent=int(fields[1]), start_time=fields[19]) if fields else None
 
 
 def _named_fields(path: str) -> dict[str, str]:

@@ -41,7 +41,7 @@ END_TIMEOUT_SECONDS = 5.0
 """The grace period between SIGTERM and SIGKILL for a run that has timed out."""
 
 
-class Job(NamedTuple):
+class ScriptJob(NamedTuple):
     """A script, and where its output goes."""
 
     script: Path
@@ -49,7 +49,7 @@ class Job(NamedTuple):
     err: Path
 
 
-class Result(NamedTuple):
+class JobResult(NamedTuple):
     """The outcome of a run."""
 
     script: Path
@@ -62,7 +62,7 @@ class Result(NamedTuple):
 class _Run:
     """A run in progress."""
 
-    def __init__(self, number: int, job: Job, time_limit: float, run_master: Callable[[], NoReturn]) -> None:
+    def __init__(self, number: int, job: ScriptJob, time_limit: float, run_master: Callable[[], NoReturn]) -> None:
         self.number = number
         self.job = job
         self.started = time.monotonic()
@@ -81,17 +81,17 @@ class _Run:
         self.timed_out = True
         self.deadline = time.monotonic() + END_TIMEOUT_SECONDS
 
-    def result(self) -> Result:
+    def result(self) -> JobResult:
         """Wait for the run to exit and return its result."""
         status = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
         os.close(self.ended)
         status = status if status >= 0 else 128 - status
-        return Result(self.job.script, status, time.monotonic() - self.started, self.timed_out)
+        return JobResult(self.job.script, status, time.monotonic() - self.started, self.timed_out)
 
 
 def run_all(
-    jobs: list[Job], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn]
-) -> Iterator[Result]:
+    jobs: list[ScriptJob], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn]
+) -> Iterator[JobResult]:
     """Run the jobs and yield their results in order. Closing the iterator stops any that are still running.
 
     *time_limit* is in seconds per run. *run_master* is called in each forked child, with the script on stdin. The
@@ -100,7 +100,7 @@ def run_all(
     gc.freeze()  # keep existing objects in pages that the children share
     waiting = list(enumerate(jobs))[::-1]
     running: dict[int, _Run] = {}
-    results: dict[int, Result] = {}
+    results: dict[int, JobResult] = {}
     poller = select.poll()
     try:
         for number in range(len(jobs)):
@@ -125,7 +125,7 @@ def run_all(
             run.result()
 
 
-def _run_child(job: Job, run_master: Callable[[], NoReturn]) -> NoReturn:
+def _run_child(job: ScriptJob, run_master: Callable[[], NoReturn]) -> NoReturn:
     """Redirect the standard streams of a forked child and run the master."""
     try:
         for fd, path, flags in (

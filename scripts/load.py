@@ -98,7 +98,7 @@ class Load:
         )
 
     def cycles(self, count: int) -> None:
-        """Kill servers and let them join again, *count* times; then have each client use its connection once more."""
+        """Kill and restart servers *count* times, then have each client use its connection once more."""
         for cycle in range(count):
             server = SERVERS[cycle % len(SERVERS)]
             self.do([b"killServer %d" % server, b"joinServer %d" % server, *self.operations(20)])

@@ -27,7 +27,7 @@ from pathlib import Path
 import master
 from console.command_line import parse
 from control.examples import script_path
-from scripts.forked_masters import Job, Result, preload, run_all, run_master
+from scripts.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
 from scripts.shared import at_least, make_parser, run_main
 
 
@@ -89,7 +89,7 @@ def _check(options: list[str], parser: argparse.ArgumentParser) -> None:
         parser.error("scripts, --data-dir, --history and --trace can't be shared by several runs")
 
 
-def _jobs(scripts: list[Path], output: Path | None) -> Iterator[Job]:
+def _jobs(scripts: list[Path], output: Path | None) -> Iterator[ScriptJob]:
     """Yield a job for each script. Raises OSError or ValueError."""
     if output is not None:
         output.mkdir(parents=True, exist_ok=True)
@@ -103,15 +103,15 @@ def _jobs(scripts: list[Path], output: Path | None) -> Iterator[Job]:
             if output is not None and names.setdefault(script.stem, script) != script:
                 raise ValueError(f"{script}: its output would overwrite the output of {names[script.stem]}")
             output_path = (output / script.name).with_suffix if output is not None else lambda _: Path(os.devnull)
-            yield Job(script, output_path(".out"), output_path(".err"))
+            yield ScriptJob(script, output_path(".out"), output_path(".err"))
 
 
-def _as_line(result: Result) -> str:
+def _as_line(result: JobResult) -> str:
     outcome = "timed out" if result.timed_out else f"status {result.status}"
     return f"{result.script}: {outcome}, {result.seconds:.2f} s"
 
 
-def _as_json(result: Result) -> str:
+def _as_json(result: JobResult) -> str:
     return json.dumps({**result._asdict(), "script": str(result.script)})
 
 

@@ -34,7 +34,7 @@ from pathlib import Path
 from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
-from checking.simulator.simulation import Step
+from checking.simulator.simulation import ScheduleStep
 from scripts.shared import at_least, need, run_main, show_progress
 
 
@@ -88,13 +88,13 @@ def replay(path: Path) -> int:
     return 0
 
 
-def _read(path: Path) -> list[Step]:
+def _read(path: Path) -> list[ScheduleStep]:
     """Read the schedule in a file. Raises OSError, and ValueError if a line is not a step."""
     schedule = []
     for number, line in enumerate(path.read_text(errors="replace").splitlines(), 1):
         if line.strip() and not line.strip().startswith("#"):
             try:
-                schedule.append(Step.parse(line))
+                schedule.append(ScheduleStep.parse(line))
             except ValueError as error:
                 raise ValueError(f"line {number}: {error}") from None
     return schedule

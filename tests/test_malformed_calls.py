@@ -217,12 +217,12 @@ def neighbour(host: Host, answer: Callable[[bytes], bytes | None], server_id: in
     if not host.links:
         host.links.start(3, host.address)
     host.links.start(server_id, address)
-    host.tell("join")
+    host.call_with_table("join")
     try:
         yield asked
     finally:
         host.links.kill(server_id)
-        host.tell("unlink", (server_id,))
+        host.call_with_table("unlink", (server_id,))
 
 
 def test_connections_to_dead_neighbours_close(host: Host) -> None:

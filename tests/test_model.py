@@ -256,7 +256,7 @@ def test_batch_keeps_causal_past() -> None:
 
 
 def test_refused_dots_are_reused() -> None:
-    """Otherwise there would be a gap, above which all later dots would stay in clouds for ever."""
+    """Otherwise there would be a gap, above which all later dots would stay in clouds forever."""
     m = replica(0)
     (refused,) = m.decide([Operation(b"k", b"v", 1, None)]).writes
     assert not m.context.covers(dot_of(refused.version))

@@ -316,9 +316,9 @@ class MembershipMachine(RuleBasedStateMachine):
         """Record a change of the table, and send it to the *notified* servers."""
         self.states[self.table.epoch] = {server: set(others) for server, others in self.graph.items()}
         for server in notified:
-            self.tell(server, self.table)
+            self.send_membership(server, self.table)
 
-    def tell(self, server: int, links: MembershipTable) -> bool:
+    def send_membership(self, server: int, links: MembershipTable) -> bool:
         copy = self.routers[server].table
         return copy.update(links.since(copy.epoch))
 
@@ -352,13 +352,13 @@ class MembershipMachine(RuleBasedStateMachine):
     @rule(asking=st.sampled_from(SERVERS), asked=st.sampled_from(SERVERS))
     def exchange(self, asking: int, asked: int) -> None:
         if asked in self.graph.get(asking, ()):
-            self.tell(asking, self.routers[asked].table)
+            self.send_membership(asking, self.routers[asked].table)
 
     @rule()
     def gossip_until_idle(self) -> None:
         """Forward tables along each server's tree. Afterwards every server must know its partition."""
         while any(
-            self.tell(neighbour, router.table)
+            self.send_membership(neighbour, router.table)
             for router in self.routers.values()
             for neighbour in router.tree_neighbours()
         ):

@@ -362,7 +362,10 @@ class Checker:
         log.saw(server, time, version, self.timeline)
 
     def _check_cross_key_order(self, line: int, name: str, key: KeyState, server: int, version: int) -> None:
-        """Count cases where a server has a session's write, but not what it saw of this key before."""
+        """Count violations of Monotonic Writes and Writes Follow Reads across keys.
+
+        In both, a server has a session's write, but is missing a version of this key that the session saw earlier.
+        """
         if version == max(key.log.newest, key.log.base):
             return
         for session, until in self._held[server].items() if server in self._held else ():

@@ -87,7 +87,10 @@ class _ReasonFinder:
         return False
 
     def _minimized(self, facts: list[Fact], rule_out: Callable[..., bool]) -> ContradictionError:
-        """Return the contradiction with as few facts and broken links as *rule_out* needs."""
+        """Return the contradiction, without the facts and broken links that are not needed to prove it.
+
+        *rule_out* tests whether a subset of them still proves it.
+        """
         facts = _minimize(facts, rule_out)
         ends = _constraints_of(self._timeline, self._log, facts, None).ends(self._found.server, self._found.version)
         if ends <= self._found.time:
@@ -149,7 +152,7 @@ def _only_cut(timeline: Timeline, cuts: set[int]) -> dict[int, dict[int, LinkInt
 
 
 def _minimize(found: list[T], suffice: Callable[[list[T]], bool], tries: int = 500) -> list[T]:
-    """Shrink a list by delta debugging while *suffice* holds, in about *tries* attempts at most."""
+    """Shrink a list by delta debugging, keeping *suffice* true. Stop after about *tries* attempts."""
     parts = 2
     while found and tries > 0:
         size = -(-len(found) // parts)

@@ -137,7 +137,7 @@ class _Moves:
         return left
 
     def successor(self, before: GossipState, held: Held, channels: list[Channel]) -> GossipState:
-        """Return the state with the versions *held*, in which the versions that they replace may be in flight."""
+        """Return the next state, in which the servers hold *held*. Replaced versions may still be in flight."""
         sent = before.sent
         if held != before.held:
             sent |= {

@@ -203,7 +203,7 @@ def _number(put: Put) -> int:
 
 
 def normalize_times(exchanges: Sequence[ScheduledExchange]) -> Chain:
-    """Renumber the times within each gap as 2, 4, 6, …, so that equivalent schedules compare equal."""
+    """Renumber the times between two script events as 2, 4, 6, …, so that equivalent schedules compare equal."""
     times = sorted({time for exchange in exchanges for time in (exchange.sent, exchange.received)})
     new: dict[int, int] = {}
     gap, rank = -1, 0

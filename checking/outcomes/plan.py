@@ -300,7 +300,7 @@ class _Planner:
             self._members.links.cut(first.id, second.id)
 
     def _shape_connection(self, command: Command) -> None:
-        """Only validate the command: delay and loss do not change the set of possible outputs."""
+        """Validate the command and ignore it: delay and loss do not change the set of possible outputs."""
         self._members.ends_of_connection(command.ids)
 
     def _create_connection(self, command: Command) -> None:

@@ -95,7 +95,7 @@ class _Replay:
         while self._points and self._points[-1][0] < time:
             _, number, exchange = self._points.pop()
             if number % 2 == 0:
-                self._cluster.tell(exchange.target, exchange.source)
+                self._cluster.send_membership(exchange.target, exchange.source)
                 pending = self._cluster.peers[exchange.target].exchange(exchange.source, is_gossip=True)
                 self._in_flight[number] = pending, self._cluster.answer(pending)
             else:

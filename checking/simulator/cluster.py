@@ -49,27 +49,27 @@ class SimulatedCluster:
         server = peer.router.server
         self.peers[server], self.loops[server], self._sent_epochs[server] = peer, GossipLoop(peer), 0
         self.links.start(server, "")
-        self.tell(server)
+        self.send_membership(server)
 
     def stop(self, server: int) -> None:
         """Kill a server and notify its neighbours."""
         neighbours = self.links[server]
         self.links.kill(server)
         del self.peers[server], self.loops[server]
-        self.tell(*neighbours)
+        self.send_membership(*neighbours)
 
     def link(self, one: int, other: int) -> None:
         """Make a link between two servers, if there is none."""
         if not self.links.are_linked(one, other):
             self.links.restore(one, other)
-            self.tell(one, other)
+            self.send_membership(one, other)
 
     def unlink(self, one: int, other: int) -> None:
         """Break the link between two servers."""
         self.links.cut(one, other)
-        self.tell(one, other)
+        self.send_membership(one, other)
 
-    def tell(self, *servers: int) -> None:
+    def send_membership(self, *servers: int) -> None:
         """Send these servers the membership changes that they have not been sent yet."""
         for server in servers:
             self.peers[server].update_membership(self.links.since(self._sent_epochs[server]), self.now)
@@ -83,7 +83,7 @@ class SimulatedCluster:
 
     def contexts(self) -> dict[int, bytes]:
         """Update all membership tables, and return each server's packed context."""
-        self.tell(*self.peers)
+        self.send_membership(*self.peers)
         return {server: msgpack.packb(peer.model.context.to_wire()) for server, peer in self.peers.items()}
 
     def pull(self, step: dict[int, list[int]]) -> bool:

@@ -27,7 +27,7 @@ MAX_ROUNDS = 50
 """The number of intervals within which gossip must stop."""
 
 
-class SearchState(SimulatedCluster):
+class InstantCluster(SimulatedCluster):
     """A cluster with instant message delivery, and the commands that produced it."""
 
     def __init__(self) -> None:
@@ -114,14 +114,14 @@ def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterabl
     InvariantError with a shortest failing sequence.
     """
 
-    def advance(state: SearchState, command: Command) -> None:
+    def advance(state: InstantCluster, command: Command) -> None:
         state.execute(command)
         if with_data and len(state.script) == 1:
             state.put(*command.ids)
         if gossip_between:
             state.converge()
 
-    start = SearchState()
+    start = InstantCluster()
     for command in prefix:
         advance(start, command)
     visited: set[str] = set()
@@ -140,7 +140,7 @@ def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterabl
     return len(visited)
 
 
-def _check(state: SearchState, checked: set[str]) -> None:
+def _check(state: InstantCluster, checked: set[str]) -> None:
     """Let gossip finish, then try a put on each server unless an equivalent idle state has been *checked*."""
     state.converge()
     if _is_new(state, checked):
@@ -151,7 +151,7 @@ def _check(state: SearchState, checked: set[str]) -> None:
             trial.converge()
 
 
-def _is_new(state: SearchState, seen: set[str]) -> bool:
+def _is_new(state: InstantCluster, seen: set[str]) -> bool:
     """Add a state's fingerprint to *seen*, and return whether it was missing."""
     count = len(seen)
     seen.add(state.fingerprint())

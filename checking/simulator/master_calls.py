@@ -37,7 +37,10 @@ MAX_PASSES = 10
 
 
 class Interleaving:
-    """Clock ticks and message deliveries between the events of a batch, chosen by the bits of two numbers."""
+    """The clock ticks and message deliveries that happen during a batch.
+
+    The bits of the schedule step's two arguments select them.
+    """
 
     def __init__(self, world: World, first: int, second: int) -> None:
         self._world = world

@@ -159,7 +159,10 @@ def measure_gossip(graph: router.Graph, writes: int) -> ReplicationCost:
 
 
 def spread(graph: router.Graph, writes: int) -> tuple[ReplicationCost, list[tuple[float, int]]]:
-    """Measure gossip, and also return its progress as points (intervals, servers reached), starting at (0, 1)."""
+    """Replicate *writes* puts by gossip, and return the cost and a progress curve.
+
+    Each point of the curve is (gossip intervals elapsed, servers reached). The first is (0, 1).
+    """
     cluster = TimedCluster(graph)
     cluster.run()
     cluster.messages = cluster.bytes = 0

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import hypothesis
 from hypothesis import strategies as st
 
-from checking.simulator.simulation import Step, run
+from checking.simulator.simulation import ScheduleStep, run
 
 SCHEDULES_PER_SEED = 100
 STEPS = 60
@@ -50,10 +50,10 @@ WEIGHTS = {
 _WORDS = [word for word, weight in WEIGHTS.items() for _ in range(weight)]
 
 
-def decode(noise: bytes) -> list[Step]:
+def decode(noise: bytes) -> list[ScheduleStep]:
     """Build a schedule from random bytes, three per step. Smaller bytes give simpler steps, and zeros give none."""
     return [
-        Step(_WORDS[word - 1], first, second)
+        ScheduleStep(_WORDS[word - 1], first, second)
         for word, first, second in zip(noise[0::3], noise[1::3], noise[2::3], strict=True)
         if 0 < word <= len(_WORDS)
     ]
@@ -63,7 +63,7 @@ class ScheduleFailure(NamedTuple):
     """A schedule that fails, and the reason."""
 
     seed: int
-    schedule: list[Step]
+    schedule: list[ScheduleStep]
     reason: str
 
     def __str__(self) -> str:
@@ -104,7 +104,7 @@ def check_seed(seed: int, shrink: bool = True) -> ScheduleFailure | None:
     return failure
 
 
-def run_in_memory(schedule: list[Step], observe: Callable[[Step], None] = lambda _: None) -> None:
+def run_in_memory(schedule: list[ScheduleStep], observe: Callable[[ScheduleStep], None] = lambda _: None) -> None:
     """Run a schedule with its files on a RAM disk, if there is one. Raises InvariantError."""
     memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="daadkvs-simulation-", dir=memory) as folder:

@@ -67,7 +67,7 @@ from protocol.session import RefusedError, ServerLostError, Session, Token
 # -- schedules ----------------------------------------------------------------------------------------------
 
 
-class Step(NamedTuple):
+class ScheduleStep(NamedTuple):
     """One step of a schedule."""
 
     word: str
@@ -78,7 +78,7 @@ class Step(NamedTuple):
         return f"{self.word} {self.first} {self.second}"
 
     @classmethod
-    def parse(cls, line: str) -> Step:
+    def parse(cls, line: str) -> ScheduleStep:
         """Parse a line of a schedule. Raises ValueError."""
         match = re.fullmatch(r"\s*(\S+)\s+([0-9]+)\s+([0-9]+)\s*", line)
         if match is None:
@@ -107,7 +107,7 @@ class Simulation(World):
         super().__init__(folder)
         self._values = 0
 
-    def step(self, step: Step) -> None:
+    def step(self, step: ScheduleStep) -> None:
         """Run one step and check the invariants. Raises InvariantError."""
         getattr(self, f"_step_{step.word}")(step.first, step.second)
         self.check_touched()
@@ -328,9 +328,10 @@ class Simulation(World):
     def _check_batched_get(
         self, reader: SimulatedClient, servers: dict[int, list[int]], retrying: list[SimulatedClient]
     ) -> None:
-        """Check that a batched get did not overtake an earlier command, whose client is *retrying* on its server.
+        """Check that a batched get did not overtake an earlier command that is retried on the same server.
 
-        *servers* are each client's running servers at the start of the batch.
+        *retrying* lists the clients with earlier commands to retry. *servers* has each client's running servers at the
+        start of the batch.
         """
         server, *alternatives = servers[reader.id]
         if alternatives:
@@ -422,7 +423,7 @@ def small_limits() -> Iterator[None]:
             vars(module).update(names)
 
 
-def run(schedule: list[Step], folder: Path, observe: Callable[[Step], None] = lambda _: None) -> None:
+def run(schedule: list[ScheduleStep], folder: Path, observe: Callable[[ScheduleStep], None] = lambda _: None) -> None:
     """Run a schedule on a new cluster, with disks in the temporary directory *folder*. Raises InvariantError.
 
     *observe* is called before each step.

@@ -197,7 +197,7 @@ class _Agent:
         _adopt_orphans()
         self._config = config
         self._run = RunDirectory(folder)
-        self._run.record_spawner(os.getpid())
+        self._run.record_fork_server(os.getpid())
         self._stores = Path(config.data_directory) if config.data_directory else self._run.make_stores()
         check_length(self._stores)
         if config.data_directory:

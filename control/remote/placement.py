@@ -54,7 +54,7 @@ class Placement:
         # This fork server starts nothing. It only removes the run's local files if the master is killed.
         self._janitor = ForkServer(dict, run.path, run.remove_folders, settings.timeout)
         try:
-            run.record_spawner(self._janitor.pid)
+            run.record_fork_server(self._janitor.pid)
             self._pool = HostPool(engine, settings, run, warn)
         except BaseException:
             self._janitor.end(EXIT_TIMEOUT_SECONDS)

@@ -99,7 +99,7 @@ def started() -> Iterator[list[IdleRun]]:
 
 
 def orphan(run: IdleRun) -> None:
-    """Kill the master after freezing the other processes, the spawner first, so that these remain."""
+    """Kill the master after freezing the other processes, the fork server first, so that these remain."""
     for name in sorted(run.pids, key=lambda name: name != "spawner"):
         os.kill(run.pids[name], signal.SIGSTOP)
     run.process.kill()

@@ -96,7 +96,7 @@ def test_take_agrees_with_next(data: list[bytes], taken: st.DataObject) -> None:
         monkeypatch.setattr(line_reader, "READ_BYTES", 5)
         with script_of(b"\n".join(data)) as one_by_one, script_of(b"\n".join(data)) as lines:
             expected = list(iter(one_by_one.next, None))
-            found: list[script_reader.Step] = []
+            found: list[script_reader.ScriptStep] = []
             going = True
             while going:
                 found += lines.steps(lines.take(lambda line: taken.draw(st.booleans())))

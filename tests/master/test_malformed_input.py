@@ -36,7 +36,7 @@ def mixed_script(random: Random, count: int) -> tuple[bytes, bytes, list[int]]:
         key = b"k%d" % random.randrange(50)
         good = random.choice((b"put 7 %s %d" % (key, len(lines)), b"get 12 " + key, b"put 12 %s x" % key))
         line = good if random.random() < 0.4 else fuzz.random_line(random)
-        meant = fuzz.meaning(line.removesuffix(b"\r"))
+        meant = fuzz.reference_parse(line.removesuffix(b"\r"))
         if isinstance(meant, grammar.Command) and not (meant.name in ("put", "get") and meant.ids[0] in (7, 12)):
             continue  # whether it fails would depend on the cluster's state
         lines.append(line)

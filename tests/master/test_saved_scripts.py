@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from control import line_reader
-from control.script_reader import Script, Step
+from control.script_reader import Script, ScriptStep
 from formats import text
 from tools.dev.driver import ROOT, run
 
@@ -88,7 +88,7 @@ def saved_forms(source: str) -> Iterator[bytes]:
             yield (mark + source.rstrip() + end).replace("\n", newline).encode(encoding)
 
 
-def read_script(data: bytes, path: Path) -> tuple[list[Step], str]:
+def read_script(data: bytes, path: Path) -> tuple[list[ScriptStep], str]:
     """Return the steps of a script, and the reader's failure."""
     path.write_bytes(data)
     with path.open("rb") as file:

@@ -49,7 +49,7 @@ def table_of(*servers: int) -> MembershipTable:
     return links
 
 
-def tell(links: MembershipTable, *servers: Peer, now: float = 0.0) -> None:
+def send_membership(links: MembershipTable, *servers: Peer, now: float = 0.0) -> None:
     """Send the whole table to these servers."""
     for server in servers:
         server.update_membership(links.since(0), now)
@@ -59,9 +59,9 @@ def pair() -> tuple[Peer, Peer, FillableLog]:
     """Return two linked servers and the second one's log. Only the first knows of a put and of a third server."""
     (sender, _), (receiver, disk) = peer(0), peer(1)
     links = table_of(0, 1)
-    tell(links, receiver)
+    send_membership(links, receiver)
     links.start(2, "address")
-    tell(links, sender)
+    send_membership(links, sender)
     sender.model.put(b"k", b"v", 1)
     assert receiver.partners(2.0) == [0]  # its introduction; afterwards it is idle
     return sender, receiver, disk
@@ -130,7 +130,7 @@ def test_any_bytes_survive_gossip_and_recovery(store: dict[bytes, bytes]) -> Non
 def gossiper() -> tuple[Peer, GossipLoop]:
     """Return a server that is due to gossip with neighbours 1 and 2 at time 1."""
     server, _ = peer(0)
-    tell(table_of(0, 1, 2), server)
+    send_membership(table_of(0, 1, 2), server)
     return server, GossipLoop(server)
 
 
@@ -161,7 +161,7 @@ def test_return_pull_waits_for_exchange() -> None:
     server, loop = gossiper()
     first, _ = next_exchange(loop, 1.0), next_exchange(loop, 1.0)
     neighbour, _ = peer(first.neighbour)
-    tell(table_of(0, 1, 2), neighbour)
+    send_membership(table_of(0, 1, 2), neighbour)
     neighbour.execute([Operation(b"k", b"v", 1, None)], 1.0)
     server.answer_pull(neighbour.exchange(0, is_gossip=True).request(), 1.0)
     assert server.due == float("-inf")
@@ -186,16 +186,16 @@ def test_shape_survives_cut() -> None:
     server, _ = peer(0)
     links = table_of(0, 1, 2)
     server.shape(1, Shape(0.2))
-    tell(links, server)
+    send_membership(links, server)
     link = server.link(1)
     assert link is not None and link.channels is not None
     assert link.channels.shape == Shape(0.2)
     assert link.channels.calls.send(100.0).due == 100.2
     links.cut(0, 1)
-    tell(links, server)
+    send_membership(links, server)
     assert server.link(1) is None
     links.restore(0, 1)
-    tell(links, server)
+    send_membership(links, server)
     again = server.link(1)
     assert again is not None and again is not link
     assert again.channels is link.channels
@@ -208,7 +208,7 @@ def test_default_and_individual_shapes() -> None:
     server = Peer(Replica(0, 1), 1.0, shape=Shape(0.1), seed=5)
     server.shape(2, Shape(0.2))
     server.shape(3, NO_SHAPE)
-    tell(table_of(0, 1, 2, 3), server)
+    send_membership(table_of(0, 1, 2, 3), server)
     channels = [link.channels for link in map(server.link, (1, 2, 3)) if link is not None]
     assert [found and found.shape for found in channels] == [Shape(0.1), Shape(0.2), None]
 
@@ -237,14 +237,14 @@ def linked(servers: int, links: Iterable[tuple[int, int]]) -> list[Peer]:
     made, known, pairs = [peer(server)[0] for server in range(servers)], MembershipTable(), {*map(frozenset, links)}
     for server in range(servers):
         known.start(server, "address", [other for other in range(server) if frozenset((server, other)) not in pairs])
-        tell(known, made[server])
+        send_membership(known, made[server])
     return made
 
 
 def mesh(servers: int) -> tuple[list[Peer], MembershipTable]:
     """Return an idle full mesh in which all servers know all links."""
     made, links = [peer(server)[0] for server in range(servers)], table_of(*range(servers))
-    tell(links, *made)
+    send_membership(links, *made)
     gossip_until_idle(made)
     return made, links
 
@@ -305,7 +305,7 @@ def test_join_of_empty_cluster_is_one_exchange() -> None:
         servers, links = mesh(size)
         links.start(size, "address")
         servers.append(peer(size)[0])
-        tell(links, servers[size])
+        send_membership(links, servers[size])
         assert len(gossip_until_idle(servers)) == 1
         servers[1].execute([Operation(b"k", b"v", 1, None)], 0.0)
         gossip_until_idle(servers)
@@ -343,7 +343,7 @@ def test_request_from_old_incarnation() -> None:
     links.kill(1)
     links.start(1, "address")
     again, _ = peer(1, incarnation=2)
-    tell(links, one, again)
+    send_membership(links, one, again)
     assert one.answer_pull(stale, 5.0) is None
     gossip_until_idle([one, again])
     assert again.model.get(b"k") == one.model.get(b"k")
@@ -356,12 +356,12 @@ def test_nothing_crosses_cut_link() -> None:
     request = exchange.request()
     answer = GossipAnswer.from_bytes(msgpack.packb(one.answer_pull(request, 0.0)))
     links.cut(0, 1)
-    tell(links, one, other)
+    send_membership(links, one, other)
     assert one.answer_pull(request, 0.0) is None
     with pytest.raises(NotLinkedError):
         other.exchange(0)
     links.restore(0, 1)
-    tell(links, one, other)
+    send_membership(links, one, other)
     with pytest.raises(NotLinkedError):
         exchange.receive(answer, 0.0)
     assert other.model.writes() == []
@@ -396,7 +396,7 @@ def test_cut_tree_link_reroutes() -> None:
     servers[3].partners(50.0)  # it is about to contact the root
     assert servers[3].due is None
     links.cut(3, middle)
-    tell(links, servers[3], servers[middle], now=50.0)
+    send_membership(links, servers[3], servers[middle], now=50.0)
     assert servers[3].due == 51.0
     gossip_until_idle(servers)
     assert all(server.model.writes(b"k") for server in servers)
@@ -409,10 +409,10 @@ def test_cut_outside_tree_triggers_gossip() -> None:
     gossip_until_idle(servers)
     one, other, *_ = [server for server in servers if len(server.router.tree_neighbours()) == 1]
     links.cut(one.router.server, other.router.server)
-    tell(links, one, now=50.0)
+    send_membership(links, one, now=50.0)
     assert one.due == 51.0
     one.partners(60.0)
-    tell(links, one, now=70.0)
+    send_membership(links, one, now=70.0)
     assert one.due is None, "it knew that already"
 
 

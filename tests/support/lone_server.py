@@ -100,7 +100,7 @@ class Host:
         with self.caller() as caller:
             return caller.call(name, *args)
 
-    def tell(self, name: str, *args: Any) -> None:
+    def call_with_table(self, name: str, *args: Any) -> None:
         """Call a method that takes the membership table as its last argument."""
         self.call(name, *args, msgpack.packb(self.links.since(0)))
 

@@ -207,7 +207,7 @@ class Terminal:
 
 
 def _take_terminal(child_fd: int) -> None:
-    """In the child process: become the leader of a session with this terminal."""
+    """Become the leader of a session with this terminal. This runs in the child process."""
     os.setsid()
     fcntl.ioctl(child_fd, termios.TIOCSCTTY, 0)
 

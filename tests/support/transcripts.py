@@ -47,7 +47,7 @@ class Transcript:
         self._waiting = b""  # commands to be sent with the next one
 
     def run(self) -> list[bytes]:
-        """Run the transcript; returns its lines with the actual output in place of the expected output."""
+        """Run the transcript, and return its lines with the actual output in place of the expected output."""
         actual: list[bytes] = []
         try:
             for number, line in enumerate(self._lines):

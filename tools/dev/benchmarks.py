@@ -301,8 +301,10 @@ def delays() -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="daadkvs-bench-") as folder:
         script = cluster(2, 1) + "".join(f"put 100 k{number} v\nstabilize\n" for number in range(100))
         run_script(script, "--gossip-interval", "0", "--delay", "20ms", "--trace", folder)
-        story = build_timeline(read_run(Path(folder)))
-    ends = [(story.events[one.sent], story.events[one.received]) for one in story.messages if one.name == "pull"]
+        timeline = build_timeline(read_run(Path(folder)))
+    ends = [
+        (timeline.events[one.sent], timeline.events[one.received]) for one in timeline.messages if one.name == "pull"
+    ]
     times = [received.time - sent.time for sent, received in ends]
     off = abs(statistics.median(times) - 20_000) / 1e3
     figure = f"{statistics.median(times) / 1e3:.2f} ms, of {len(times)} messages"

@@ -116,7 +116,7 @@ class Round:
         return Nemesis(self._master, self.random, self.log, calm)
 
     def _run_master(self, epochs: int) -> int:
-        """Run epochs until none is left, or the master is killed; returns how many are left."""
+        """Run epochs until all are done or the master is killed. Return the number of epochs left."""
         self._do(b"joinServer 0\n" + b"".join(b"joinClient %d 0\n" % client for client in CLIENTS))
         self._recover()
         while epochs:

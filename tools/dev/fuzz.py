@@ -1,7 +1,7 @@
 """Differential fuzzing of the script reader and parser.
 
-`meaning` is a second implementation of the grammar, written with regular expressions. Any input on which the two
-disagree is shrunk and reported.
+`reference_parse` is a second implementation of the grammar, written with regular expressions. Any input on which the
+two disagree is shrunk and reported.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ SMALL_READ_BYTES = (1, 7, 29, 60, 60)
 """Read sizes. As in the master, they never exceed the line limit."""
 
 ERROR = "error"
-Meaning = grammar.Command | str | None
+ParseResult = grammar.Command | str | None
 
 
 # -- the grammar, once more ---------------------------------------------------------------------------------
@@ -75,7 +75,7 @@ _OTHER_FILES = re.compile(
 _BOM = b"\xef\xbb\xbf"
 
 
-def meaning(line: bytes) -> Meaning:
+def reference_parse(line: bytes) -> ParseResult:
     """Parse a line with the reference grammar into a command, None or ERROR."""
     text = line.decode("utf-8", "surrogateescape")
     if _NOTHING.fullmatch(text):
@@ -97,19 +97,22 @@ def meaning(line: bytes) -> Meaning:
     return ERROR
 
 
-def meanings(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
+def reference_parse_stream(stream: bytes) -> list[tuple[int, grammar.Command | str]]:
     """Parse a stream with the reference grammar into (line number, command or ERROR) pairs."""
     found = []
     for number, (raw, line) in enumerate(_lines(stream), 1):
         # The reader discards an overlong line, so it is an error even if it is a comment.
-        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else meaning(line.removeprefix(_BOM))
+        meant = ERROR if len(raw) > grammar.MAX_LINE + 1 else reference_parse(line.removeprefix(_BOM))
         if meant is not None:
             found.append((number, meant))
     return found
 
 
 def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
-    """Split a stream into (raw, stripped) lines. CR-only text with anything but commands yields none."""
+    """Split a stream into lines, each with and without its trailing CR.
+
+    A script with CR line endings is rejected (the result is empty) if a line is not a command, a comment or blank.
+    """
     *whole, last = stream.split(b"\n")
     if whole or len(last) > grammar.MAX_LINE + 1:
         end = last if len(last) > grammar.MAX_LINE + 1 else last.removesuffix(b"\x1a")
@@ -126,8 +129,10 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
 # -- what the master makes of it ----------------------------------------------------------------------------
 
 
-def understood(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> list[tuple[int, grammar.Command | str]]:
-    """Parse a stream with the master's reader, into the same form as `meanings`."""
+def master_parse_stream(
+    stream: bytes, read_bytes: int = line_reader.READ_BYTES
+) -> list[tuple[int, grammar.Command | str]]:
+    """Parse a stream with the master's reader, into the same form as `reference_parse_stream`."""
     line_reader.READ_BYTES = read_bytes
     with tempfile.TemporaryFile() as file:
         file.write(stream)
@@ -147,10 +152,10 @@ def disagreement(stream: bytes, read_bytes: int = line_reader.READ_BYTES) -> str
     if _OTHER_FILES.match(stream.lstrip(_BOM)):
         return ""
     try:
-        got = understood(stream, read_bytes)
+        got = master_parse_stream(stream, read_bytes)
     except Exception as error:
         return f"{type(error).__name__}: {error}"
-    for one, other in zip([*got, "the end"], [*meanings(stream), "the end"], strict=False):
+    for one, other in zip([*got, "the end"], [*reference_parse_stream(stream), "the end"], strict=False):
         if one != other:
             return f"the master: {one}, the contract: {other}"
     return ""
@@ -174,8 +179,8 @@ def smallest(stream: bytes, fails: Callable[[bytes], object]) -> bytes:
 # -- random lines -------------------------------------------------------------------------------------------
 
 _NAMES = [name.encode() for name in grammar.COMMANDS]
-_BLANKS = (b" ", b" ", b" ", b" ", b"  ", b"\t", b" \t ")
-_ODD_BLANKS = (b"", b"\x0b", b"\x0c", b"\xa0", b"\0", b"\r", "\u2003".encode(), b"  \r ")
+_WHITESPACE = (b" ", b" ", b" ", b" ", b"  ", b"\t", b" \t ")
+_ODD_WHITESPACE = (b"", b"\x0b", b"\x0c", b"\xa0", b"\0", b"\r", "\u2003".encode(), b"  \r ")
 _IDS = (b"0", b"7", b"12", b"007", b"9" * 18, b"0" * 20 + b"1")
 _NO_IDS = (b"9" * 19, b"-1", b"+1", b"1.0", b"1_0", b"0x1", "٣".encode(), b"x", b"1\0", b"\xb2", b"1e3", b"#")
 _SHAPES = (b"200ms", b"1.5s 3ms", b"20us\t20us  5%", b"0s 0.50%", b"61s", b"5%", b"1ms 2ms", b"1 2", b"1ms 1ms 91%")
@@ -199,10 +204,10 @@ def _parts(rng: random.Random) -> list[bytes]:
     choice, chance = rng.choice, rng.random
     name = choice(_NAMES)
     ids = _FORMS[name.decode()].count(_ID)
-    parts = [choice(_BLANKS) if chance() < 0.1 else b"", name]
+    parts = [choice(_WHITESPACE) if chance() < 0.1 else b"", name]
     others = len(_FORMS[name.decode()]) - ids + choice((0,) * 12 + (1, -1, 2))
     for number in range(ids + max(0, others)):
-        parts.append(choice(_BLANKS if chance() < 0.97 else _ODD_BLANKS))
+        parts.append(choice(_WHITESPACE if chance() < 0.97 else _ODD_WHITESPACE))
         if number < ids:
             parts.append(choice(_IDS if chance() < 0.93 else _NO_IDS))
         elif name == b"shapeConnection":
@@ -210,12 +215,12 @@ def _parts(rng: random.Random) -> list[bytes]:
         else:
             parts.append(rng.randbytes(choice((1, 2, 5, 12, 13, 20, 21))) if chance() < 0.5 else b"key")
     if chance() < 0.1:
-        parts.append(choice(_BLANKS) * choice((1, 1, 50)))
+        parts.append(choice(_WHITESPACE) * choice((1, 1, 50)))
     return parts
 
 
 def _mutate(line: bytes, rng: random.Random) -> bytes:
-    """Change, remove or insert a byte, or double a piece of the line."""
+    """Change, remove or insert a byte, or duplicate a part of the line."""
     position, kind = rng.randrange(len(line)), rng.randrange(4)
     if kind == 3:
         return line[:position] + line[: rng.randrange(len(line))] + line[position:]
@@ -223,7 +228,7 @@ def _mutate(line: bytes, rng: random.Random) -> bytes:
 
 
 def random_stream(rng: random.Random, lines: int) -> bytes:
-    """Make this many lines with several kinds of line ends; the last one may have none."""
+    """Generate random lines with mixed line endings. The last line may be unterminated."""
     stream = b"".join(random_line(rng) + rng.choice(_ENDS) for _ in range(lines))
     return stream if rng.random() < 0.5 else stream.rstrip(b"\n")
 
@@ -232,12 +237,12 @@ def random_stream(rng: random.Random, lines: int) -> bytes:
 
 
 def set_limits(key: int, value: int, line: int) -> None:
-    """Set the limits, in bytes, of the parser and of `meaning`."""
+    """Set the maximum sizes of keys, values and lines, in bytes, for both the real and the reference parser."""
     grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE = key, value, line
 
 
 def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callable[[str], None] = lambda _: None) -> int:
-    """Compare this many lines, or as many as the seconds allow; returns how many. Raises AssertionError.
+    """Compare the parsers until the line or time limit, and return the line count. Raises AssertionError.
 
     *progress* is called after each stream.
     """
@@ -251,10 +256,10 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
             count = min(STREAM_LINES, lines - done)
             small_ones = rng.random() < 0.5
             set_limits(*(SMALL_LIMITS if small_ones else limits))
-            stream, piece = random_stream(rng, count), rng.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
-            if disagreement(stream, piece):
-                small = smallest(stream, lambda part: disagreement(part, piece))  # noqa: B023 - used at once
-                raise AssertionError(f"{small!r}, read by {piece} bytes: {disagreement(small, piece)}")
+            stream, read_bytes = random_stream(rng, count), rng.choice(SMALL_READ_BYTES if small_ones else READ_BYTES)
+            if disagreement(stream, read_bytes):
+                small = smallest(stream, lambda part: disagreement(part, read_bytes))  # noqa: B023 - used at once
+                raise AssertionError(f"{small!r}, read by {read_bytes} bytes: {disagreement(small, read_bytes)}")
             done += count
             progress(f"{done:,} lines")
     finally:

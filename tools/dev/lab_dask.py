@@ -78,7 +78,7 @@ class LabDaskCluster(LabCluster):
         return _read_log(host).count("Registered to:")
 
     def await_worker(self, host: LabHost, registrations: int) -> None:
-        """Wait until a host has more than *registrations*, restarting its nanny if that has died too."""
+        """Wait until a host's worker has registered more than *registrations* times. Restart its nanny if it died."""
         if self._programs[host.name].poll() is not None:
             self._start_worker(host)
         self._await(host, "Registered to:", registrations + 1)

@@ -99,7 +99,7 @@ def timed_master(*options: str, prefix: tuple[str, ...] = ()) -> Iterator[TimedM
 
 
 def cluster(servers: int, clients: int, first: int = 100) -> str:
-    """Return commands that start servers 0, 1, … and clients *first*, …, which are spread over the servers."""
+    """Return commands that start servers and spread clients over them. Client ids start at *first*."""
     lines = [f"joinServer {server}" for server in range(servers)]
     lines += [f"joinClient {first + client} {client % servers}" for client in range(clients)]
     return "\n".join(lines) + "\n"

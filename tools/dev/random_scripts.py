@@ -148,5 +148,5 @@ class Writer:
 
 
 def random_script(random: Random, length: int) -> list[bytes]:
-    """Return the lines of a random script, with their line ends."""
+    """Return the lines of a random script, with their line endings."""
     return Writer(random).write(length)

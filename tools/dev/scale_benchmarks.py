@@ -43,7 +43,7 @@ def scale_50() -> list[Row]:
 
 
 def scale_200() -> list[Row]:
-    """Measure the same with 200 servers and 200 clients, and each server's private memory."""
+    """Measure whole runs of 200 servers and 200 clients, and each server's private memory."""
     rows = _whole_runs(200, 1)
     with timed_master("--gossip-interval", "0") as master:
         master.do(cluster(200, 200, CLIENTS) + "joinClient 999 0\n" + _writes(200) + "stabilize", 999)

@@ -34,7 +34,7 @@ class PlayApi:
     """Applies the page's requests to a live script."""
 
     def __init__(self, script: LiveScript, summaries: dict[str, str]) -> None:
-        """*summaries* has a line of help for each command."""
+        """Create the API. *summaries* has a line of help for each command."""
         self.script = script
         self._summaries = summaries
         self._file_name = ""

@@ -114,7 +114,7 @@ def is_lesson(lines: Sequence[str]) -> bool:
 
 
 def first_stop(lines: Sequence[str]) -> int:
-    """Return how many lines run when a lesson is opened: the first block of commands, short of any that prints."""
+    """Return how many lines run when a lesson is opened: its first block of commands, up to any get or printStore."""
     start = next((index for index, line in enumerate(lines) if _is_command(line)), len(lines))
     stop = next_stop(lines, start)
     printing = (

@@ -101,7 +101,10 @@ class _Explainer:
             facts.lost[self._id(server)] = DataLoss(cause, command.where if command else "")
 
     def _replay(self, key: str, timestamp: int, event: int) -> tuple[set[int], dict[int, int]]:
-        """Return the servers that hold a write as recent as *timestamp* at *event*, and when any others lost it."""
+        """Replay the changes to *key* up to *event*, looking for writes at least as recent as *timestamp*.
+
+        Return the servers that hold such a write and, for each server that has lost it, the event of its restart.
+        """
         holders: set[int] = set()
         restarts: dict[int, int] = {}
         for change in self._changes[key]:

@@ -11,7 +11,7 @@ import pytest
 
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, WEIGHTS, check_seed, check_seeds, decode
-from checking.simulator.simulation import Simulation, Step, small_limits
+from checking.simulator.simulation import ScheduleStep, Simulation, small_limits
 from scripts.simulate import replay
 from tools.dev.driver import ROOT
 
@@ -49,7 +49,7 @@ def test_schedules_are_deterministic(tmp_path: Path) -> None:
 
 def test_step_round_trip() -> None:
     for step in decode(bytes(range(1, 256)) + bytes(3)):
-        assert Step.parse(str(step)) == step
+        assert ScheduleStep.parse(str(step)) == step
 
 
 @pytest.mark.parametrize("text", ["jump 1 2", "put 1", "put one 2", "put 1 2 3"])

@@ -39,9 +39,9 @@ function dotRule(earlier, later) {
 
 function conflict(view, { held, incoming }) {
   const [loser, winner] = [held, incoming].sort((a, b) => a - b).map((version) => view.timeline.write(version));
-  const fate = loser.version === held ? "replaced" : "ignored";
+  const effect = loser.version === held ? "replaced" : "ignored";
   const verdict = happenedBefore(loser, winner)
-    ? result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${fate}.`)
+    ? result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${effect}.`)
     : result(
         "concurrent",
         strong("Concurrent"),
