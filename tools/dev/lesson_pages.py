@@ -253,7 +253,7 @@ def _verdict(lesson: LessonRun) -> Iterator[str]:
     yield "`daadkvs check` tests a run's history against the guarantees, independently of the implementation:"
     yield _fenced(_wrapped(lesson.verdict.splitlines()))
     if lesson.verdict.startswith("unknown"):
-        yield "The lost disk can explain what would otherwise be a violation, so the checker gives no verdict."
+        yield "Server 1 lost a write. That is normally a violation, but after a lost disk the verdict is `unknown`."
 
 
 def _exercises(lesson: LessonRun) -> Iterator[str]:
