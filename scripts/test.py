@@ -73,6 +73,8 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
         return _fail(f"the program can't be run: {error}")
     saved = _print_findings(options, search)
     _print_summary(options, search, interrupted)
+    if runner.exceeded_timeout:
+        print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
     if workers.sharing:
         print(workers.sharing)
     if search.findings:

@@ -50,11 +50,12 @@ def evaluate(case: Case, run: RunResult) -> Trial:
 
 
 class TrialRunner:
-    """Runs scripts on one program, and tells hangs from slow runs."""
+    """Runs scripts on one program, and distinguishes hangs from slow runs."""
 
     def __init__(self, program: Submission, workers: Workers, jobs: int) -> None:
         self.jobs = jobs
         self.pattern = ""  # overrides the pattern of every case
+        self.exceeded_timeout = 0.0  # a time limit that a run exceeded even alone, although it then finished
         self._program = program
         self._workers = workers
         self._slowest = 0.0  # the longest run that did not time out, in seconds
@@ -67,6 +68,8 @@ class TrialRunner:
             if trial.violation(Kind.HANG) and not self._hangs:
                 (retry,) = self._run([_with_timeout(trial.case, _TIMEOUT_FACTOR * trial.case.settings.timeout)])
                 self._hangs = retry.violation(Kind.HANG) is not None
+                if not self._hangs and retry.run.seconds > cases[index].settings.timeout:
+                    self.exceeded_timeout = cases[index].settings.timeout
                 trials[index] = retry._replace(case=trial.case)
         return trials
 
