@@ -234,7 +234,7 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
         "daadkvs grade homework/tests --master daadkvs",
         usage="%(prog)s TESTS (--master COMMAND | --submissions PATH ... | --init) [options]",
         more="Exit status: 0 if everything was graded, whatever the scores; 1 if a score is below --fail-under; "
-        "2 if a test or a submission could not be graded.",
+        "2 if a test or a submission caused an error.",
     )
     parser.add_argument(
         "tests",

@@ -108,7 +108,8 @@ def test_strict(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_slow_run_is_not_a_hang(tmp_path: Path) -> None:
-    search(program(tmp_path, "time.sleep(2.2)\nmain(Plain())"), *OWN_SUITE, "--timeout", "2", status=0)
+    output = search(program(tmp_path, "time.sleep(2.2)\nmain(Plain())"), *OWN_SUITE, "--timeout", "2", status=0)
+    assert "took more than 2 s" in output
 
 
 @pytest.mark.long
@@ -124,6 +125,7 @@ def test_hang(tmp_path: Path) -> None:
     [
         ((), "no_such_module"),
         (("--master", "no-such-program"), "no-such-program"),
+        (("--master", "master.py"), "./master.py"),
         (("--build", "exit 3"), "exit 3"),
         (("--pattern", "("), "not a regular expression"),
         (("missing.txt",), "missing.txt"),

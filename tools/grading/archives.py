@@ -43,6 +43,11 @@ def is_archive(path: Path) -> bool:
     return _SUFFIX.search(path.name) is not None and os.path.isfile(path)
 
 
+def is_zip(path: Path) -> bool:
+    """Check whether a path has the suffix of a zip archive."""
+    return path.suffix.lower() == ".zip"
+
+
 def stem(name: str) -> str:
     """Remove the suffix from a file name, counting `.tar.gz` as one."""
     return _SUFFIX.sub("", name) if _SUFFIX.search(name) else Path(name).stem

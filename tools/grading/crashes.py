@@ -114,7 +114,7 @@ def notes_of_stderr(result: RunResult) -> list[str]:
 
 def blames_environment(note: str) -> bool:
     """Check whether one of these notes describes a failure that the grading machine may have caused."""
-    return _ENVIRONMENT.match(note) is not None
+    return _ENVIRONMENT.search(note) is not None
 
 
 def failure_lines(stderr: bytes) -> list[str]:

@@ -14,12 +14,13 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Iterator, Sequence
+from fnmatch import fnmatch
 from glob import glob
 from pathlib import Path
 from typing import NamedTuple
 
 from formats.text import listed
-from tools.grading.archives import ArchiveError, Unpacker, is_archive
+from tools.grading.archives import ArchiveError, Unpacker, is_archive, is_zip
 from tools.grading.folders import student_entries, visible_entries
 from tools.grading.settings import SubmissionSettings
 from tools.grading.view import shebang
@@ -58,19 +59,23 @@ class Location(NamedTuple):
     program: str = ""
     """Its file name, if that is not one that the rules ask for."""
     note: str = ""
-    """Tells which candidate was used, unless there was nothing else."""
+    """Reports which candidate was used, unless there was nothing else."""
     problem: str = ""
     """Why no candidate could be chosen."""
 
 
 class Locator:
-    """Searches one submission. Its methods raise OSError and ArchiveError."""
+    """Searches one submission. Its methods raise OSError."""
 
     def __init__(self, folder: Path, rules: SubmissionSettings) -> None:
         self._rules = rules
         self._unpacker = Unpacker()
         self._unpacked: dict[Path, Path] = {}
         self._errors: list[str] = []
+        self.wrappers: list[Path] = []
+        """The archives that wrap the whole submission, outermost first."""
+        self.unpack_error = ""
+        """Why the last of them can't be unpacked, or "" if it can."""
         self.root = self._unwrap(folder)
         """The submission without the folders and archives that merely wrap it."""
 
@@ -80,6 +85,8 @@ class Locator:
 
     def locate(self) -> Location:
         """Apply the rule."""
+        if self.unpack_error:
+            return Location(self.root, problem=self.unpack_error)
         candidates, any_name = self._search(self._expected_file), False
         if not candidates and not self._errors and not self._rules.master and not self._rules.build:
             candidates, any_name = self._search(_programs), True
@@ -94,26 +101,41 @@ class Locator:
 
     def _unwrap(self, folder: Path) -> Path:
         """Descend while a folder holds only one folder or archive, and the rules don't mention it."""
-        mentioned = " ".join((self._rules.master, self._rules.build, *self._rules.files))
         for _ in range(_MAX_DEPTH):
             entries = visible_entries(folder)
-            if len(entries) != 1 or re.search(rf"(?<![\w.-]){re.escape(entries[0].name)}(?![\w.-])", mentioned):
+            if len(entries) != 1 or self._is_mentioned(entries[0]):
                 break
-            if not (inner := self._open(entries[0])):
+            self.wrappers += filter(is_archive, entries)
+            try:
+                inner = self._open(entries[0])
+            except ArchiveError as error:
+                inner, self.unpack_error = None, str(error)
+            if not inner:
                 break
             folder = inner
         return folder
 
+    def _is_mentioned(self, path: Path) -> bool:
+        """Check whether the rules name a path, or unpack it themselves, as `tar xf *.tgz` does."""
+        rules = " ".join((self._rules.master, self._rules.build, *self._rules.files))
+        globs = re.findall(r"\*\.?\w[\w.*]*", rules) if is_archive(path) and not is_zip(path) else []
+        is_named = re.search(rf"(?<![\w.-]){re.escape(path.name)}(?![\w.-])", rules) is not None
+        return is_named or any(fnmatch(path.name, pattern) for pattern in globs)
+
     def _open(self, path: Path) -> Path | None:
-        """Return the folder with the contents of a folder or an archive."""
+        """Return the folder with the contents of a folder or an archive. Raises ArchiveError."""
         if is_archive(path) and path.stat().st_size:
             if path not in self._unpacked:
                 target = path.with_name(_UNPACKED + path.name)
                 self._unpacker.unpack(path, target)
                 self._unpacked[path] = target
             return self._unpacked[path]
-        is_installed = path.name == "node_modules" or os.path.exists(path / "pyvenv.cfg")
-        return path if path.is_dir() and not path.is_symlink() and not is_installed else None
+        return path if path.is_dir() and not path.is_symlink() else None
+
+    def _holds_only_packages(self, path: Path) -> bool:
+        if os.path.exists(path / "pyvenv.cfg"):  # After `python -m venv .`, the program is in there too.
+            return not self._expected_file(path) and not _programs(path)
+        return path.name == "node_modules"
 
     def _search(self, matches: Callable[[Path], list[Path]]) -> list[_Candidate]:
         """Search breadth first, and return the matches at the first depth that has any."""
@@ -127,7 +149,7 @@ class Locator:
     def _subfolders(self, folder: Path) -> Iterator[Path]:
         for path in visible_entries(folder):
             try:
-                if inner := self._open(path):
+                if not self._holds_only_packages(path) and (inner := self._open(path)):
                     yield inner
             except ArchiveError as error:  # It matters only if the program isn't elsewhere.
                 self._errors.append(str(error))

@@ -7,9 +7,11 @@ from dataclasses import dataclass, replace
 
 from formats.text import listed
 from tools.grading.crashes import blames_environment
-from tools.grading.roster import Roster, Student
+from tools.grading.roster import Roster, RosterKind, Student
 from tools.grading.scoring import SubmissionResult
 from tools.grading.submissions import Fault, Submission
+
+_CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 
 
 @dataclass(frozen=True)
@@ -30,9 +32,10 @@ class Marksheet:
         self._rows: list[_Row] = []
         self._results: list[SubmissionResult] = []
         positions: dict[int, int] = {}
+        from_canvas = bool(roster and roster.kind is RosterKind.CANVAS and any(one.account for one in submissions))
         for student, indexes in roster.match(submissions).items() if roster else ():
             if len(indexes) != 1:
-                position = self._add(_placeholder(student, [submissions[index].name for index in indexes]))
+                position = self._add(_placeholder(student, [submissions[index].name for index in indexes], from_canvas))
             elif indexes[0] in positions:
                 position = positions[indexes[0]]
             else:
@@ -56,7 +59,7 @@ class Marksheet:
     def attention(self, guesses_only: bool = False) -> Iterator[str]:
         """Yield a line for each filled row whose mark may not reflect the student's work.
 
-        *guesses_only* leaves out problems and `unmatched` submissions, for a caller that has reported those.
+        *guesses_only* leaves out errors and `unmatched` submissions, for a caller that has reported those.
         """
         for row in self._rows:
             submission, result = self.submissions[row.submission], self._results[row.submission]
@@ -65,7 +68,9 @@ class Marksheet:
                 *submission.doubts,
                 next((f"the setup may be at fault. {note}" for note in notes if blames_environment(note)), ""),
             ]
-            if not guesses_only and submission.fault is not Fault.EMPTY:
+            if submission.choice and result.cases and not any(case.passed for case in result.cases):
+                reasons.append(f"no test passed, so check that the intended program ran. {submission.choice}")
+            if submission.fault is Fault.REVIEW or (not guesses_only and submission.fault is not Fault.EMPTY):
                 reasons.append(submission.problem)
             if not guesses_only and self.unmatched and not row.student:
                 reasons.append("it matches no row of the class list")
@@ -75,8 +80,8 @@ class Marksheet:
     def scores(self) -> dict[Student, float | None]:
         """Return the students' scores, with None for an empty or missing submission.
 
-        Students who could not be graded are left out. So are those without a submission if an unmatched one may be
-        theirs.
+        Students who could not be graded are left out. So are those without a submission if an unmatched one, or that of
+        a Canvas group, may be theirs.
         """
         scores: dict[Student, float | None] = {}
         for row in self._rows:
@@ -92,7 +97,9 @@ class Marksheet:
         return len(self.submissions) - 1
 
 
-def _placeholder(student: Student, candidates: Sequence[str]) -> Submission:
+def _placeholder(student: Student, candidates: Sequence[str], from_canvas: bool) -> Submission:
     if candidates:
-        return Submission(student.name, problem=f"several submissions match this student: {listed(candidates)}")
-    return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY)
+        problem = f"several submissions match this student: {listed(candidates)}"
+        return Submission(student.name, problem=problem, fault=Fault.REVIEW)
+    doubts = (_CANVAS_GROUP,) if from_canvas else ()
+    return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY, doubts=doubts)

@@ -19,7 +19,7 @@ from typing import NamedTuple, TypeVar
 
 from formats.text import listed
 from tools.grading import folders
-from tools.grading.archives import ArchiveError
+from tools.grading.archives import is_zip
 from tools.grading.crashes import failure_lines
 from tools.grading.interpreters import base_python, execution_problem, imported_packages, interpreter_of, own_packages
 from tools.grading.locator import PROGRAMS, Location, Locator, abbreviate, actual_name
@@ -46,16 +46,18 @@ class Fault(Enum):
 
     SUBMISSION = auto()
     """It can't be read, built or started, or its program is ambiguous."""
+    REVIEW = auto()
+    """It needs the teacher's attention, but is not an error and doesn't affect the exit status."""
     EMPTY = auto()
     """There is nothing to run. That is a mark of 0, not an error."""
     SETUP = auto()
-    """The grading machine lacks something. It is reported once, however many submissions it affects."""
+    """The grading machine is missing something. It is reported once, however many submissions it affects."""
 
 
 class SubmissionError(Exception):
-    """A submission can't be graded."""
+    """A submission can't be graded. Without a *fault*, the submission's own applies."""
 
-    def __init__(self, message: str, fault: Fault = Fault.SUBMISSION) -> None:
+    def __init__(self, message: str, fault: Fault | None = None) -> None:
         super().__init__(message)
         self.fault = fault
 
@@ -76,7 +78,7 @@ class Submission:
     """The folder, archive or single file that was handed in."""
     rules: SubmissionSettings = field(default_factory=SubmissionSettings)
     as_is: bool = False
-    """Start in a plain copy of `origin`, without unpacking archives or searching for the program."""
+    """Start in an exact copy of `origin`, without unpacking archives or searching for the program."""
     aliases: tuple[str, ...] = ()
     """Other names by which a class list or tests.toml may refer to it."""
     account: Account | None = None
@@ -97,6 +99,8 @@ class Submission:
     """Sentences about what was adjusted to make it run."""
     doubts: tuple[str, ...] = ()
     """Guesses that the teacher should check."""
+    choice: str = ""
+    """The note about which program was used, if the grader had to search for it."""
     built: str = ""
     """The output of its build."""
     problem: str = ""
@@ -209,9 +213,7 @@ def _attempt(step: Callable[[Submission, T], Submission], submission: Submission
     try:
         return step(submission, argument)
     except SubmissionError as error:
-        return replace(submission, problem=str(error), fault=error.fault)
-    except ArchiveError as error:
-        return replace(submission, problem=str(error))
+        return replace(submission, problem=str(error), fault=error.fault or submission.fault)
     except OSError as error:
         return replace(submission, problem=f"{Path(error.filename or 'it').name} can't be read: {error.strerror}")
     except RecursionError:
@@ -239,8 +241,9 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         if locator.is_empty():
             raise SubmissionError("the submission is empty", Fault.EMPTY)
         root, location = locator.root, locator.locate()
+        submission = replace(submission, fault=_fault_of(locator, rules), choice=location.note)
     if location.problem:
-        raise SubmissionError(location.problem)
+        return replace(submission, problem=location.problem)
     cwd = location.folder.relative_to(root)
     levels = [root / level for level in (cwd, *cwd.parents)]
     missing = [name for name in rules.files if not any(glob(name, root_dir=level) for level in levels)]
@@ -248,6 +251,19 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
     return replace(submission, folder=root, cwd=cwd, programs=programs).with_note(location.note)
+
+
+def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
+    """Decide whether a problem with this submission would be an error.
+
+    Exit statuses are stable. Release 0.2.0 unpacked only zip files: it executed any other lone archive, and ran a
+    command that names no file whatever the folder held. Both scored 0 without an error.
+    """
+    only_zips = all(map(is_zip, locator.wrappers))
+    is_corrupt_zip = only_zips and locator.unpack_error
+    is_incomplete = not all(glob(name, root_dir=locator.root) for name in rules.files)
+    needs_program = bool(_files_to_run(_split(rules.master))) if rules.master else only_zips
+    return Fault.SUBMISSION if rules.build or is_corrupt_zip or is_incomplete or needs_program else Fault.REVIEW
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
@@ -279,7 +295,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
     cwd = submission.folder / submission.cwd
     argv = _split(submission.rules.master) if submission.rules.master else ()
     if argv and ("/" not in argv[0] or os.path.isabs(argv[0])) and not shutil.which(argv[0]):
-        raise SubmissionError(f"there is no program {argv[0]} on this machine", Fault.SETUP)
+        hint = f"; did you mean ./{argv[0]}?" if submission.as_is and argv[0] in os.listdir(cwd) else ""
+        raise SubmissionError(f"there is no program {argv[0]} on this machine{hint}", Fault.SETUP)
     if not python:
         submission = _lend_packages(submission, [*submission.folder.rglob("*.py")])
     wanted = _files_to_run(argv) if argv else _default_files(cwd, submission.programs)

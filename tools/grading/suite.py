@@ -101,7 +101,7 @@ def _find_files(folder: Path) -> _Files:
             outputs.setdefault(scripts[named[1]], []).append(path)
         else:
             problems.append(f"{path}: there is no script for this expected output")
-    inputs = [path for path in _entries(folder) if path.is_dir() and path.name.lower() in _INPUT_FOLDERS]
+    inputs = [path for path in _entries(folder) if path.is_dir() and path.name.lower() in (*_INPUT_FOLDERS, "tests")]
     if not outputs:
         extensions = ", ".join(filter(None, SUFFIXES))
         hint = f"; did you mean {inputs[0]}?" if inputs else ""

@@ -95,3 +95,21 @@ def test_linked_folder(tests: Path, tmp_path: Path) -> None:
 def test_hint_for_folder_of_submissions(tests: Path, tmp_path: Path) -> None:
     folder = hand_in(tmp_path / "in", {"ann/master.py": RIGHT, "bob/master.py": RIGHT})
     assert grade(tests, "--submissions", folder).stderr.endswith(f"a folder of submissions, give {folder}/*\n")
+
+
+def test_project_that_is_a_virtual_environment(tests: Path, tmp_path: Path) -> None:
+    project = {"kvs/pyvenv.cfg": "home = /usr/bin\n", "kvs/master.py": RIGHT}
+    ann, bob = hand_in(tmp_path / "ann", project), hand_in(tmp_path / "bob", project | {"report.pdf": "%PDF"})
+    assert scores(tests, "--submissions", ann, bob) == {"ann": 1, "bob": 1}
+
+
+def test_build_unpacks_the_archive(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'tar xf *.tgz'\n"})
+    assert scores(tests, "--submissions", hand_in(tmp_path / "ann", {"kvs.tgz": tarred(PROGRAM)})) == {"ann": 1}
+
+
+def test_failed_guess_needs_attention(tests: Path, tmp_path: Path) -> None:
+    ann = hand_in(tmp_path / "ann", {"setup.py": "pass", "src/kvs.py": RIGHT})
+    bob = hand_in(tmp_path / "bob", {"README": "text", "src/kvs.py": RIGHT})
+    (line,) = grade(tests, "--submissions", ann, bob).stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert line.startswith("  ann: ") and "setup.py" in line

@@ -47,7 +47,7 @@ def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
     hand_in(tmp_path, {"class.csv": "name,submission\nAnn Lee,ann\n"})
     folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "ann.sh": SHELL})
     done = grade(tests, "--submissions", *sorted(folder.iterdir()), "--class", tmp_path / "class.csv")
-    assert done.returncode == 2
+    assert done.returncode == 0
     assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout
 
 

@@ -19,6 +19,7 @@ from support.grades import (
     hand_in,
     marks,
     scores,
+    tarred,
     zipped,
 )
 
@@ -47,7 +48,10 @@ REFUSED = {
         "master can't be started: it is not a binary, and has no first line such as #!/bin/sh",
     ),
     "corrupt": ({"kvs.zip": "PK"}, "kvs.zip can't be unpacked: it is not a valid zip or tar archive"),
-    "rar": ({"kvs.rar": "Rar!\0"}, "kvs.rar can't be unpacked: it is not a valid zip or tar archive"),
+    "rar and report": (
+        {"kvs.rar": "Rar!\0", "report.pdf": "%PDF"},
+        "kvs.rar can't be unpacked: it is not a valid zip or tar archive",
+    ),
 }
 
 
@@ -86,7 +90,9 @@ def test_missing_tool_is_one_error(tests: Path, tmp_path: Path, setting: str) ->
     assert "eve: 1 of 1" in done.stdout
 
 
-def test_missing_package_needs_attention(tests: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str) -> None:
+    hand_in(tests, {"tests.toml": f"[defaults]\ncheck = '{check}'\n"})
     folder = hand_in(tmp_path / "in", {"ann.py": "import coursework", "bob.py": "1 / 0"})
     done = grade(tests, "--submissions", *folder.iterdir(), "--quiet")
     (line,) = done.stderr.partition("Needs your attention:\n")[2].splitlines()
@@ -199,3 +205,32 @@ def test_settings_per_submission(tests: Path, tmp_path: Path) -> None:
     assert {name: one["score"] for name, one in found.items()} == {"ann": 1, "bob": 1}
     done = grade(tests, "--submissions", bob)
     assert (done.returncode, done.stderr) == (0, f"warning: {tests}/tests.toml: there is no submission 'ann'\n")
+
+
+TWO_PROGRAMS = {"new/master.py": RIGHT, "old/master.py": RIGHT}
+UNUSABLE_ARCHIVES = {
+    "a.rar": b"Rar!\0",
+    "b.7z": b"7z\0",
+    "c.zip": zipped({"kvs.rar": b"Rar!\0"}),
+    "d.tgz": tarred(TWO_PROGRAMS)[:40],
+    "e.tgz": tarred(TWO_PROGRAMS),
+}
+
+
+@pytest.mark.parametrize(
+    ("options", "other"),
+    [
+        ((), {"f.tgz": tarred({"README": "text", "report.pdf": "%PDF"})}),
+        (("--master", f"{sys.executable} -m master"), {"f.zip": zipped(TWO_PROGRAMS)}),
+    ],
+    ids=["default", "command"],
+)
+def test_unusable_archive_keeps_status_0(
+    tests: Path, tmp_path: Path, options: tuple[str, ...], other: dict[str, bytes]
+) -> None:
+    folder = hand_in(tmp_path / "in", UNUSABLE_ARCHIVES | other)
+    done = grade(tests, "--submissions", *folder.iterdir(), *options, "--json", "-")
+    report = json.loads(done.stdout)
+    assert (done.returncode, report["problems"], len(report["submissions"])) == (0, [], 6)
+    entries = [f"  {result['name']}: {result['problem']}" for result in report["submissions"]]
+    assert done.stderr.partition("Needs your attention:\n")[2].splitlines() == entries

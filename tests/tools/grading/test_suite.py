@@ -99,3 +99,9 @@ def test_case_survives_json() -> None:
     script = b"joinServer 0\njoinClient 5 0\nput 5 \xff\xfe caf\xe9\nget 5 \xff\xfe\nprintStore 0"
     test = case(script, tags=["a", "b"], points=2)
     assert Case.from_dict(json.loads(json.dumps(test.to_dict()))) == test
+
+
+def test_hint_for_assignment_folder(tmp_path: Path) -> None:
+    (tmp_path / "tests").mkdir()
+    with pytest.raises(SuiteError, match=r"did you mean .*/tests\?"):
+        read_suite(tmp_path)
