@@ -20,7 +20,7 @@ import pytest
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
-RIGHT = 'print("a:b")\n'
+CORRECT = 'print("a:b")\n'
 """A Python program that passes SCRIPT."""
 SHELL = "#!/bin/sh\necho a:b\n"
 """A shell script that passes SCRIPT."""

@@ -128,7 +128,7 @@ def _parse_all(paths: Collection[Path]) -> dict[Path, _Upload]:
 
 
 def _is_download(entries: Collection[Path]) -> bool:
-    """Tell a bulk download from one student's files, some of which may have similar names."""
+    """Distinguish a bulk download from one student's files, some of which may have similar names."""
     has_program = any(path.name.lower() in PROGRAMS for path in entries)
     return not has_program and 2 * len(_parse_all(entries)) > len(entries)
 

@@ -91,9 +91,8 @@ def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterat
     operation = timeline.events[event].operation
     done = timeline.operations[operation] if operation is not None else None
     if done is not None and value == (done.value if done.outcome == "value" else done.outcome):
-        unconstrained = describe_unconstrained(
-            timeline.processes[done.client], done.key
-        )  # "any value is allowed" doesn't explain this one
+        # That the session allows any value doesn't explain this one.
+        unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
         yield from (sentence for sentence in done.why if sentence != unconstrained)
 
 

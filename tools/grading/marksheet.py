@@ -32,7 +32,7 @@ class Marksheet:
         self._rows: list[_Row] = []
         self._results: list[SubmissionResult] = []
         positions: dict[int, int] = {}
-        from_canvas = bool(roster and roster.kind is RosterKind.CANVAS and any(one.account for one in submissions))
+        from_canvas = bool(roster and roster.kind is RosterKind.CANVAS and any(each.account for each in submissions))
         for student, indexes in roster.match(submissions).items() if roster else ():
             if len(indexes) != 1:
                 position = self._add(_placeholder(student, [submissions[index].name for index in indexes], from_canvas))

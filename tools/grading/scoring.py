@@ -7,10 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from tools.grading.case import Case
-from tools.grading.marking import (
-    Mark,
-    mark,
-)
+from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.submissions import Submission
 from tools.grading.workers import Job, Workers

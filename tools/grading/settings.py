@@ -127,7 +127,7 @@ def _validate(name: str, value: Any, example: Any) -> Any:
                 f"the pattern {printable(repr(value), 200)} is not a regular expression: {error}"
             ) from None
         if "value" not in groups:
-            raise SettingError(f"the pattern {printable(repr(value), 200)} lacks the group (?P<value>…)")
+            raise SettingError(f"the pattern {printable(repr(value), 200)} is missing the group (?P<value>…)")
     return value
 
 

@@ -135,7 +135,7 @@ def by_command(text: str, python: str | None = None) -> Submission:
     """Make a submission from a command whose paths are relative to the current folder. Raises SubmissionError."""
     first, *arguments = argv = _split(text)
     program = first if shutil.which(first) and "/" not in first else os.path.abspath(first)
-    command = [program, *(os.path.abspath(word) if os.path.exists(word) else word for word in arguments)]
+    command = [program, *(os.path.abspath(arg) if os.path.exists(arg) else arg for arg in arguments)]
     if not shutil.which(program):
         if not os.path.isfile(program):
             raise SubmissionError("no such program")
@@ -148,7 +148,7 @@ def by_command(text: str, python: str | None = None) -> Submission:
     # Our own master starts warm, in less than half the time.
     is_own = os.path.realpath(command[0]) in [os.path.realpath(ROOT / own) for own in PROGRAMS]
     submission = Submission(name, command=tuple(command), warm=is_own)
-    sources = [Path(word) for word in command if word.endswith(".py") and Path(word).resolve().parent != ROOT]
+    sources = [Path(arg) for arg in command if arg.endswith(".py") and Path(arg).resolve().parent != ROOT]
     return submission if python else _lend_packages(submission, sources)
 
 
@@ -312,7 +312,7 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
     if program != name:
         submission = submission.with_note(f"{program} was used as {name}.")
     if argv and argv[0] != name:  # An interpreter runs it.
-        return replace(submission, command=tuple(program if word == name else word for word in argv))
+        return replace(submission, command=tuple(program if arg == name else arg for arg in argv))
     path = cwd / program
     problem, is_executable = execution_problem(path), os.access(path, os.X_OK)
     if program.lower().endswith(".py") and (python or problem or not is_executable):
@@ -327,8 +327,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
 
 def _files_to_run(argv: Sequence[str]) -> Sequence[str]:
     """Return the file of the submission that a command executes or interprets, if it names one."""
-    named = argv[:1] if "/" in argv[0] else [word for word in argv if _SOURCE.fullmatch(word)][:1]
-    return [word for word in named if not os.path.isabs(word)]
+    named = argv[:1] if "/" in argv[0] else [arg for arg in argv if _SOURCE.fullmatch(arg)][:1]
+    return [arg for arg in named if not os.path.isabs(arg)]
 
 
 def _default_files(cwd: Path, programs: Sequence[str]) -> Sequence[str]:

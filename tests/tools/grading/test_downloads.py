@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     grade,
     hand_in,
@@ -25,23 +25,23 @@ def tests(tmp_path: Path) -> Path:
 
 CANVAS = {
     "doejo_104_9004_master.py": "import store\n",
-    "doejo_104_9005_store.py": RIGHT,
+    "doejo_104_9005_store.py": CORRECT,
     "leeann_LATE_105_9006_master-1.py": "import store\n",
-    "leeann_LATE_105_9007_store-2.py": RIGHT,
-    "leeann_106_9008_kvs-1.tar.gz": tarred({"kvs/master.py": RIGHT}),
-    "müllermax_107_9009_kvs.zip": zipped({"master.py": RIGHT}),
+    "leeann_LATE_105_9007_store-2.py": CORRECT,
+    "leeann_106_9008_kvs-1.tar.gz": tarred({"kvs/master.py": CORRECT}),
+    "müllermax_107_9009_kvs.zip": zipped({"master.py": CORRECT}),
     "müllermax_107_9010_report_1_2025_final.pdf": "%PDF",
     "team_one_108_9011_master": "#!/bin/sh\n./server\n",
     "team_one_108_9012_server": "#!/bin/sh\ncat server-1.conf\n",
     "team_one_108_9013_server-1.conf": "a:b\n",
-    "LATE_anon_a1B2c_9014_master.py": RIGHT,
+    "LATE_anon_a1B2c_9014_master.py": CORRECT,
 }
 MOODLE = {
-    "Jo Doe_11_assignsubmission_file_/master.py": RIGHT,
+    "Jo Doe_11_assignsubmission_file_/master.py": CORRECT,
     "Jo Doe_11_assignsubmission_onlinetext_/onlinetext.html": "<p>Hello",
-    "Zoë O'Neil_12_assignsubmission_file/kvs.tgz": tarred({"master.py": RIGHT}),
+    "Zoë O'Neil_12_assignsubmission_file/kvs.tgz": tarred({"master.py": CORRECT}),
     "Ann Lee_13_assignsubmission_file_master.py": "import store\n",
-    "Ann Lee_13_assignsubmission_file_store.py": RIGHT,
+    "Ann Lee_13_assignsubmission_file_store.py": CORRECT,
     "Ann Lee_13_assignsubmission_onlinetext_onlinetext.html": "<p>Hello",
 }
 
@@ -70,7 +70,7 @@ def test_bulk_download(tests: Path, tmp_path: Path, files: dict, names: set[str]
 
 
 def test_doubtful_uploads_need_attention(tests: Path, tmp_path: Path) -> None:
-    files = {"doejo_104_9004_master.py": "1 / 0", "doejo_104_9005_master-1.py": RIGHT, "leeann_105_link.html": "<a>"}
+    files = {"doejo_104_9004_master.py": "1 / 0", "doejo_104_9005_master-1.py": CORRECT, "leeann_105_link.html": "<a>"}
     done = grade(tests, "--submissions", hand_in(tmp_path / "download", files))
     assert done.returncode == 0
     assert "doejo: 1 of 1" in done.stdout
@@ -94,5 +94,5 @@ def test_doubtful_uploads_need_attention(tests: Path, tmp_path: Path) -> None:
     ],
 )
 def test_names(tmp_path: Path, files: list[str], pattern: str, names: list[str]) -> None:
-    folder = hand_in(tmp_path / "in", dict.fromkeys(files, RIGHT))
+    folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
     assert [submission.name for submission in find_submissions(sorted(folder.glob(pattern)), tmp_path)] == names

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     UNSHARE,
@@ -120,7 +120,7 @@ for name in socket.gethostname(), socket.getfqdn():
     server = socket.create_server((name, 0))
     socket.create_connection(server.getsockname())
 """
-    ann = hand_in(tmp_path / "ann", {"master.py": program + RIGHT})
+    ann = hand_in(tmp_path / "ann", {"master.py": program + CORRECT})
     assert scores(tests, "--submissions", ann, wrapper=lab_machine(tmp_path, hosts)) == {"ann": 1}
 
 

@@ -175,7 +175,7 @@ def test_formats_agree(tests: Path, tmp_path: Path) -> None:
     files = {name: str(tmp_path / f"out.{name}") for name in ("csv", "tap", "summary")}
     if find_spec("junitparser"):
         files["junit"] = str(tmp_path / "out.junit")
-    options = [word for name, path in files.items() for word in (f"--{name}", path)]
+    options = [arg for name, path in files.items() for arg in (f"--{name}", path)]
     done = grade(tests, "--submissions", *submissions, *options, "--fail-under", "90")
     assert (done.returncode, done.stderr) == (1, "")
     assert re.findall(r"^\S.*points$", done.stdout, re.MULTILINE) == [
@@ -186,7 +186,7 @@ def test_formats_agree(tests: Path, tmp_path: Path) -> None:
     assert rows[0] == ["submission", "score", "conflict", "sessions", "problem"]
     assert rows[2:] == [["right.py", "2.0", "1.0", "1.0", ""], ["by_id.py", "1.0", "0.0", "1.0", ""]]
     points = re.findall("^(ok|not ok) (.*)$", Path(files["tap"]).read_text(), re.MULTILINE)
-    assert [word for word, _ in points] == ["ok", "ok", "not ok", "ok"]
+    assert [status for status, _ in points] == ["ok", "ok", "not ok", "ok"]
     assert points[2][1] == "3 - by_id.py: conflict"
     assert "## by\\_id.py: 1 of 2 points" in Path(files["summary"]).read_text()
     if "junit" in files:
@@ -200,12 +200,12 @@ def test_formats_agree(tests: Path, tmp_path: Path) -> None:
 def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     (tests / "wrong.txt").write_text("joinServer 0\njump 1\n")
     (tests / "later.txt").write_text("joinServer 0\nkillServer 3\n")
-    right = hand_in(tmp_path / "in", "right.py")
+    correct = hand_in(tmp_path / "in", "right.py")
     idle = tmp_path / "in" / "idle"
     idle.mkdir()
     (idle / "master").write_text("#!/bin/sh\n")
     missing = tmp_path / "in" / "nobody"
-    done = grade(tests, "--submissions", *map(str, (right, idle, missing)))
+    done = grade(tests, "--submissions", *map(str, (correct, idle, missing)))
     assert done.returncode == 2
     wanted = "set `errors = true` if that is intended"
     assert [line.replace(f"{tmp_path}/", "") for line in done.stderr.splitlines()] == [

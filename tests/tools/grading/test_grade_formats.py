@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     grade,
     hand_in,
@@ -22,7 +22,7 @@ def tests(tmp_path: Path) -> Path:
 def test_csv_protects_names(tests: Path, tmp_path: Path) -> None:
     """The apostrophe keeps a spreadsheet from reading them as numbers, dates or formulas."""
     names = ["007", "3-4", "12", "1e5", "Mar1", "mark1", "=1+1", "202300001234567"]
-    submissions = [hand_in(tmp_path / "in" / name, {"master.py": RIGHT}) for name in names]
+    submissions = [hand_in(tmp_path / "in" / name, {"master.py": CORRECT}) for name in names]
     grade(tests, "--submissions", *submissions, "--csv", tmp_path / "marks.csv", "--feedback", tmp_path / "pages")
     with (tmp_path / "marks.csv").open() as file:
         written = [row[0] for row in csv.reader(file)][2:]

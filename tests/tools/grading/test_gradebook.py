@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     grade,
     hand_in,
@@ -49,12 +49,12 @@ def filled(tests: Path, template: str, download: dict[str, str], *options: str) 
 
 def test_canvas_round_trip(tests: Path) -> None:
     uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
-    written = filled(tests, CANVAS, dict.fromkeys(uploads, RIGHT), "--column", "store")
+    written = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
     assert written == CANVAS.format(correct="20.00", missing="")
 
 
 def test_moodle_round_trip(tests: Path) -> None:
-    written = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": RIGHT})
+    written = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
     assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
 
 
@@ -75,14 +75,14 @@ def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, mes
 
 
 def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
-    written = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": RIGHT})
+    written = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": CORRECT})
     assert written == MOODLE.format(correct="", missing="")
 
 
 @pytest.mark.parametrize(("file", "missing"), [("team1_104_900_master.py", ""), ("jdoe.py", "0.00")])
 def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str, missing: str) -> None:
     """Only a bulk download can hide a group's other members."""
-    hand_in(tmp_path, {"in.csv": CANVAS.format(correct="", missing=""), file: RIGHT})
+    hand_in(tmp_path, {"in.csv": CANVAS.format(correct="", missing=""), file: CORRECT})
     options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--column", "71", "--quiet"]
     done = grade(tests, "--submissions", tmp_path / file, *options)
     assert done.returncode == 0

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.grades import RIGHT, SCRIPT, SHELL, grade, hand_in, require_namespaces
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.interpreters import base_python
@@ -60,7 +60,7 @@ def gradescope(tests: Path, submission: Path, *options: str | Path) -> dict[str,
 def test_results_json(tests: Path, tmp_path: Path) -> None:
     (tests / "two.txt").write_text("#: tags = ['gets']\n" + SCRIPT + "get 5 other\n")
     (tests / "tests.toml").write_text("[tests.two]\npoints = 4\nvisibility = 'after_published'\n")
-    found = gradescope(tests, hand_in(tmp_path / "ann", {"master.py": RIGHT}))
+    found = gradescope(tests, hand_in(tmp_path / "ann", {"master.py": CORRECT}))
     assert found["output"] == ""
     one, two = found["tests"]
     assert (one["name"], one["number"], one["score"], one["status"]) == ("one", "1", 1, "passed")
@@ -70,7 +70,7 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
 
 
 def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:
-    found = gradescope(tests, hand_in(tmp_path / "ann", {"a.py": RIGHT, "b.py": RIGHT}))
+    found = gradescope(tests, hand_in(tmp_path / "ann", {"a.py": CORRECT, "b.py": CORRECT}))
     assert (found["score"], found["tests"]) == (0, [])
     assert found["output"] == "the program is ambiguous: the candidates are a.py and b.py"
 
@@ -79,7 +79,7 @@ def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:
 def test_requirements(tests: Path, tmp_path: Path) -> None:
     package = tmp_path / "coursework-1-py3-none-any.whl"
     with zipfile.ZipFile(package, "w") as wheel:
-        wheel.writestr("coursework.py", RIGHT)
+        wheel.writestr("coursework.py", CORRECT)
         wheel.writestr("coursework-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: coursework\nVersion: 1\n")
         wheel.writestr("coursework-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
         wheel.writestr("coursework-1.dist-info/RECORD", "")

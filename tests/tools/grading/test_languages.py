@@ -18,7 +18,7 @@ PROGRAMS = {
     "Java": {
         "Master.java": """\
 public class Master {
-    public static void main(String[] words) {
+    public static void main(String[] args) {
         var lines = new java.util.Scanner(System.in);
         while (lines.hasNextLine()) {
             if (lines.nextLine().startsWith("get")) System.out.println(Store.get());

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     grade,
@@ -25,22 +25,22 @@ def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
-PROGRAM = {"master.py": "import store\n", "store.py": RIGHT}
+PROGRAM = {"master.py": "import store\n", "store.py": CORRECT}
 
 FOUND = {
     "wrapped": ({"kvs-main/master": SHELL, "__MACOSX/x": "", ".DS_Store": ""}, ""),
-    "letter case": ({"Master.py": RIGHT, "README": ""}, "Master.py was used as master.py."),
-    "single file": ({"kvs.py": RIGHT}, ""),
-    "single program": ({"kvs.py": RIGHT, "report.pdf": "%PDF"}, "kvs.py was used."),
-    "crlf": ({"master.py": "#!/usr/bin/env python3\r\n" + RIGHT}, ""),
+    "letter case": ({"Master.py": CORRECT, "README": ""}, "Master.py was used as master.py."),
+    "single file": ({"kvs.py": CORRECT}, ""),
+    "single program": ({"kvs.py": CORRECT, "report.pdf": "%PDF"}, "kvs.py was used."),
+    "crlf": ({"master.py": "#!/usr/bin/env python3\r\n" + CORRECT}, ""),
     "src": ({"src/master.py": "print(open('../README').read())", "README": "a:b"}, "src/master.py was used."),
-    "shallowest": ({"src/master.py": RIGHT, "old/v1/master.py": "1 / 0"}, "src/master.py was used."),
-    "desktop": ({"kvs/master.py": RIGHT, "desktop.ini": "x"}, "kvs/master.py was used."),
+    "shallowest": ({"src/master.py": CORRECT, "old/v1/master.py": "1 / 0"}, "src/master.py was used."),
+    "desktop": ({"kvs/master.py": CORRECT, "desktop.ini": "x"}, "kvs/master.py was used."),
     "zip": ({"kvs.zip": zipped(PROGRAM)}, ""),
     "zip and report": ({"kvs.zip": zipped(PROGRAM), "report.pdf": "%PDF"}, "kvs.zip/master.py was used."),
     "corrupt extra": ({"kvs.zip": zipped(PROGRAM), "logs.zip": "PK"}, "kvs.zip/master.py was used."),
-    "backslashes": ({"kvs.zip": zipped({"k\\": "", "k\\master.py": "import lib.a", "k\\lib\\a.py": RIGHT})}, ""),
-    "symlink": ({"kvs.zip": zipped({"src/main.py": RIGHT}, {"master.py": "src/main.py"})}, ""),
+    "backslashes": ({"kvs.zip": zipped({"k\\": "", "k\\master.py": "import lib.a", "k\\lib\\a.py": CORRECT})}, ""),
+    "symlink": ({"kvs.zip": zipped({"src/main.py": CORRECT}, {"master.py": "src/main.py"})}, ""),
     "tar": ({"kvs.tar": tarred(PROGRAM, compression="")}, ""),
     "nested": ({"kvs.ZIP": zipped({"kvs.tar.gz": tarred(PROGRAM)})}, ""),
 }
@@ -54,8 +54,8 @@ def test_program_is_found(tests: Path, tmp_path: Path) -> None:
 
 
 def test_ambiguity_names_candidates(tests: Path, tmp_path: Path) -> None:
-    ann = hand_in(tmp_path / "ann", {"new/master.py": RIGHT, "old.zip": zipped(PROGRAM)})
-    bob = hand_in(tmp_path / "bob", {"kvs.py": RIGHT, "util.py": ""})
+    ann = hand_in(tmp_path / "ann", {"new/master.py": CORRECT, "old.zip": zipped(PROGRAM)})
+    bob = hand_in(tmp_path / "bob", {"kvs.py": CORRECT, "util.py": ""})
     done = grade(tests, "--submissions", ann, bob, hand_in(tmp_path / "eve", PROGRAM))
     assert done.returncode == 2
     assert "eve: 1 of 1" in done.stdout
@@ -72,7 +72,7 @@ def test_ambiguity_names_candidates(tests: Path, tmp_path: Path) -> None:
         ("master = 'sh src/run.sh'\nfiles = ['*.pdf', 'src']", {"kvs/src/run.sh": SHELL}),
         ("build = 'make'", {"kvs/Makefile": "master:\n\tcp source master\n", "kvs/source": SHELL}),
         ("build = 'cd src && cp *.sh ../master'", {"src/kvs.sh": SHELL}),
-        (f"master = '{sys.executable} -m kvs.main'", {"project/kvs/main.py": RIGHT}),
+        (f"master = '{sys.executable} -m kvs.main'", {"project/kvs/main.py": CORRECT}),
         ("build = 'cp */*.sh .'\nmaster = 'sh run.sh'", {"src/run.sh": SHELL}),
         ("build = 'COURSE/build'", {"src/master": SHELL}),
     ],
@@ -93,12 +93,12 @@ def test_linked_folder(tests: Path, tmp_path: Path) -> None:
 
 
 def test_hint_for_folder_of_submissions(tests: Path, tmp_path: Path) -> None:
-    folder = hand_in(tmp_path / "in", {"ann/master.py": RIGHT, "bob/master.py": RIGHT})
+    folder = hand_in(tmp_path / "in", {"ann/master.py": CORRECT, "bob/master.py": CORRECT})
     assert grade(tests, "--submissions", folder).stderr.endswith(f"a folder of submissions, give {folder}/*\n")
 
 
 def test_project_that_is_a_virtual_environment(tests: Path, tmp_path: Path) -> None:
-    project = {"kvs/pyvenv.cfg": "home = /usr/bin\n", "kvs/master.py": RIGHT}
+    project = {"kvs/pyvenv.cfg": "home = /usr/bin\n", "kvs/master.py": CORRECT}
     ann, bob = hand_in(tmp_path / "ann", project), hand_in(tmp_path / "bob", project | {"report.pdf": "%PDF"})
     assert scores(tests, "--submissions", ann, bob) == {"ann": 1, "bob": 1}
 
@@ -109,7 +109,7 @@ def test_build_unpacks_the_archive(tests: Path, tmp_path: Path) -> None:
 
 
 def test_failed_guess_needs_attention(tests: Path, tmp_path: Path) -> None:
-    ann = hand_in(tmp_path / "ann", {"setup.py": "pass", "src/kvs.py": RIGHT})
-    bob = hand_in(tmp_path / "bob", {"README": "text", "src/kvs.py": RIGHT})
+    ann = hand_in(tmp_path / "ann", {"setup.py": "pass", "src/kvs.py": CORRECT})
+    bob = hand_in(tmp_path / "bob", {"README": "text", "src/kvs.py": CORRECT})
     (line,) = grade(tests, "--submissions", ann, bob).stdout.partition("Needs your attention:\n")[2].splitlines()
     assert line.startswith("  ann: ") and "setup.py" in line

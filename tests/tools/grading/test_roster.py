@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     grade,
@@ -25,7 +25,9 @@ def tests(tmp_path: Path) -> Path:
 
 def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
     hand_in(tmp_path, {"class.csv": "name,submission\nZoë,team\nEve,eve\nAnn,ann.zip\nMax,\nJo,team\n"})
-    folder = hand_in(tmp_path / "in", {"ann.zip": zipped({"master.py": RIGHT}), "guest.py": RIGHT, "team.py": RIGHT})
+    folder = hand_in(
+        tmp_path / "in", {"ann.zip": zipped({"master.py": CORRECT}), "guest.py": CORRECT, "team.py": CORRECT}
+    )
     options = ["--class", tmp_path / "class.csv", "--csv", tmp_path / "marks.csv"]
     done = grade(tests, "--submissions", *folder.iterdir(), *options)
     assert done.returncode == 0
@@ -45,7 +47,7 @@ def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
 
 def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
     hand_in(tmp_path, {"class.csv": "name,submission\nAnn Lee,ann\n"})
-    folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "ann.sh": SHELL})
+    folder = hand_in(tmp_path / "in", {"ann.py": CORRECT, "ann.sh": SHELL})
     done = grade(tests, "--submissions", *sorted(folder.iterdir()), "--class", tmp_path / "class.csv")
     assert done.returncode == 0
     assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout

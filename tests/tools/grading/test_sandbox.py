@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     grade,
@@ -66,7 +66,7 @@ def test_end_of_input_exception_is_free(tests: Path, tmp_path: Path) -> None:
 def test_buffered_answers_of_hanging_program(tests: Path, tmp_path: Path) -> None:
     hang = "import signal\nsignal.pause()\n"
     programs = {
-        "text.py": RIGHT + hang,
+        "text.py": CORRECT + hang,
         "binary.py": "import sys\nsys.stdout.buffer.write(b'a:b\\n')\n" + hang,
         "other.sh": "#!/bin/sh\n(echo a:b; sleep 100) | sort\n",
     }
@@ -106,7 +106,7 @@ def test_unreachable_interpreter(tests: Path, tmp_path: Path) -> None:
     python = tmp_path / "private" / "python"
     python.parent.mkdir(mode=0o700)
     python.symlink_to(sys.executable)
-    folder = hand_in(tmp_path / "in", {"ann.py": RIGHT, "bob.py": RIGHT, "eve.sh": SHELL})
+    folder = hand_in(tmp_path / "in", {"ann.py": CORRECT, "bob.py": CORRECT, "eve.sh": SHELL})
     done = grade(tests, "--submissions", *folder.iterdir(), "--user", "nobody", "--python", python, TMPDIR="/tmp")
     (error,) = done.stderr.splitlines()
     assert error.startswith(f"error: user nobody can't access {python};")
@@ -167,6 +167,6 @@ def test_shared_pages_count_once() -> None:
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("java"), reason="needs Java")
 def test_java_may_reserve_memory(tests: Path, tmp_path: Path) -> None:
-    program = 'class Main { public static void main(String[] words) { System.out.println("a:b"); } }\n'
+    program = 'class Main { public static void main(String[] args) { System.out.println("a:b"); } }\n'
     source = hand_in(tmp_path / "in", {"Main.java": program}) / "Main.java"
     assert scores(tests, "--master", f"java -Xms2g {source}", "--memory", "512") == {"Main.java": 1}

@@ -25,7 +25,7 @@ from tools.grading.settings import CaseSettings, SettingError, parse_settings
         ({"tags": "one"}, "tags must be a list of strings, not 'one'"),
         ({"conflicts": "first"}, "conflicts must be one of 'last put', 'any, but everywhere the same', not 'first'"),
         ({"pattern": "("}, "the pattern '(' is not a regular expression: "),
-        ({"pattern": "(?P<key>.)"}, "the pattern '(?P<key>.)' lacks the group (?P<value>…)"),
+        ({"pattern": "(?P<key>.)"}, "the pattern '(?P<key>.)' is missing the group (?P<value>…)"),
     ],
 )
 def test_invalid_setting(given_settings: dict[str, object], why: str) -> None:

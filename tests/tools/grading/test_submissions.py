@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     grade,
@@ -108,7 +108,7 @@ def test_sockets_and_fifos_are_skipped(tests: Path, tmp_path: Path, monkeypatch:
 
 
 def test_rpyc_and_msgpack_are_available(tests: Path, tmp_path: Path) -> None:
-    program = "import os, rpyc\nfrom msgpack import packb\n" + RIGHT
+    program = "import os, rpyc\nfrom msgpack import packb\n" + CORRECT
     folder = hand_in(tmp_path / "in", {"ann.py": program, "bob.py": "#!/usr/bin/env python3\n" + program})
     results = marks(tests, "--submissions", *folder.iterdir()).values()
     note = "It imports msgpack and rpyc; on Gradescope, that needs `autograder --requirements`."
@@ -117,7 +117,7 @@ def test_rpyc_and_msgpack_are_available(tests: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_python_option_replaces_our_packages(tests: Path, tmp_path: Path, python: Path) -> None:
-    ann = hand_in(tmp_path / "ann", {"master.py": "import rpyc\n" + RIGHT})
+    ann = hand_in(tmp_path / "ann", {"master.py": "import rpyc\n" + CORRECT})
     assert scores(tests, "--submissions", ann, "--python", python) == {"ann": 0}
 
 
@@ -130,8 +130,8 @@ def test_missing_execute_permission(tests: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_command_names_the_file(tests: Path, tmp_path: Path) -> None:
-    ann = hand_in(tmp_path / "ann", {"Kvs.py": RIGHT, "util.py": ""})
-    bob = hand_in(tmp_path / "bob", {"other.py": RIGHT, "util.py": ""})
+    ann = hand_in(tmp_path / "ann", {"Kvs.py": CORRECT, "util.py": ""})
+    bob = hand_in(tmp_path / "bob", {"other.py": CORRECT, "util.py": ""})
     found = marks(tests, "--submissions", ann, bob, "--master", "python3 kvs.py")
     assert (found["ann"]["score"], found["ann"]["notes"]) == (1, ["Kvs.py was used as kvs.py."])
     assert found["bob"]["problem"] == "there is no kvs.py in it, only other.py and util.py"
@@ -144,7 +144,7 @@ def python(tmp_path: Path) -> Path:
     """Create a virtual environment with a package of its own."""
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(tmp_path / "course")], check=True)
     (packages,) = (tmp_path / "course").glob("lib/python*/site-packages")
-    (packages / "coursework.py").write_text(RIGHT)
+    (packages / "coursework.py").write_text(CORRECT)
     return tmp_path / "course" / "bin" / "python"
 
 
@@ -188,8 +188,8 @@ def test_build_runs_once(tests: Path, tmp_path: Path) -> None:
 
 def test_required_files(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nfiles = ['master.py', 'README*', '*.pdf']\n"})
-    ann = hand_in(tmp_path / "ann", {"master.py": RIGHT, "README.md": "", "report.pdf": ""})
-    bob = hand_in(tmp_path / "bob", {"master.py": RIGHT})
+    ann = hand_in(tmp_path / "ann", {"master.py": CORRECT, "README.md": "", "report.pdf": ""})
+    bob = hand_in(tmp_path / "bob", {"master.py": CORRECT})
     found = marks(tests, "--submissions", ann, bob)
     assert found["ann"]["score"] == 1
     assert found["bob"]["problem"] == "it is missing README* and *.pdf"
@@ -198,7 +198,7 @@ def test_required_files(tests: Path, tmp_path: Path) -> None:
 @pytest.mark.long
 def test_settings_per_submission(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"kvs.py": "print('> a is b')\n", "util.py": ""})
-    bob = hand_in(tmp_path / "bob", {"master.py": RIGHT})
+    bob = hand_in(tmp_path / "bob", {"master.py": CORRECT})
     own = "[submissions.ann]\nmaster = 'python3 kvs.py'\npattern = '^> (?P<key>.*) is (?P<value>.*)$'\n"
     hand_in(tests, {"tests.toml": own})
     found = marks(tests, "--submissions", ann, bob)
@@ -207,7 +207,7 @@ def test_settings_per_submission(tests: Path, tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (0, f"warning: {tests}/tests.toml: there is no submission 'ann'\n")
 
 
-TWO_PROGRAMS = {"new/master.py": RIGHT, "old/master.py": RIGHT}
+TWO_PROGRAMS = {"new/master.py": CORRECT, "old/master.py": CORRECT}
 UNUSABLE_ARCHIVES = {
     "a.rar": b"Rar!\0",
     "b.7z": b"7z\0",

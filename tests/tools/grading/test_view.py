@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from support.grades import (
-    RIGHT,
+    CORRECT,
     SCRIPT,
     SHELL,
     hand_in,
@@ -28,7 +28,7 @@ def tests(tmp_path: Path) -> Path:
 def test_needed_files_under_tmp(tests: Path, tmp_path: Path, how: str) -> None:
     """tmp_path is normally under /tmp, which a run otherwise sees empty."""
     folder = tmp_path / ("a program" if how == "with a space" else "program")
-    main = hand_in(folder, {"main.py": f"#!{sys.executable}\nimport answer\n", "answer.py": RIGHT}) / "main.py"
+    main = hand_in(folder, {"main.py": f"#!{sys.executable}\nimport answer\n", "answer.py": CORRECT}) / "main.py"
     options = ["--master", f"{sys.executable} '{main}'"]
     variables = {}
     if how == "its interpreter":
@@ -65,5 +65,5 @@ cat {tmp_path}/in/ann/answer
 
 
 def test_program_among_the_tests(tests: Path) -> None:
-    hand_in(tests, {"master.py": "import store\n", "store.py": RIGHT}, executable=False)
+    hand_in(tests, {"master.py": "import store\n", "store.py": CORRECT}, executable=False)
     assert scores(tests, "--master", tests / "master.py") == {"master.py": 1}
