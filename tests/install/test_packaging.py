@@ -347,3 +347,14 @@ def test_target_install(wheel: Path, tmp_path: Path) -> None:
     output(sys.executable, "-m", "pip", "--python", python, "install", "--target", target, wheel, cwd=tmp_path)
     assert output("target/bin/daadkvs", cwd=tmp_path, stdin=SCRIPT, PYTHONPATH=target) == "k:v\n"
     assert output(python, "-c", USE, cwd=tmp_path, PYTHONPATH=target) == "v <svg\n[]\n"
+
+
+def test_outcomes_from_python(installed: Path, tmp_path: Path) -> None:
+    program = f"import daadkvs; print(*(daadkvs.outcomes(s).stdouts for s in {(SCRIPT, SCRIPT.encode())!r}))"
+    assert output(installed / "bin" / "python", "-c", program, cwd=tmp_path) == "{b'k:v\\n'} {b'k:v\\n'}\n"
+
+
+def test_checkout_analysis_beside_users_outcomes_module(tmp_path: Path) -> None:
+    (tmp_path / "outcomes.py").write_text("import checking.outcomes.analysis as ours; print(ours.__file__)")
+    found = output(sys.executable, "outcomes.py", cwd=tmp_path, PYTHONPATH=str(ROOT))
+    assert found == f"{ROOT}/checking/outcomes/analysis.py\n"
