@@ -69,7 +69,7 @@ class Shape(NamedTuple):
         if self.jitter:
             words.append(_format_time(self.jitter))
         if self.loss:
-            words.append(f"{self.loss * 100:.9g}%")
+            words.append(f"{_format_number(self.loss * 100)}%")
         return " ".join(words)
 
     @property
@@ -103,10 +103,15 @@ def _truncate(text: str) -> str:
     return text if len(text) <= 40 else text[:37] + "..."
 
 
+def _format_number(number: float) -> str:
+    """Format a number without an exponent, which `Shape.parse` would reject."""
+    return f"{number:.9f}".rstrip("0").removesuffix(".")
+
+
 def _format_time(seconds: float) -> str:
     """Format a time in a suitable unit that `time_of` accepts."""
     unit = "s" if seconds >= 1 else "ms" if seconds >= 1e-3 or not seconds else "us"
-    return f"{seconds / _UNITS[unit]:.9g}{unit}"
+    return f"{_format_number(seconds / _UNITS[unit])}{unit}"
 
 
 # -- messages ----------------------------------------------------------------------------------------------

@@ -142,3 +142,8 @@ def test_unchanged_shape_keeps_channels() -> None:
     assert LinkChannels.for_shape(channels, shape, 1, 0, 1) is channels
     assert LinkChannels.for_shape(channels, Shape(0.3), 1, 0, 1) not in (None, channels)
     assert LinkChannels.for_shape(channels, NO_SHAPE, 1, 0, 1) is None
+
+
+@pytest.mark.parametrize("text", ["1ms 0.00001%", "0.00001us", "10s 0.00001us 50%"])
+def test_tiny_numbers_round_trip(text: str) -> None:
+    assert str(Shape.parse(text)) == text
