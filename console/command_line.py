@@ -275,7 +275,7 @@ def _add_master_options(parser: argparse.ArgumentParser) -> None:
         "--trace",
         metavar="DIR",
         type=_folder,
-        help="record the events of every process in DIR, with vector clocks, for `daadkvs report`",
+        help="record the events of every process in DIR, for `daadkvs report`",
     )
     parser.add_argument(
         "--quiet",

@@ -229,7 +229,7 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
         program,
         "Grade programs that implement the nine commands, in any language. Each program reads each test script on "
         "stdin. Its output is compared with the test's expected output or, if there is none, with every output that "
-        "a correct store could print.",
+        "Daadkvs could print.",
         "daadkvs assignment homework",
         "daadkvs grade homework/tests --master daadkvs",
         usage="%(prog)s TESTS (--master COMMAND | --submissions PATH ... | --init) [options]",
