@@ -120,9 +120,9 @@ def test_run_shows_numbered_lines(tmp_path: Path, term: str) -> None:
         assert error == "error: unknown command: nonsense", "the script is at its end"
         assert terminal.do("run") == ["error: run: no script is paused; usage: run FILE"]
         assert terminal.do("run /nope") == ["error: run: /nope: No such file or directory"]
-        assert terminal.do(f"run {tmp_path}") == [f"error: run: {tmp_path}: is a directory"]
+        assert terminal.do("run /tmp") == ["error: run: /tmp: is a directory"]
         os.mkfifo(tmp_path / "pipe")
-        assert terminal.do(f"step {tmp_path}/pipe") == [f"error: step: {tmp_path}/pipe: is not a regular file"]
+        assert terminal.do("step ~/pipe") == ["error: step: ~/pipe: is not a regular file"]
         assert terminal.end("exit\r") == 1
 
 

@@ -1,8 +1,7 @@
-"""Programs that users have written by the pages of earlier releases go on working.
+"""Programs written against the documentation of earlier releases keep working.
 
-Each file in programs/ is such a program: it uses what the pages name, and nothing else. What it printed with the code
-of its release stands beside it, in NAME.out. It leaves out what differs from run to run, and how most sentences for
-people are worded. So neither file is changed when the code changes.
+Each file in programs/ uses only documented interfaces. NAME.out is its output with its own release, without anything
+that varies between runs. Wording meant for people may be updated there, in a separate commit; nothing else may.
 
 These were recorded with commit cfd5edc:
 
@@ -63,7 +62,7 @@ NO_COPY = shutil.ignore_patterns(".*", "__pycache__", "promises", "master", "les
 
 @pytest.fixture(scope="module")
 def checkout(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A copy of this checkout, with the same .venv, in which programs may call make."""
+    """Copy this checkout, sharing its .venv, so that programs can run make."""
     for file, made in (("requirements.txt", "ready"), ("requirements-dev.txt", "dev")):
         if not (made_from := ROOT / ".venv" / made).exists() or made_from.read_bytes() != (ROOT / file).read_bytes():
             pytest.skip("needs .venv: make test")
@@ -74,8 +73,8 @@ def checkout(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda path: path.name)
-def test_a_program_prints_what_it_printed(program: Path, checkout: Path, tmp_path: Path) -> None:
-    """In a folder of its own, which is its home as well."""
+def test_output_is_unchanged(program: Path, checkout: Path, tmp_path: Path) -> None:
+    """Each program runs in its own directory, which is also its HOME."""
     if program.name == "hosts.sh":
         pytest.importorskip("cryptography", reason="needs the packages of the extra `cluster`")
     environment = {

@@ -1,6 +1,6 @@
-"""What earlier releases have stored opens, whole: data directories, histories and traces.
+"""Data directories, histories and traces from earlier releases open without loss.
 
-stored/COMMIT/ was made by the code of that commit; stored/make.py says what is in it. Tests work on copies.
+stored/COMMIT/ was written by that commit, as stored/make.py describes. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def python(program: str, *arguments: str | Path, script: bytes = b"") -> subproc
 
 
 def printed(data: Path, script: bytes) -> bytes:
-    """What a script prints that goes on with these stores. Nothing of them may be damaged or missing."""
+    """Run a script on these stores and return its output. Any warning or error fails the test."""
     done = python("master.py", f"--data-dir={data}", "--gossip-interval=0", script=script)
     assert (done.stderr, done.returncode) == (b"", 0)
     return done.stdout
@@ -39,7 +39,7 @@ def printed(data: Path, script: bytes) -> bytes:
 
 @pytest.fixture(params=RELEASES, ids=[release.name for release in RELEASES])
 def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """A copy of what a release has stored."""
+    """Copy a release's stored data."""
     return Path(shutil.copytree(request.param, tmp_path / "stored"))
 
 
@@ -47,12 +47,12 @@ def test_there_is_data_of_each_release() -> None:
     assert {"cfd5edc", "d0c0509", "4b365c3"} <= {release.name for release in RELEASES}
 
 
-def test_servers_come_back_with_all_that_they_had(release: Path) -> None:
+def test_servers_recover_everything(release: Path) -> None:
     each = [b"joinServer %d\nprintStore %d\nkillServer %d\n" % (server, server, server) for server in range(3)]
     assert printed(release / "data", b"".join(each)) == TOGETHER + TOGETHER + CUT_OFF
 
 
-def test_clients_read_it_the_later_put_wins_and_new_ones_stand_on_top(release: Path) -> None:
+def test_new_puts_supersede_stored_ones(release: Path) -> None:
     data = release / "data"
     reads = b"joinServer 0\njoinClient 20 0\nget 20 colour\nget 20 \xff\x00key\nget 20 size\n"
     assert printed(data, reads) == b"colour:blue\n" + BYTES + b"size:ERR_KEY\n"
@@ -66,18 +66,18 @@ def test_clients_read_it_the_later_put_wins_and_new_ones_stand_on_top(release: P
     assert printed(data, b"joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n") == after
 
 
-def test_a_script_prints_what_it_printed(release: Path) -> None:
+def test_script_output_is_unchanged(release: Path) -> None:
     done = python("master.py", "--gossip-interval=0", script=(HERE / "stored" / "story.txt").read_bytes())
     assert done.stdout == (release / "printed").read_bytes()
     assert (done.stderr, done.returncode) == (b"error: line 23: killServer: server 7 is not running\n", 1)
 
 
-def test_a_history_is_judged(release: Path) -> None:
+def test_history_is_valid(release: Path) -> None:
     done = python("scripts/check.py", release / "history")
     assert (done.stdout, done.stderr, done.returncode) == (b"valid: 30 operations\n", b"", 0)
 
 
-def test_a_trace_becomes_a_page_with_the_same_events_and_causes(release: Path, tmp_path: Path) -> None:
+def test_trace_keeps_events_and_causes(release: Path, tmp_path: Path) -> None:
     page, log, picture = tmp_path / "report.html", tmp_path / "log", tmp_path / "picture.svg"
     script, history = HERE / "stored" / "story.txt", release / "history"
     options = (f"--output={page}", f"--shiviz={log}", f"--svg={picture}", f"--script={script}", f"--history={history}")

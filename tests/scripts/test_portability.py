@@ -56,4 +56,7 @@ def test_programs_are_graded_with_every_python_on_linux(pythons: dict[str, Path]
 def test_grading_says_that_it_needs_linux(pythons: dict[str, Path], script: Path) -> None:
     done = tool(pythons["another system"], "grade.py", script.parent, "--master", "true")
     assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr == "error: grading needs Linux, whose /proc shows all that a program has started\n"
+    assert (
+        done.stderr
+        == "error: grading requires Linux, because it uses /proc to find the processes that a program starts\n"
+    )

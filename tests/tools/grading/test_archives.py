@@ -25,6 +25,7 @@ def unpack(tmp_path: Path, data: bytes, unpacker: Unpacker | None = None, name: 
 
 
 @both_formats
+@pytest.mark.filterwarnings("ignore:Duplicate name")
 def test_nothing_leaves_the_target(tmp_path: Path, pack) -> None:
     outside = hand_in(tmp_path / "outside", {"old": "old"})
     names = ["../outside/a", "..\\outside\\b", f"{outside}/c", "folder/d", "file"]
