@@ -18,6 +18,8 @@ from console import environment
 
 environment.enter(__name__)
 
+import gc
+
 from console import command_line, signals, streams
 from console.command_runner import CommandRunner, describe_internal_error
 from console.prompt import Prompt
@@ -33,6 +35,7 @@ __version__ = "0.3.0"
 
 def main() -> int:
     """Run the master and return its exit status."""
+    gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
     signals.reset()
     streams.fill_closed_streams()
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
