@@ -24,6 +24,9 @@ class _Stat(NamedTuple):
     state: bytes = b"X"
     parent: int = 0
     cpu_ticks: int = 0
+    child_faults: int = 0
+    """The page faults of the children that it has reaped. Every process causes some."""
+    ignored_signals: int = 0
 
 
 def descendants(ancestor: int, scan: bool = not _KERNEL_LISTS_CHILDREN) -> list[int]:
@@ -59,6 +62,17 @@ def cpu_seconds(pid: int) -> float:
 def is_busy(pid: int) -> bool:
     """Check whether any thread of a process is running, runnable or waiting for a disk."""
     return any(_stat(thread).state in b"RD" for thread in _threads(pid))
+
+
+def has_forked(child: int) -> bool:
+    """Check whether our only child, which has exited but is not yet reaped, ever started a process.
+
+    It has either reaped that process or left it to us. If it ignored SIGCHLD, there is no trace, so assume that it did.
+    """
+    stat = _stat(child)
+    if stat.child_faults or stat.ignored_signals >> (signal.SIGCHLD - 1) & 1:
+        return True
+    return len(_children(os.getpid()) if _KERNEL_LISTS_CHILDREN else _children_by_parent()[os.getpid()]) > 1
 
 
 def has_children(wait: bool = False) -> bool:
@@ -106,7 +120,9 @@ def _threads(pid: int) -> list[str]:
 
 def _stat(task: int | str) -> _Stat:
     fields = _read(f"{task}/stat").rpartition(b")")[2].split()
-    return _Stat(fields[0], int(fields[1]), sum(map(int, fields[11:15]))) if fields else _Stat()
+    if not fields:
+        return _Stat()
+    return _Stat(fields[0], int(fields[1]), sum(map(int, fields[11:15])), int(fields[8]), int(fields[30]))
 
 
 def _size(path: str, field: bytes) -> int:

@@ -41,6 +41,7 @@ from tools.grading.process_tree import (
     descendants,
     exceeds_memory,
     has_children,
+    has_forked,
     is_busy,
     kill_descendants,
     peak_memory,
@@ -55,6 +56,9 @@ _EXIT_POLL_SECONDS = 0.002
 
 _GRACE_SECONDS = 0.25
 """How long leftover processes get to exit by themselves."""
+
+_STARVED_SHARE = 0.25
+"""The machine counts as busy if a program waited for a CPU for this share of its time limit."""
 
 _MAX_PAUSES = 40
 """How many pauses to wait for an answer when input is sent line by line."""
@@ -134,6 +138,12 @@ class RunResult(NamedTuple):
     """What it shared with other runs: folders, or "the network"."""
     may_buffer: bool = False
     """Whether killing it may have lost output that it had not flushed."""
+    forked: bool = False
+    """Whether it ever started another process. Threads don't count, but a launcher script's child does."""
+    cut_off: bool = False
+    """Whether it was killed at a limit with stdout still open, so that its last line or answer may be incomplete."""
+    starved: bool = False
+    """Whether it timed out while the machine was busy."""
 
 
 def run(program: Program, given: Input) -> RunResult:
@@ -178,6 +188,10 @@ class _RunningProgram:
         self._started = time.monotonic()
         self._deadline = self._started + self._limits.seconds
         self._next_check = self._started + _CHECK_SECONDS
+        self._last_check = self._started
+        self._idle_seconds = 0.0  # during which no thread was runnable, estimated from the checks
+        self._cpu_seconds = 0.0
+        self._forked = self._cut_off = False
         self._ending = ""  # as in RunResult; empty while it runs
         self._status = 0
         self._seconds = 0.0
@@ -240,7 +254,10 @@ class _RunningProgram:
     def result(self) -> RunResult:
         """Return the result of the finished run."""
         stdout, stderr = bytes(self._output), bytes(self._stderr_tail)
-        return RunResult(stdout, stderr, self._ending, self._status, self._seconds, self._left, self._shared)
+        result = RunResult(stdout, stderr, self._ending, self._status, self._seconds, self._left, self._shared)
+        waited = self._seconds - self._idle_seconds - self._cpu_seconds
+        starved = self._ending == "time" and waited > _STARVED_SHARE * self._limits.seconds
+        return result._replace(forked=self._forked, cut_off=self._cut_off, starved=starved)
 
     def _write(self, data: bytes) -> None:
         """Write input while collecting output."""
@@ -303,6 +320,8 @@ class _RunningProgram:
             for report in map(json.loads, data.splitlines()):
                 if "shared" in report:
                     self._shared = tuple(report["shared"])
+                elif "forked" in report:
+                    self._forked = True
                 else:
                     self._finish(**report)
         return bool(data)
@@ -315,7 +334,13 @@ class _RunningProgram:
         self._reap()
         pids = descendants(os.getpid())
         programs = pids[self._helpers :]
-        if now >= self._deadline and self._deserves_overtime(pids):
+        self._forked |= len(programs) > 1
+        busy = any(map(is_busy, pids))
+        if not busy:  # A late check means that the worker had to wait too, so the gap proves nothing.
+            self._idle_seconds += min(now - self._last_check, 2 * _CHECK_SECONDS)
+        self._cpu_seconds = max(self._cpu_seconds, sum(map(cpu_seconds, pids)))
+        self._last_check = now
+        if now >= self._deadline and self._deserves_overtime(busy):
             self._deadline = now + _CHECK_SECONDS
         if now >= self._deadline:
             self._finish("time")
@@ -327,17 +352,21 @@ class _RunningProgram:
             self._finish("total memory")
         self._next_check = time.monotonic() + _CHECK_SECONDS
 
-    def _deserves_overtime(self, pids: Sequence[int]) -> bool:
-        """Check whether the program is still working and has had less CPU time than its time limit."""
+    def _deserves_overtime(self, busy: bool) -> bool:
+        """Check whether the program would still have time if it had never waited for a CPU.
+
+        While it is *busy*, only its CPU time counts, so an error in the estimated idle time can't interrupt its work.
+        """
         limits = self._limits
         if time.monotonic() >= self._started + (1 + limits.overtime) * limits.seconds:
             return False
-        return sum(map(cpu_seconds, pids)) < limits.seconds and any(map(is_busy, pids))
+        return self._cpu_seconds + (0 if busy else self._idle_seconds) < limits.seconds
 
     def _reap(self) -> None:
         """Collect our child's exit status if it has exited."""
-        pid, status = os.waitpid(self._child, os.WNOHANG) if self._child else (0, 0)
-        if pid:
+        if self._child and os.waitid(os.P_PID, self._child, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            self._forked |= not self._helpers and has_forked(self._child)
+            _, status = os.waitpid(self._child, 0)
             self._child = 0
             if self._reports in self._open:
                 self._read(self._reports)
@@ -347,6 +376,7 @@ class _RunningProgram:
         """Record why the run is over. The first reason wins."""
         if not self._ending:
             self._ending, self._status, self._left = ending, status, int(has_leftovers)
+            self._cut_off = ending not in ("ended", "failed") and self._stdout in self._open
             self._seconds = round(time.monotonic() - self._started, 3)
 
     def _count_leftovers(self) -> int:
@@ -453,8 +483,13 @@ def _run_gate(init: int) -> NoReturn:
 def _run_init(program: int, reports: int) -> NoReturn:
     """Report the program's exit, and reap orphans until the worker kills us."""
     _close_streams()
+    forked = False
     while True:
-        pid, status = os.wait()
+        exited = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+        assert exited
+        if not forked and (forked := exited.si_pid != program or has_forked(program)):
+            _report(reports, forked=True)
+        pid, status = os.waitpid(exited.si_pid, 0)
         if pid == program:
             _report(reports, ending="ended", status=os.waitstatus_to_exitcode(status), has_leftovers=has_children())
             while has_children(wait=True):

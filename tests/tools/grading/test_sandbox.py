@@ -20,7 +20,7 @@ from support.grades import (
 )
 
 from tools.dev.driver import ROOT
-from tools.grading.sandbox import Input, Limits
+from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.workers import Job, Workers
 
 
@@ -122,27 +122,59 @@ def test_unreachable_temporary_folder(tests: Path, tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (2, error)
 
 
-BUSY = "import time\nwhile time.process_time() < {seconds}: pass\nprint('a:b')\n"
+def run_python(code: str, limits: Limits, isolate: bool = True) -> RunResult:
+    with Workers(1, isolate) as workers:
+        ((_, result),) = workers.run([Job(None, (sys.executable, "-c", code), None, None, Input(()), limits)])
+    return result
+
+
+WORKS_AND_SLEEPS = """\
+import time
+for step in range(1, 11):
+    while time.process_time() < step * 0.06:
+        pass
+    time.sleep(0.1)
+print("a:b")
+"""
 
 
 @pytest.mark.long
 def test_overtime_on_busy_machine() -> None:
+    """The program needs 1.6 s by itself, and more than 2.5 s beside four others."""
     allowed = os.sched_getaffinity(0)
-    ended = []
-    with subprocess.Popen([sys.executable, "-c", BUSY.format(seconds=1_000)]) as other:
-        os.sched_setaffinity(0, {min(allowed)})  # the programs inherit it
-        os.sched_setaffinity(other.pid, {min(allowed)})
-        try:
-            for overtime in (0, 1_000):
-                with Workers(1) as workers:
-                    command = (sys.executable, "-c", BUSY.format(seconds=0.7))
-                    limits = Limits(seconds=1, overtime=overtime)
-                    ((_, result),) = workers.run([Job(None, command, None, None, Input(()), limits)])
-                    ended.append((result.ending, result.stdout))
-        finally:
-            os.sched_setaffinity(0, allowed)
+    os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
+    others = [subprocess.Popen([sys.executable, "-c", "while True: pass"], start_new_session=True) for _ in range(4)]
+    try:
+        results = [run_python(WORKS_AND_SLEEPS, Limits(seconds=2.3, overtime=overtime)) for overtime in (0, 1_000)]
+        hanging = run_python("import time; time.sleep(100)", Limits(seconds=0.5, overtime=1_000))
+    finally:
+        os.sched_setaffinity(0, allowed)
+        for other in others:
             other.kill()
-    assert ended == [("time", b""), ("ended", b"a:b\n")]
+            other.wait()
+    outcomes = [(result.ending, result.stdout, result.starved) for result in results]
+    assert outcomes == [("time", b"", True), ("ended", b"a:b\n", False)]
+    assert hanging.ending == "time"
+
+
+@pytest.mark.parametrize("isolate", [True, False], ids=["namespaces", "no-namespaces"])
+def test_other_processes_are_noticed(isolate: bool) -> None:
+    programs = {
+        "import threading; threading.Thread().start()": False,
+        "import os; os.fork() and os.wait()": True,
+        "import os; os.fork()": True,
+        "import os, signal; signal.signal(signal.SIGCHLD, signal.SIG_IGN); os.fork()": True,
+    }
+    jobs = [Job(code, (sys.executable, "-c", code), None, None, Input(()), Limits()) for code in programs]
+    with Workers(1, isolate) as workers:
+        assert {job.token: result.forked for job, result in workers.run(jobs)} == programs
+
+
+def test_kill_cuts_off_only_open_output() -> None:
+    limits = Limits(seconds=0.5, overtime=100)
+    assert run_python("import time; time.sleep(100)", limits).cut_off
+    assert not run_python("import os, time; os.close(1); time.sleep(100)", limits).cut_off
+    assert not run_python("print('a:b')", Limits()).cut_off
 
 
 def test_only_resident_memory_counts(tests: Path, tmp_path: Path) -> None:
