@@ -19,20 +19,10 @@ Each side checks the link in its own membership table whenever a message arrives
 flight transfers nothing more, even if the link is restored, because the restored link is a new object. Exchanges are
 also paused during a batch (protocol/batch.py): the caller must wait until `batches.exchanges_paused` is false.
 
-Gossip
-------
-A server that has learned something new pulls from its neighbours in the spanning tree. (protocol/gossip_timer.py
-decides when, and router.py builds the tree.) The request reveals the server's context. A neighbour that finds something
-unknown there pulls in return, whether or not the server is in its own tree:
+protocol/gossip.py decides which exchanges a server starts by itself.
 
-    A, which has accepted a put                   B
-    | -- request(A's context) ----------------> |   finds an unknown dot in the context,
-    | <- answer(what A is missing) ------------ |
-    | <- request(B's context) ----------------- |   so it pulls in return
-    | -- answer(the put) ---------------------> |   and later forwards the put in the same way
-
-Each server remembers what its neighbours know, and skips exchanges that cannot transfer anything.
-
+Membership
+----------
 The same exchanges update the membership tables. A request carries the sender's epoch, and the answer carries any newer
 entries. A neighbour that sees a later epoch than its own pulls in return, just as for an unknown dot.
 
@@ -55,7 +45,6 @@ That happens when the master releases the batch or sends another command. Until 
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
@@ -63,7 +52,7 @@ from formats import validation
 from formats.messages import Operation, Write
 from model import Decision, Model, Pull, PullAnswer, PullRequest, pack_delta, unpack_delta
 from protocol.batch import ANSWER_BYTES, ServerBatches
-from protocol.gossip_timer import GossipTimer
+from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry
 from vector_clock import Context, Replica
@@ -96,17 +85,6 @@ class Link(NamedTuple):
 
 class NotLinkedError(Exception):
     """The two servers are not neighbours, according to at least one of them."""
-
-
-class PeerKnowledge(NamedTuple):
-    """A summary of what a server knows: its context and the epoch of its membership table."""
-
-    context: Context
-    epoch: int
-
-    def includes(self, other: PeerKnowledge) -> bool:
-        """Return whether this covers every write and membership change that *other* covers."""
-        return self.epoch >= other.epoch and self.context.includes(other.context)
 
 
 class ExchangesPausedError(Exception):
@@ -199,6 +177,7 @@ class Peer:
         """
         self.model = Model(replica)
         self.router = Router(replica.server)
+        self.gossip = Gossip(self.model, self.router, gossip_interval)
         self.batches = ServerBatches(gossip_interval > 0, batch_limit)
         self._links: dict[int, Link] = {}  # by neighbour, created on first use
         self._shape = shape
@@ -206,15 +185,7 @@ class Peer:
         self._channels: dict[int, LinkChannels | None] = {}  # by neighbour; these outlast a cut
         self._log: Log
         self._ends_with_batch = False  # whether the log ends with a batch that the master may still roll back
-        self._gossips = gossip_interval > 0
-        self._timer = GossipTimer(gossip_interval)
-        self._ahead: set[int] = set()  # neighbours that have advertised something unknown to this server
-        self._failed: set[int] = set()  # neighbours whose last exchange failed
-        self.first_contacts: set[int] = set()
-        """The tree neighbours at the time of the join, until the first gossip round contacts them."""
         self._last_put = 0  # the timestamp of the last put that this server accepted
-        self._must_pull: set[int] = set()  # neighbours from `_ahead` or `_failed`, queued for an exchange
-        self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows or is about to pull
 
     # -- start ---------------------------------------------------------------------------------------------
 
@@ -248,7 +219,7 @@ class Peer:
             self._log.append(pack_delta(decision.writes), self.model, batch)
             self.model.commit(decision)
             self._last_put = decision.writes[-1].timestamp
-            self._schedule_gossip(now)
+            self.gossip.schedule(now)
         self._ends_with_batch = batch is not None and bool(decision.writes)
         return decision
 
@@ -270,17 +241,10 @@ class Peer:
     # -- links ---------------------------------------------------------------------------------------------
 
     def update_membership(self, entries: Iterable[TableEntry], now: float) -> None:
-        """Apply changes to the membership table. After this, nothing crosses a link that was removed.
-
-        A server that holds writes gossips about every change, even outside its own spanning tree: the link may be in
-        another server's tree, and the writes may need a new route. See the two rules in router.py.
-        """
+        """Apply changes to the membership table. After this, nothing crosses a link that was removed."""
         has_just_joined = not self.router.table.epoch
         if self.router.table.update(entries):
-            if has_just_joined and self._gossips:
-                self.first_contacts = self.router.tree_neighbours()
-            if has_just_joined or self.model.largest_timestamp:
-                self._schedule_gossip(now)
+            self.gossip.membership_changed(has_just_joined, now)
             for neighbour, link in [*self._links.items()]:
                 if not self._is_linked(neighbour) or link.joined_at != self.router.table.joined_at(neighbour):
                     self._forget_link(neighbour)
@@ -291,10 +255,7 @@ class Peer:
     def _forget_link(self, neighbour: int) -> None:
         """Discard a removed link and everything known about that neighbour."""
         del self._links[neighbour]
-        self._knowledge.pop(neighbour, None)
-        self._ahead.discard(neighbour)
-        self._failed.discard(neighbour)
-        self._must_pull.discard(neighbour)
+        self.gossip.forget(neighbour)
 
     def link(self, neighbour: int) -> Link | None:
         """Return the link to a server, or None if it is not a neighbour."""
@@ -336,15 +297,9 @@ class Peer:
             return WireAnswer(None, table.epoch, [])
         if request.joined_at != table.joined_at(sender) or self.link(sender) is None:
             return None
-        if request.is_gossip and self._gossips:
-            theirs = self._knowledge[sender] = PeerKnowledge(Context.from_wire(request.pull.context), request.epoch)
-            if not self._own_knowledge().includes(theirs):
-                self._ahead.add(sender)
+        if request.is_gossip:
+            self.gossip.requested_by(sender, PeerKnowledge(Context.from_wire(request.pull.context), request.epoch))
         return WireAnswer(self.model.answer(request.pull), table.epoch, table.since(request.epoch))
-
-    def _own_knowledge(self) -> PeerKnowledge:
-        """Return what this server knows. The context is live, not a copy."""
-        return PeerKnowledge(self.model.context, self.router.table.epoch)
 
     def exchange(self, neighbour: int, is_gossip: bool = False) -> Exchange:
         """Start an exchange that pulls whatever this server is missing from a neighbour. Raises NotLinkedError."""
@@ -363,69 +318,13 @@ class Peer:
             self._log.append(answer.pull.delta, self.model)
             self.model.apply(answer.writes, answer.context)
             self._ends_with_batch = False
-            self._schedule_gossip(now)
+            self.gossip.schedule(now)
         self.update_membership(answer.entries, now)
 
     def check_not_paused(self) -> None:
         """Raise ExchangesPausedError if a batch is in progress."""
         if self.batches.exchanges_paused:
             raise ExchangesPausedError
-
-    # -- gossip --------------------------------------------------------------------------------------------
-
-    def _schedule_gossip(self, now: float) -> None:
-        """Schedule a gossip round, unless gossip is off."""
-        if self._gossips:
-            self._timer.record_update(now)
-
-    @property
-    def due(self) -> float | None:
-        """The time at which to call `partners` again, possibly in the past; None if the server is idle."""
-        return float("-inf") if self._ahead else self._timer.due()
-
-    def partners(self, now: float) -> list[int]:
-        """Return the neighbours to contact now: those that are ahead and, if the timer has expired, the tree.
-
-        Neighbours whose last exchange failed come last, so that they do not delay the others.
-        """
-        targets: set[int] = set()
-        failed: set[int] = set()
-        due = self._timer.due()
-        if due is not None and due <= now:
-            self._timer.clear()
-            targets = self.router.tree_neighbours() | self.first_contacts
-            self.first_contacts = set()
-            failed, self._failed = self._failed, set()
-        ahead, self._ahead = self._ahead, set()
-        self._must_pull |= ahead | failed
-        return [*sorted((targets | ahead) - failed), *sorted(failed)]
-
-    def gossip(self, neighbour: int) -> Exchange | None:
-        """Start an exchange with a partner, or return None if neither side would gain. Raises NotLinkedError."""
-        if neighbour not in self._must_pull and self.is_up_to_date(neighbour):
-            return None
-        exchange = self.exchange(neighbour, is_gossip=True)
-        self._must_pull.discard(neighbour)
-        return exchange
-
-    def is_up_to_date(self, neighbour: int) -> bool:
-        """Return whether a neighbour is known to have, or to be about to pull, everything that this server has."""
-        known = self._knowledge.get(neighbour)
-        return known is not None and known.includes(self._own_knowledge())
-
-    def gossip_done(self, exchange: Exchange) -> None:
-        """Record a completed exchange: the neighbour has now seen this server's context and epoch."""
-        if self.link(exchange.neighbour) is not exchange.link:
-            return
-        known = self._knowledge.get(exchange.neighbour)
-        if known is None or not known.includes(exchange.advertised):  # it may have advertised more in the meantime
-            self._knowledge[exchange.neighbour] = exchange.advertised
-
-    def gossip_failed(self, neighbour: int, now: float) -> None:
-        """Record a failed exchange. It is retried after an interval if the link still exists."""
-        if self.link(neighbour) is not None:
-            self._failed.add(neighbour)
-            self._schedule_gossip(now)
 
 
 # -- exchanges that this server starts ---------------------------------------------------------------------
@@ -473,51 +372,3 @@ class Exchange:
             self._neighbour_epoch = answer.epoch
         else:
             raise NotLinkedError  # it has already been sent the missing entries
-
-
-class GossipLoop:
-    """The scheduler of a server's gossip, which allows one exchange per neighbour at a time.
-
-    Run each exchange that `next` returns, then call `done` or `failed`. While one waits on a slow link, `next` may be
-    called again to start others.
-    """
-
-    def __init__(self, peer: Peer) -> None:
-        self.in_flight: dict[int, Exchange] = {}
-        """The unfinished exchanges, by neighbour."""
-        self._peer = peer
-        self._partners: deque[int] = deque()
-        self._repeat: set[int] = set()  # neighbours that became due again during an exchange
-
-    def next(self, now: float) -> Exchange | None:
-        """Start the next exchange that is due, or return None. `Peer.due` says when to try again."""
-        while True:
-            if not self._partners:
-                self._partners.extend(self._peer.partners(now))
-                if not self._partners:
-                    return None
-            neighbour = self._partners.popleft()
-            if neighbour in self.in_flight:
-                self._repeat.add(neighbour)
-                continue
-            try:
-                exchange = self._peer.gossip(neighbour)
-            except NotLinkedError:
-                continue  # the link has been cut in the meantime
-            if exchange is not None:
-                self.in_flight[neighbour] = exchange
-                return exchange
-
-    def done(self, exchange: Exchange) -> None:
-        """Record that an exchange has completed."""
-        self._peer.gossip_done(exchange)
-        del self.in_flight[exchange.neighbour]
-        if exchange.neighbour in self._repeat:
-            self._repeat.discard(exchange.neighbour)
-            self._partners.append(exchange.neighbour)
-
-    def failed(self, exchange: Exchange, now: float) -> None:
-        """Record that an exchange has failed: the neighbour was unreachable, a message was lost, or logging failed."""
-        self._peer.gossip_failed(exchange.neighbour, now)
-        del self.in_flight[exchange.neighbour]
-        self._repeat.discard(exchange.neighbour)

@@ -22,8 +22,9 @@ from typing import Any
 import msgpack
 
 from formats.messages import PullProgress
+from protocol.gossip_loop import GossipLoop
 from protocol.gossip_timer import GOSSIP_TIMEOUT_SECONDS
-from protocol.peer import Exchange, GossipAnswer, GossipLoop, Link, NotLinkedError, Peer
+from protocol.peer import Exchange, GossipAnswer, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
 from rpc import delayed_calls, tracing, transport
 from rpc.delayed_calls import AT_ONCE, CallScheduler
@@ -234,7 +235,7 @@ class Exchanges:
 
     def wake_up(self) -> None:
         """Wake the gossip thread if gossip is due before its sleep ends. The caller holds the lock."""
-        due = self._peer.due
+        due = self._peer.gossip.due
         if due is not None and due < self._wakes_at:
             self._wake.notify()
 
@@ -269,7 +270,7 @@ class Exchanges:
                     return
                 if resume_at is None:
                     self._for_gossip.trim()
-                due = min((due for due in (self._peer.due, resume_at) if due is not None), default=None)
+                due = min((due for due in (self._peer.gossip.due, resume_at) if due is not None), default=None)
                 self._wakes_at = float("inf") if due is None else due
                 self._wake.wait(None if due is None else max(0.0, due - time.monotonic()))
                 self._wakes_at = float("-inf")

@@ -9,7 +9,8 @@ from __future__ import annotations
 import msgpack
 
 from model import Model
-from protocol.peer import Exchange, GossipAnswer, GossipLoop, GossipRequest, Log, Peer, WireAnswer
+from protocol.gossip_loop import GossipLoop
+from protocol.peer import Exchange, GossipAnswer, GossipRequest, Log, Peer, WireAnswer
 from router import MembershipTable
 
 GOSSIP_INTERVAL = 1.0

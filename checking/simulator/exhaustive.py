@@ -72,7 +72,7 @@ class InstantCluster(SimulatedCluster):
     def converge(self) -> None:
         """Gossip until all servers are idle. Raises InvariantError unless every partition has converged."""
         for _ in range(MAX_ROUNDS):
-            if all(peer.due is None for peer in self.peers.values()):
+            if all(peer.gossip.due is None for peer in self.peers.values()):
                 break
             self.now += GOSSIP_INTERVAL
             for server in sorted(self.peers):
@@ -100,11 +100,11 @@ class InstantCluster(SimulatedCluster):
                 server,
                 tuple(sorted(table[server])),
                 table.joined_at(server) == self.links.joined_at(server),
-                peer.is_up_to_date(server),
+                peer.gossip.is_up_to_date(server),
             )
             for server in sorted(table)
         )
-        return epochs.index(table.epoch), view, tuple(sorted(peer.first_contacts)), peer.due is None
+        return epochs.index(table.epoch), view, tuple(sorted(peer.gossip.first_contacts)), peer.gossip.due is None
 
 
 def search(depth: int, *, with_data: bool, gossip_between: bool, prefix: Iterable[Command] = ()) -> int:

@@ -22,7 +22,8 @@ import router
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import gather_and_scatter
 from formats.messages import Operation
-from protocol.peer import Exchange, GossipAnswer, GossipLoop, GossipRequest, Peer, WireAnswer
+from protocol.gossip_loop import GossipLoop
+from protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from vector_clock import Context, Replica
 
@@ -109,7 +110,7 @@ class TimedCluster(SimulatedCluster):
 
     def _schedule(self, server: int) -> None:
         """Schedule a wake-up for when the server's gossip is due."""
-        due = self.peers[server].due
+        due = self.peers[server].gossip.due
         if due is not None and not self.waits(server) and self._scheduled.get(server) != due:
             self._scheduled[server] = due
             self._at(max(due, self.now), lambda: self._wake(server, due))

@@ -403,7 +403,7 @@ class Simulation(World):
         self.check_convergence(before)
 
     def _is_idle(self, server: int) -> bool:
-        return self.peers[server].due is None and not self.loops[server].in_flight
+        return self.peers[server].gossip.due is None and not self.loops[server].in_flight
 
 
 @contextmanager

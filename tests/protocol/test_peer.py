@@ -15,7 +15,8 @@ from checking.simulator.cluster import MemoryLog
 from formats.messages import Operation, pack_operation, unpack_operation
 from formats.wal import StorageError
 from model import Model
-from protocol.peer import Exchange, GossipAnswer, GossipLoop, GossipRequest, NotLinkedError, Peer
+from protocol.gossip_loop import GossipLoop
+from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer
 from protocol.shaping import NO_SHAPE, Shape
 from router import MembershipTable
 from vector_clock import Causality, Replica, clock_of
@@ -63,7 +64,7 @@ def pair() -> tuple[Peer, Peer, FillableLog]:
     links.start(2, "address")
     send_membership(links, sender)
     sender.model.put(b"k", b"v", 1)
-    assert receiver.partners(2.0) == [0]  # its introduction; afterwards it is idle
+    assert receiver.gossip.partners(2.0) == [0]  # its introduction; afterwards it is idle
     return sender, receiver, disk
 
 
@@ -80,12 +81,12 @@ def test_full_disk_rejects_whole_answer() -> None:
         pull(sender, receiver, 10.0)
     assert 2 not in receiver.router.table
     assert receiver.model.writes() == []
-    assert receiver.due is None
+    assert receiver.gossip.due is None
     disk.full = False
     pull(sender, receiver, 20.0)
     assert [write.value for write in receiver.model.writes()] == [b"v"]
     assert 2 in receiver.router.table
-    assert receiver.due == 21.0
+    assert receiver.gossip.due == 21.0
 
 
 def test_log_renewal_waits_for_commit() -> None:
@@ -164,9 +165,9 @@ def test_return_pull_waits_for_exchange() -> None:
     send_membership(table_of(0, 1, 2), neighbour)
     neighbour.execute([Operation(b"k", b"v", 1, None)], 1.0)
     server.answer_pull(neighbour.exchange(0, is_gossip=True).request(), 1.0)
-    assert server.due == float("-inf")
+    assert server.gossip.due == float("-inf")
     assert loop.next(2.0) is None
-    assert server.due is None, "it is remembered, and keeps nobody busy"
+    assert server.gossip.due is None, "it is remembered, and keeps nobody busy"
     loop.done(first)
     assert next_exchange(loop, 2.0).neighbour == first.neighbour
 
@@ -178,7 +179,7 @@ def test_retry_waits_one_interval() -> None:
     assert loop.next(3.0) is None
     loop.failed(first, 3.0)
     assert loop.next(3.5) is None
-    assert server.due == 4.0
+    assert server.gossip.due == 4.0
     assert next_exchange(loop, 4.0).neighbour == first.neighbour
 
 
@@ -258,7 +259,7 @@ def gossip_until_idle(
     """
     found = []
     loops = [GossipLoop(server) for server in servers]
-    while any(server.due is not None for server in servers):
+    while any(server.gossip.due is not None for server in servers):
         now += 10.0
         for server, loop in zip(servers, loops, strict=True):
             while (exchange := loop.next(now)) is not None:
@@ -319,7 +320,7 @@ def test_unknown_sender_is_introduced() -> None:
     new.execute([Operation(b"k", b"v", 1, None)], 0.0)
     assert len(complete(new.exchange(0, is_gossip=True), old, 5.0)) == 2
     assert old.router.neighbours == {1}
-    assert old.partners(5.0) == [1], "it has seen that the other one knows more"
+    assert old.gossip.partners(5.0) == [1], "it has seen that the other one knows more"
     assert len(complete(old.exchange(1), new, 5.0)) == 1
     assert old.model.get(b"k") == new.model.get(b"k")
 
@@ -393,11 +394,11 @@ def test_cut_tree_link_reroutes() -> None:
     servers, links = mesh(4)
     (middle,) = servers[3].router.tree_neighbours()
     servers[3].execute([Operation(b"k", b"v", 1, None)], 0.0)
-    servers[3].partners(50.0)  # it is about to contact the root
-    assert servers[3].due is None
+    servers[3].gossip.partners(50.0)  # it is about to contact the root
+    assert servers[3].gossip.due is None
     links.cut(3, middle)
     send_membership(links, servers[3], servers[middle], now=50.0)
-    assert servers[3].due == 51.0
+    assert servers[3].gossip.due == 51.0
     gossip_until_idle(servers)
     assert all(server.model.writes(b"k") for server in servers)
 
@@ -410,10 +411,10 @@ def test_cut_outside_tree_triggers_gossip() -> None:
     one, other, *_ = [server for server in servers if len(server.router.tree_neighbours()) == 1]
     links.cut(one.router.server, other.router.server)
     send_membership(links, one, now=50.0)
-    assert one.due == 51.0
-    one.partners(60.0)
+    assert one.gossip.due == 51.0
+    one.gossip.partners(60.0)
     send_membership(links, one, now=70.0)
-    assert one.due is None, "it knew that already"
+    assert one.gossip.due is None, "it knew that already"
 
 
 def test_retry_outside_tree() -> None:
