@@ -5,16 +5,18 @@ from __future__ import annotations
 import os
 import sys
 import traceback
+from typing import Literal
 
 from console.json_output import JsonOutput
 from console.text_output import TextOutput
-from control import grammar
+from control import grammar, trace_events
 from control.advice import Advice
 from control.cluster import Cluster
 from control.explain import SessionTracker
 from control.history import History, begin_history
 from control.script_reader import ScriptStep, parse_step
 from control.settings import Arguments, begin_trace
+from formats.causes import OTHER, Cause
 from formats.messages import Command, Outcome
 from rpc import tracing, transport
 
@@ -31,7 +33,8 @@ class CommandRunner:
         self.advice = Advice()
         self.failed = False
         """Whether any error has been reported."""
-        self._location = ""  # the prefix of error messages, such as "line 12: "
+        self._where = ""  # the location in error messages, such as "line 12"
+        self._line = 0
         self._command_name = ""
 
     def begin_run(self, version: str, interactive: bool) -> None:
@@ -60,10 +63,10 @@ class CommandRunner:
 
     # -- commands ------------------------------------------------------------------------------------------
 
-    def run_line(self, line: bytes, where: str) -> bool:
-        """Run a line that was typed at the prompt. Return True if it caused no error."""
+    def run_line(self, line: bytes, number: int) -> bool:
+        """Run the line *number* that was typed at the prompt. Return True if it caused no error."""
         failed_before, self.failed = self.failed, False
-        self.run_step(parse_step(line, where), interactive=True)
+        self.run_step(parse_step(line, f"line {number}", number), interactive=True)
         succeeded = not self.failed
         self.failed = failed_before or not succeeded
         return succeeded
@@ -76,29 +79,30 @@ class CommandRunner:
         self.begin_step(step, is_retry=timestamp is not None, interactive=interactive)
         if step.error:
             self.error(self.advice.annotate(step.error, step.text))
+        elif step.inspection is not None:
+            self._inspect(step, step.inspection)
         elif step.command is None:
             self.output.skip(step)
-        elif step.command.name in (grammar.STATUS, grammar.SNAPSHOT):
-            self._inspect(step, step.command)
         else:
             self._execute(step, step.command, timestamp)
         self.flush()
 
     def begin_step(self, step: ScriptStep, is_retry: bool = False, interactive: bool = False) -> None:
         """Attribute subsequent errors to this step."""
-        self._location = "" if interactive else f"{step.where}: "
-        self._command_name = step.command.name if step.command else ""
+        self._where, self._line = ("", 0) if interactive else (step.where, step.number)
+        request = step.command or step.inspection
+        self._command_name = request.name if request else ""
         self.output.begin_step(step, is_retry)
 
     def attribute_errors_to(self, command_name: str) -> None:
         """Attribute subsequent errors to an interactive command, or to no command if the name is empty."""
-        self._location, self._command_name = "", command_name
+        self._where, self._line, self._command_name = "", 0, command_name
 
     def _execute(self, step: ScriptStep, command: Command, timestamp: int | None) -> None:
         if warning := self.advice.key_warning(command.key):
             self.warning(warning)
         if tracing.on:
-            tracing.event("command", where=step.where, text=grammar.format_command(command))
+            trace_events.record_command(step)
         if self.history is not None and not self.history.in_flight:  # otherwise its batch has recorded it
             self.history.invoke([command])
         try:
@@ -108,15 +112,15 @@ class CommandRunner:
         else:
             self.complete(step, command, outcome)
 
-    def _inspect(self, step: ScriptStep, command: Command) -> None:
+    def _inspect(self, step: ScriptStep, inspection: grammar.Inspection) -> None:
         try:
-            if command.name == grammar.STATUS:
+            if inspection.name == "status":
                 self.output.status(step, self.cluster.status())
             else:
                 self.attribute_errors_to("")  # a snapshot is not a line of the script
-                self.output.snapshot(self.cluster, *command.ids)
+                self.output.snapshot(self.cluster, *inspection.ids)
         except Exception as error:
-            self.internal_error(command.name, error)
+            self.internal_error(inspection.name, error)
 
     def complete(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         """Record a successful command. Its answer is printed by the next `flush`."""
@@ -134,7 +138,8 @@ class CommandRunner:
 
     def error(self, text: str) -> None:
         """Report an error at the current line, if there is one."""
-        self._fail(text, f"{self._location}{text}")
+        self.failed = True
+        self.output.fail(text, self._trace_problem("error", "", text))
 
     def internal_error(self, name: str, error: Exception) -> None:
         """Report a bug in the command or component *name*. The run continues."""
@@ -145,17 +150,13 @@ class CommandRunner:
         if self.history is not None:
             self.history.notice("died", [node_id], text)
         self.failed = True
-        message = self._with_context(text)
-        tracing.event("error", text=message)
-        self.output.died(node_id, text, message)
+        self.output.died(node_id, text, self._trace_problem("error", self._command_name, text, Cause("died", node_id)))
 
     def warning(self, text: str) -> None:
         """Report a warning about the current command, if there is one."""
         if self.history is not None:
             self.history.notice("warning", [], text)
-        message = self._with_context(text)
-        tracing.event("warning", text=message)
-        self.output.warn(text, message)
+        self.output.warn(text, self._trace_problem("warning", self._command_name, text))
 
     def recording_failed(self, text: str) -> None:
         """Warn that the history or the trace can't be written, without trying to record the warning."""
@@ -163,10 +164,11 @@ class CommandRunner:
 
     def _command_failed(self, command: Command, error: Exception) -> None:
         uncertain: Exception | None = error
+        cause = OTHER
         if isinstance(error, grammar.UncertainPutError):
             text = str(error)
         elif isinstance(error, grammar.CommandError):
-            text, uncertain = str(error), None
+            text, uncertain, cause = str(error), None, error.cause
         elif isinstance(error, transport.CallInterruptedError):
             transport.clear_interrupt()
             is_read_only = command.name in ("get", "printStore")
@@ -174,16 +176,19 @@ class CommandRunner:
         else:
             text = describe_internal_error(error)
         if self.history is not None:
-            self.history.fail(command, text, uncertain)
-        self._fail(text, self._with_context(text), uncertain)
-
-    def _fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
+            self.history.fail(command, text, cause, uncertain)
         self.failed = True
-        tracing.event("error", text=message)
-        self.output.fail(text, message, uncertain)
+        self.output.fail(text, self._trace_problem("error", command.name, text, cause), uncertain)
 
-    def _with_context(self, text: str) -> str:
-        return f"{self._location}{self._command_name}: {text}" if self._command_name else text
+    def _trace_problem(
+        self, kind: Literal["error", "warning"], command_name: str, reason: str, cause: Cause = OTHER
+    ) -> str:
+        """Record an error or a warning in the trace, and return its whole message."""
+        message = ": ".join(filter(None, (self._where, command_name, reason)))
+        trace_events.record_problem(
+            kind, trace_events.TracedProblem(message, self._where, self._line, command_name, reason, cause)
+        )
+        return message
 
 
 def describe_internal_error(error: Exception) -> str:

@@ -126,7 +126,9 @@ class JsonOutput(TrackedOutput):
         if step is None:
             return fields
         fields["text"] = _text(step.text)
-        if step.command is not None:
+        if step.inspection is not None:
+            fields |= {"f": step.inspection.name, "ids": list(step.inspection.ids)}
+        elif step.command is not None:
             fields |= {"f": step.command.name, "ids": list(step.command.ids)}
             if step.command.name in ("put", "get"):
                 fields["key"] = _text(step.command.key)

@@ -216,7 +216,7 @@ class Prompt:
         name = grammar.leading_command(data) or name
         if not name or name.startswith("#") or name in grammar.COMMANDS:
             with self._indicating_wait():
-                succeeded = self._runner.run_line(data, f"line {self._line_number}")
+                succeeded = self._runner.run_line(data, self._line_number)
             if self._interrupted and succeeded:
                 self._print("(the command completed anyway)")
             if name == "put" and len(words) >= 3:

@@ -8,10 +8,12 @@ from __future__ import annotations
 import difflib
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
+from formats.causes import OTHER, Cause
+from formats.commands import CommandName, is_command_name
 from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
@@ -39,7 +41,11 @@ OPERATION = re.compile(
 
 
 class CommandError(Exception):
-    """A command failed and left the state unchanged."""
+    """A command failed and left the state unchanged. Tools read its *cause*, never its *text*."""
+
+    def __init__(self, text: str, cause: Cause = OTHER) -> None:
+        super().__init__(text)
+        self.cause = cause
 
 
 class UncertainPutError(CommandError):
@@ -59,7 +65,7 @@ class Syntax(NamedTuple):
     """How many trailing arguments may be omitted."""
 
 
-COMMANDS: dict[str, Syntax] = {
+COMMANDS: dict[CommandName, Syntax] = {
     "joinServer": Syntax(1, ("id",)),
     "killServer": Syntax(1, ("id",)),
     "joinClient": Syntax(2, ("clientId", "serverId")),
@@ -72,17 +78,25 @@ COMMANDS: dict[str, Syntax] = {
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
 
-STATUS, SNAPSHOT = "status", "snapshot"
+InspectionName = Literal["status", "snapshot"]
 
-INTERACTIVE_COMMANDS = ("help", STATUS, "why", "run", "step", "report", "reset", "exit", "quit")
+
+class Inspection(NamedTuple):
+    """A request of `--json` for the state of the cluster. The cluster doesn't execute it, and no history records it."""
+
+    name: InspectionName
+    ids: tuple[int, ...] = ()
+
+
+INTERACTIVE_COMMANDS = ("help", "status", "why", "run", "step", "report", "reset", "exit", "quit")
 """The interactive commands. They are unknown in a script."""
 
 PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
 
-_PROGRAM_COMMANDS = {
-    **COMMANDS,
-    STATUS: Syntax(0, ()),
-    SNAPSHOT: Syntax(1, ("number",)),
+_PROGRAM_COMMANDS: dict[CommandName | InspectionName, Syntax] = {
+    **dict(COMMANDS.items()),
+    "status": Syntax(0, ()),
+    "snapshot": Syntax(1, ("number",)),
 }
 """The commands that `--json` accepts."""
 
@@ -94,7 +108,7 @@ _MAX_TYPO_BYTES = 24
 _NAMES = {name.lower().encode(): name for name in _PROGRAM_COMMANDS}
 
 
-def usage(name: str) -> str:
+def usage(name: CommandName | InspectionName) -> str:
     """Return the usage of a command, for example `put clientId key value`."""
     return " ".join((name, *_PROGRAM_COMMANDS[name].words))
 
@@ -113,21 +127,27 @@ def is_blank_or_comment(line: bytes) -> bool:
     return line[start : start + 1] in (b"", b"#")
 
 
-def leading_command(line: bytes) -> str | None:
+def leading_command(line: bytes) -> CommandName | None:
     """Return the name of the command that a line starts with, in any letter case, or None."""
     word, _ = _read_word(line, _skip_whitespace(line, 0))
     name = _NAMES.get(word.lower())
-    return name if name in COMMANDS else None
+    return name if is_command_name(name) else None
 
 
 def parse(line: bytes, for_programs: bool = False) -> Command | None:
-    """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError.
+    """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError."""
+    command = parse_for_programs(line) if for_programs else _parse_words(line, COMMANDS)
+    assert not isinstance(command, Inspection)
+    return command
 
-    *for_programs* also allows the extras of `--json`: `status`, `snapshot` and commands as JSON objects.
-    """
+
+def parse_for_programs(line: bytes) -> Command | Inspection | None:
+    """Like `parse`, but also allow the extras of `--json`: `status`, `snapshot` and commands as JSON objects."""
+    return _parse_json(line.strip(SPACE_OR_TAB)) if is_json(line) else _parse_words(line, _PROGRAM_COMMANDS)
+
+
+def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection | None:
     line = line.strip(SPACE_OR_TAB)
-    if for_programs and is_json(line):
-        return _parse_json(line)
     size = len(line)
     if may_have_invisible(line):
         line = _normalize_whitespace(line)
@@ -136,7 +156,7 @@ def parse(line: bytes, for_programs: bool = False) -> Command | None:
     if size > MAX_LINE:
         raise CommandError(f"the line is longer than {MAX_LINE} bytes")
     word, *arguments = _SEPARATOR.split(line, maxsplit=3)  # a third argument is the rest of the line
-    name = _command_name(word, _PROGRAM_COMMANDS if for_programs else COMMANDS)
+    name = _command_name(word, allowed)
     syntax = _PROGRAM_COMMANDS[name]
     if len(arguments) != len(syntax.words) - syntax.optional:
         raise CommandError(f"{name}: wrong number of words; usage: {usage(name)}")
@@ -170,16 +190,20 @@ def _skip_whitespace(line: bytes, position: int) -> int:
 # -- validation --------------------------------------------------------------------------------------------
 
 
-def _command_name(word: bytes, commands: dict[str, Syntax]) -> str:
+def _command_name(word: bytes, allowed: Collection[str]) -> CommandName | InspectionName:
     name = _NAMES.get(word.lower())
-    if name not in commands:
-        raise CommandError(unknown(word, commands))
+    if name is None or name not in allowed:
+        raise CommandError(unknown(word, allowed))
     return name
 
 
-def _build(name: str, id_words: list[bytes], key: bytes = b"", value: bytes = b"") -> Command:
+def _build(
+    name: CommandName | InspectionName, id_words: list[bytes], key: bytes = b"", value: bytes = b""
+) -> Command | Inspection:
     """Validate the arguments of a command. For shapeConnection, *key* holds the shape."""
     ids = tuple([_parse_id(name, word) for word in id_words])
+    if name == "status" or name == "snapshot":
+        return Inspection(name, ids)
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
     if len(value) > MAX_VALUE:
@@ -238,7 +262,7 @@ def is_json(line: bytes | bytearray) -> bool:
     return _JSON_START.match(line) is not None
 
 
-def _parse_json(line: bytes) -> Command:
+def _parse_json(line: bytes) -> Command | Inspection:
     try:
         fields = json.loads(line.decode("utf-8", "surrogateescape"))
     except json.JSONDecodeError as error:

@@ -20,6 +20,7 @@ from typing import Any
 
 from control.grammar import UncertainPutError
 from control.settings import Arguments, StartupError
+from formats.causes import Cause
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 
 FORMAT = 1
@@ -75,10 +76,12 @@ class History:
         self.in_flight -= 1
         self._add("ok", command, value, time.monotonic_ns() - self._start, extra)
 
-    def fail(self, command: Command, text: str, uncertain: Exception | None) -> None:
+    def fail(self, command: Command, text: str, cause: Cause, uncertain: Exception | None) -> None:
         """Record that a command failed, and flush. *uncertain* is the error if it may still have taken effect."""
         kind = "fail" if uncertain is None else "info"
         extra = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
+        if cause.node is not None:
+            extra += f', "cause": "{cause.kind}", "node": {cause.node}'
         self.in_flight -= 1
         self._add(
             kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}'

@@ -13,7 +13,7 @@ MAX_TAKEN_LINES = 10_000
 
 
 class ScriptStep(NamedTuple):
-    """A parsed line: a command, a syntax error, or neither if it is blank or a comment."""
+    """A parsed line: a command, an inspection, a syntax error, or none of these if it is blank or a comment."""
 
     where: str
     """The location, for example "line 12"."""
@@ -23,15 +23,19 @@ class ScriptStep(NamedTuple):
     """The line number, or 0 for a `snapshot`, which does not count as a line."""
     text: bytes = b""
     """The stripped line. It is kept only for `--json` and for errors, and only up to `MAX_LINE` bytes."""
+    inspection: grammar.Inspection | None = None
 
 
 def parse_step(line: bytes, where: str, number: int = 0, for_programs: bool = False) -> ScriptStep:
     """Parse a line. A syntax error is returned in the step, not raised."""
     text = line.strip(grammar.SPACE_OR_TAB) if len(line) <= grammar.MAX_LINE else b""
     try:
-        return ScriptStep(where, grammar.parse(line, for_programs), "", number, text if for_programs else b"")
+        parsed = grammar.parse_for_programs(line) if for_programs else grammar.parse(line)
     except grammar.CommandError as error:
         return ScriptStep(where, None, str(error), number, text)
+    if isinstance(parsed, grammar.Inspection):
+        return ScriptStep(where, None, "", number, text, parsed)
+    return ScriptStep(where, parsed, "", number, text if for_programs else b"")
 
 
 class RawLines(NamedTuple):
@@ -113,7 +117,7 @@ class Script:
         if self._show is not None:
             self._show(line)
         step = self._parse(self.number, line)
-        if step is not None and step.command is not None and step.command.name == grammar.SNAPSHOT:
+        if step is not None and step.inspection is not None and step.inspection.name == "snapshot":
             self.number -= 1  # observing the cluster must not change the numbers of later lines
             return step._replace(number=0)
         return step

@@ -107,6 +107,6 @@ def test_source_does_not_import_tests() -> None:
 
 def test_history_checker_is_independent_of_the_store() -> None:
     checker = {name for name in IMPORTS if name.startswith("checking.history")}
-    shared = {"formats.text", "formats.limits"}
+    shared = {"formats.causes", "formats.commands", "formats.text", "formats.limits"}
     assert "checking.history.checker" in checker
     assert {b for a in checker | shared for b in IMPORTS[a]} <= checker | shared

@@ -15,6 +15,7 @@ from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
 from checking.history.reasons import verify_key
 from checking.history.timeline import TICKS_PER_LINE, Timeline
+from formats.causes import read_cause
 from formats.text import printable
 
 MAX_SHOWN = 40
@@ -146,7 +147,7 @@ class Checker:
         if kind == "info":
             self._indeterminate(line, began, process, entry)
         elif kind == "fail":
-            self._members.failed(line, f, entry["error"])
+            self._members.failed(line, f, entry["error"], read_cause(entry, entry["error"]))
         elif f == "get":
             self._get(line, began, process, entry)
         elif f == "put":

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import re
+from typing import assert_never
 
 from checking.history.timeline import TICKS_PER_LINE, Timeline
+from formats.causes import Cause, CauseKind
+from formats.commands import CommandName
 from formats.text import printable
 
 
@@ -14,19 +16,6 @@ class InvalidHistoryError(Exception):
     def __init__(self, text: str, *lines: int) -> None:
         super().__init__(text)
         self.lines = sorted({line for line in lines if line > 0})
-
-
-FAILURE_CLAIMS = (
-    (r"(?:server|client) (\d{1,18}) is not running", "down"),
-    (r"server (\d{1,18}) (?:runs already|is already running|is running already)", "up"),
-    (r"id (\d{1,18}) is (?:taken by a client|a client's, not a server's)", "client"),
-    (r"id (\d{1,18}) is (?:taken by a server|a server's, not a client's)", "server"),
-    (r"id (\d{1,18}) is unknown.*", "unknown"),
-    (r"client (\d{1,18}) has no connection", "unusable"),
-    (r"client (\d{1,18}) has only server \d+, which is not running", "unusable"),
-    (r"none of the servers of client (\d{1,18}) is running.*", "unusable"),
-)
-"""The error texts that can be checked against the history, and what each claims. Others are trusted."""
 
 
 class RecordedClient:
@@ -146,35 +135,40 @@ class RecordedMembership:
         since, what = self._last_events.get(node_id, (0, ""))
         return f"{kind} {node_id} {f'{what} in line {since}' if since else 'was never started'}", since
 
-    def failed(self, line: int, f: str, error: str) -> None:
-        """Check that the error of a failed command is true."""
+    def failed(self, line: int, f: CommandName, error: str, cause: Cause) -> None:
+        """Check that the *cause* of a failed command is true. *error* is its message."""
         if f == "stabilize":
             self.timeline.burst(TICKS_PER_LINE * line)  # updates may have moved before it failed
-        for pattern, claim in FAILURE_CLAIMS:
-            found = re.fullmatch(pattern, error)
-            refutation = self._refute(claim, int(found[1])) if found else None
-            if refutation is not None:
-                raise InvalidHistoryError(
-                    f'line {line}: {f} failed with "{printable(error, 200)}", but {refutation[0]}', refutation[1], line
-                )
+        if cause.node is not None and (refutation := self._refute(cause.kind, cause.node)):
+            why, since = refutation
+            raise InvalidHistoryError(f'line {line}: {f} failed with "{printable(error, 200)}", but {why}', since, line)
 
-    def _refute(self, claim: str, node_id: int) -> tuple[str, int] | None:
-        """Return the evidence against a claim and its line (or 0), or None if the claim is true."""
+    def _refute(self, cause: CauseKind, node_id: int) -> tuple[str, int] | None:
+        """Return the evidence against a cause and its line (or 0), or None if the cause may be true."""
         kind, since = self._kinds.get(node_id, ("nobody", 0))
-        is_up = node_id in self.timeline.running or node_id in self.clients
-        if claim == "down":
-            return self.last_event(node_id, kind) if is_up else None
-        if claim == "up":
-            return None if node_id in self.timeline.running else self.last_event(node_id, "server")
-        if claim == "unusable":
-            connections = self.clients[node_id].connections if node_id in self.clients else {}
-            made, server = min(
-                ((at, one) for one, at in connections.items() if one in self.timeline.running), default=(0, 0)
-            )
-            return (f"it has been connected to server {server} since line {made}", made) if made else None
-        if kind == ("nobody" if claim == "unknown" else claim):
-            return None
-        return (f"it has been a {kind} since line {since}" if since else "the id is unused"), since
+        actual_kind = (f"it has been a {kind} since line {since}" if since else "the id is unused"), since
+        match cause:
+            case "not_running":
+                is_up = node_id in self.timeline.running or node_id in self.clients
+                return self.last_event(node_id, kind) if is_up else None
+            case "already_running":
+                return None if node_id in self.timeline.running else self.last_event(node_id, "server")
+            case "no_usable_server":
+                connections = self.clients[node_id].connections if node_id in self.clients else {}
+                made, server = min(
+                    ((at, one) for one, at in connections.items() if one in self.timeline.running), default=(0, 0)
+                )
+                return (f"it has been connected to server {server} since line {made}", made) if made else None
+            case "is_client":
+                return None if kind == "client" else actual_kind
+            case "is_server":
+                return None if kind == "server" else actual_kind
+            case "unknown_id":
+                return None if kind == "nobody" else actual_kind
+            case "died" | "other":
+                return None
+            case _:
+                assert_never(cause)
 
     def usable(self, line: int, began: int, client: int) -> tuple[RecordedClient, list[int], list[int]]:
         """Return a client, the servers that it may have used, and those of them that were certainly running.

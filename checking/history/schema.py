@@ -7,6 +7,7 @@ from typing import Any
 
 from checking.history.checker import show
 from checking.history.timeline import FOREVER
+from formats.causes import read_cause
 
 ID_COUNTS = {
     "joinServer": 1,
@@ -72,6 +73,11 @@ def _check_origin(kind: str, f: str, entry: dict[str, Any]) -> str:
         return f"{f} must have the type info, not {kind}"
     if kind in ("fail", "info") and type(entry.get("error")) is not str:
         return "the error is missing"
+    if kind == "fail":
+        try:
+            read_cause(entry, entry["error"])
+        except ValueError as error:
+            return str(error)
     return ""
 
 

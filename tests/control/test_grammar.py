@@ -307,7 +307,7 @@ def test_format_round_trip(first: bytes, second: bytes) -> None:
     ):
         line = grammar.format_command(command)
         assert b"\n" not in line and not line.endswith(b"\r")
-        assert parse(line, for_programs=True) == command
+        assert grammar.parse_for_programs(line) == command
 
 
 @pytest.mark.parametrize(
@@ -320,7 +320,7 @@ def test_format_round_trip(first: bytes, second: bytes) -> None:
     ],
 )
 def test_json_commands(as_json: bytes, as_line: bytes) -> None:
-    assert parse(as_json, for_programs=True) == parse(as_line)
+    assert grammar.parse_for_programs(as_json) == parse(as_line)
     assert error_of(as_json).startswith("unknown command: {"), "plain scripts don't accept objects"
 
 
@@ -344,4 +344,4 @@ INVALID_OBJECTS = {
 @pytest.mark.parametrize("message", INVALID_OBJECTS)
 def test_invalid_json_commands(message: str) -> None:
     with pytest.raises(CommandError, match=message):
-        parse(INVALID_OBJECTS[message], for_programs=True)
+        grammar.parse_for_programs(INVALID_OBJECTS[message])

@@ -66,8 +66,8 @@ MUTANTS = [
     Mutant(
         "checker: every error text is trusted",
         "checking/history/membership.py",
-        "self._refute(claim, int(found[1])) if found else None",
-        "None",
+        "if cause.node is not None and (refutation",
+        "if False and (refutation",
         pytest_run("tests/checking/history/test_membership.py", "-k", "error_text"),
     ),
     Mutant(

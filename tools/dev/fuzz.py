@@ -16,6 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from control import grammar, line_reader, script_reader
+from formats.commands import COMMAND_NAMES, CommandName
 from protocol.shaping import Shape
 
 STREAM_LINES = 2000
@@ -39,7 +40,7 @@ _BLANK = "[ \t\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"
 
 _ID, _WORD, _REST = "0*([0-9]{1,18})", "([^ \t]+)", "([^ \t](?:.*[^ \t])?)"
 
-_FORMS = {
+_FORMS: dict[CommandName, tuple[str, ...]] = {
     "joinServer": (_ID,),
     "killServer": (_ID,),
     "joinClient": (_ID, _ID),
@@ -178,7 +179,6 @@ def smallest(stream: bytes, fails: Callable[[bytes], object]) -> bytes:
 
 # -- random lines -------------------------------------------------------------------------------------------
 
-_NAMES = [name.encode() for name in grammar.COMMANDS]
 _WHITESPACE = (b" ", b" ", b" ", b" ", b"  ", b"\t", b" \t ")
 _ODD_WHITESPACE = (b"", b"\x0b", b"\x0c", b"\xa0", b"\0", b"\r", "\u2003".encode(), b"  \r ")
 _IDS = (b"0", b"7", b"12", b"007", b"9" * 18, b"0" * 20 + b"1")
@@ -202,10 +202,11 @@ def random_line(rng: random.Random) -> bytes:
 
 def _parts(rng: random.Random) -> list[bytes]:
     choice, chance = rng.choice, rng.random
-    name = choice(_NAMES)
-    ids = _FORMS[name.decode()].count(_ID)
+    command = choice(COMMAND_NAMES)
+    name = command.encode()
+    ids = _FORMS[command].count(_ID)
     parts = [choice(_WHITESPACE) if chance() < 0.1 else b"", name]
-    others = len(_FORMS[name.decode()]) - ids + choice((0,) * 12 + (1, -1, 2))
+    others = len(_FORMS[command]) - ids + choice((0,) * 12 + (1, -1, 2))
     for number in range(ids + max(0, others)):
         parts.append(choice(_WHITESPACE if chance() < 0.97 else _ODD_WHITESPACE))
         if number < ids:
