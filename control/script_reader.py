@@ -85,12 +85,12 @@ class Script:
         """Check whether input beyond the next line is buffered, so that a batch may be possible."""
         return self._reader.has_backlog()
 
-    def take(self, accept: Callable[[bytes], bool]) -> RawLines:
-        """Take lines that have already arrived, until *accept* rejects one. Never blocks."""
+    def take(self, accept: Callable[[bytes], bool], limit: int = MAX_TAKEN_LINES) -> RawLines:
+        """Take up to *limit* lines that have already arrived, until *accept* rejects one. Never blocks."""
         taken: list[bytes] = []
         first_number = self.number + 1
         buffered = self._reader.lines
-        while len(taken) < MAX_TAKEN_LINES and (buffered or self._reader.ready()):
+        while len(taken) < limit and (buffered or self._reader.ready()):
             line = buffered[0]
             if not isinstance(line, bytes) or not accept(line):
                 break
@@ -99,6 +99,12 @@ class Script:
         self.number += len(taken)
         self.position += len(taken) + sum(map(len, taken))
         return RawLines(first_number, taken)
+
+    def put_back(self, raw: RawLines) -> None:
+        """Undo the latest `take`, which returned *raw*, so that its lines are read again."""
+        self._reader.lines.extendleft(reversed(raw.lines))
+        self.number -= len(raw.lines)
+        self.position -= len(raw.lines) + sum(map(len, raw.lines))
 
     def steps(self, raw: RawLines) -> Iterator[ScriptStep]:
         """Parse lines that `take` returned."""
