@@ -33,6 +33,15 @@ These cover what 0.2.0 added, and were recorded with commit 4b365c3:
 | play_http.py   | docs/play.md, and the requests that its page makes                                                  |
 | analysis.sh    | docs/outcomes.md: For programs                                                                      |
 
+These cover what 0.3.0 added, and were recorded with commit 4a4d5ae:
+
+| program            | what it was written by                                                                          |
+|--------------------|-------------------------------------------------------------------------------------------------|
+| bug_search.sh      | docs/testing.md; docs/grading.md: the ready-made assignment                                     |
+| gradebooks.sh      | docs/grading.md: Class lists, Canvas and Moodle, Settings, Result formats                       |
+| any_bytes.py       | docs/json.md: Commands as objects; docs/python.md: Arguments, Listing outcomes                  |
+| snapshot_clocks.py | docs/json.md: Snapshots                                                                         |
+
 The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """

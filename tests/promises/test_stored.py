@@ -5,6 +5,7 @@ stored/COMMIT/ was written by that commit, as stored/make.py describes. The test
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 import sys
@@ -12,10 +13,13 @@ from pathlib import Path
 
 import pytest
 
+from daadkvs import Run
+
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 
 RELEASES = sorted(path.parent for path in HERE.glob("stored/*/data"))
+MOVED = sorted(HERE.glob("stored/*/moved"))
 
 BYTES = b"\xff\x00key:\xfe\x00 a value \x80 of bytes \xc3\n"
 TOGETHER = b"colour:blue\noften:overwritten\nrumour:heard\nshape:square\n" + BYTES
@@ -44,7 +48,7 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3"} <= {release.name for release in RELEASES}
+    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae"} <= {release.name for release in RELEASES}
 
 
 def test_servers_recover_everything(release: Path) -> None:
@@ -88,3 +92,36 @@ def test_trace_keeps_events_and_causes(release: Path, tmp_path: Path) -> None:
     drawn = picture.read_text("utf-8")
     for text in ("put 10 colour blue", "get colour → ERR_DEP", "get size → ERR_KEY", "get colour → green"):
         assert text in drawn
+
+
+@pytest.fixture(params=MOVED, ids=[folder.parent.name for folder in MOVED])
+def moved(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """Copy what a release stored of clients that moved between servers."""
+    return Path(shutil.copytree(request.param, tmp_path / "moved"))
+
+
+def test_stored_writes_keep_their_clocks(moved: Path) -> None:
+    for _ in range(2):  # the first start may convert the files
+        with Run(gossip_interval=0, data_dir=moved / "data", trace=False) as run:
+            run.script("joinServer 0\njoinServer 1\njoinServer 2")
+            snapshot = run.snapshot()
+            assert not run.events
+        clocks = {(one["id"], each["key"]): each["clock"] for one in snapshot["clocks"] for each in one["versions"]}
+        assert json.loads((moved / "stored.json").read_text()) == sorted(
+            [store["id"], key, value, timestamp, clocks[store["id"], key]]
+            for store in snapshot["stores"]
+            for key, value, timestamp, _ in store["entries"]
+        )
+
+
+def test_stores_of_moved_clients_converge(moved: Path) -> None:
+    script = b"joinServer 0\njoinServer 1\njoinServer 2\nstabilize\nprintStore 0\nprintStore 1\nprintStore 2\n"
+    assert printed(moved / "data", script) == 3 * b"colour:black\noften:overwritten\nshape:square\nsize:medium\n"
+
+
+def test_history_and_trace_of_moved_clients(moved: Path, tmp_path: Path) -> None:
+    done = python("scripts/check.py", moved / "history")
+    assert (done.stdout, done.stderr, done.returncode) == (b"valid: 33 operations\n", b"", 0)
+    done = python("scripts/report.py", moved / "trace", f"--output={tmp_path / 'page'}", f"--shiviz={tmp_path / 'log'}")
+    assert (done.stderr, done.returncode) == (b"", 0)
+    assert (tmp_path / "log").read_bytes() == (moved / "shiviz").read_bytes()

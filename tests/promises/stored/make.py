@@ -8,6 +8,9 @@
     trace/      what --trace wrote of the same run
     printed     what the run printed
     shiviz      the events of the trace with their vector clocks, as the release's own scripts/report.py lists them
+    moved/      data, history, trace and shiviz of a run of moves.txt (since 0.3.0), and two files from `snapshot`:
+        written.json    the vector clock of each put of that run, by timestamp
+        stored.json     each server's entries and their clocks, after server 0 has also compacted its log
 
 CHECKOUT is a checkout of that release in which `make` has been called. What this makes is committed, and never made
 again: a release that stores something in another way gets a folder of its own.
@@ -15,11 +18,16 @@ again: a release that stores something in another way gets a folder of its own.
 
 from __future__ import annotations
 
+import json
+import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
 
 HERE = Path(__file__).parent
 
@@ -46,13 +54,14 @@ put 11 rumour heard
 """
 """Server 2 is cut off: it keeps an older shape, and a colour that is older than that of server 0."""
 
+OFTEN = b"".join(b"put 10 often %d%s\n" % (number, b"x" * 2000) for number in range(5)) + b"get 10 often\n"
+"""Repeating this makes a server compact its log."""
 
-def make_data(master: list[str], folder: Path) -> None:
-    """Have servers write a snapshot and a log, and a write that gossip has moved."""
-    folder.mkdir(mode=0o700)
-    (folder / "clock").write_text(f"{AHEAD:020d}\n")
-    options = [f"--data-dir={folder}", "--gossip-interval=0.05"]
-    with subprocess.Popen([*master, *options], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
+
+@contextmanager
+def driven(master: list[str]) -> Iterator[Callable[[bytes, Callable[[bytes], bool]], None]]:
+    """Start a master, and yield a function that runs scripts on it."""
+    with subprocess.Popen(master, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
         assert run.stdin and run.stdout
         commands, answers = run.stdin, run.stdout
 
@@ -66,14 +75,64 @@ def make_data(master: list[str], folder: Path) -> None:
                 time.sleep(0.05)
             raise SystemExit("what is waited for did not come")
 
-        commands.write(b"joinServer 0\njoinClient 10 0\n")
-        often = b"".join(b"put 10 often %d%s\n" % (number, b"x" * 2000) for number in range(5))
-        wait(often + b"get 10 often\n", lambda _: any(folder.glob("server-0/snapshot.[0-9]")))
-        commands.write(DIFFER)
-        wait(b"get 10 rumour\n", lambda answer: answer == b"rumour:heard\n")  # gossip brings it from server 1
+        yield wait
         commands.close()
     if run.returncode:
         raise SystemExit(run.returncode)
+
+
+def is_compacted(data: Path) -> bool:
+    """Return whether server 0 has replaced its first log with a snapshot."""
+    return any(data.glob("server-0/snapshot.[0-9]")) and not (data / "server-0" / "log.0").exists()
+
+
+def make_data(master: list[str], folder: Path) -> None:
+    """Have servers write a snapshot and a log, and a write that gossip has moved."""
+    folder.mkdir(mode=0o700)
+    (folder / "clock").write_text(f"{AHEAD:020d}\n")
+    with driven([*master, f"--data-dir={folder}", "--gossip-interval=0.05"]) as wait:
+        wait(b"joinServer 0\njoinClient 10 0\nget 10 often\n", lambda _: True)
+        wait(OFTEN, lambda _: is_compacted(folder))
+        wait(DIFFER + b"get 10 rumour\n", lambda _: True)
+        wait(b"get 10 rumour\n", lambda answer: answer == b"rumour:heard\n")  # gossip brings it from server 1
+
+
+def run_json(master: list[str], script: str, folder: Path, *options: str) -> list[dict[str, Any]]:
+    """Run a script on the stores in folder/data, without gossip, and return its snapshots."""
+    command = [*master, "--json", "--gossip-interval=0", "--data-dir=data", *options]
+    output = subprocess.check_output(command, cwd=folder, input=script, text=True)
+    return [reply for reply in map(json.loads, output.splitlines()) if reply["type"] == "snapshot"]
+
+
+def stored_versions(master: list[str], folder: Path) -> list[Any]:
+    """Start the servers of moves.txt, and return [server, key, value, timestamp, clock] for each entry."""
+    script = "joinServer 0\njoinServer 1\njoinServer 2\nsnapshot 0\n"
+    (snapshot,) = run_json(master, script, folder)
+    clocks = {(one["id"], each["key"]): each["clock"] for one in snapshot["clocks"] for each in one["versions"]}
+    return sorted(
+        [store["id"], key, value, timestamp, clocks[store["id"], key]]
+        for store in snapshot["stores"]
+        for key, value, timestamp, _ in store["entries"]
+    )
+
+
+def make_moved(master: list[str], folder: Path) -> None:
+    """Record moves.txt, and the clocks that the release itself shows for it."""
+    folder.mkdir()
+    data = folder / "data"
+    lines = (HERE / "moves.txt").read_text().splitlines(keepends=True)
+    script = "".join(line if line.startswith(("put", "get")) else f"snapshot 0\n{line}" for line in lines)
+    snapshots = run_json(master, script, folder, "--history=history", "--trace=trace")
+    versions = [each for snapshot in snapshots for one in snapshot.get("clocks", ()) for each in one["versions"]]
+    (folder / "written.json").write_text(json.dumps({each["timestamp"]: each["clock"] for each in versions}) + "\n")
+
+    with driven([*master, f"--data-dir={data}", "--gossip-interval=0"]) as wait:
+        wait(b"joinServer 0\njoinClient 10 0\nget 10 often\n", lambda _: True)
+        wait(OFTEN, lambda _: is_compacted(data))
+        wait(b"put 10 often overwritten\nget 10 often\n", lambda _: True)
+    with TemporaryDirectory() as temporary:  # starting a server changes its files
+        stored = stored_versions(master, Path(shutil.copytree(folder, Path(temporary) / "copy")))
+    (folder / "stored.json").write_text(json.dumps(stored) + "\n")
 
 
 def main() -> None:
@@ -86,8 +145,10 @@ def main() -> None:
     story = [*master, "--history=history", "--trace=trace", "--gossip-interval=0"]
     with (HERE / "story.txt").open("rb") as script, (folder / "printed").open("wb") as printed:
         subprocess.run(story, cwd=folder, stdin=script, stdout=printed, check=False)  # it has an error on purpose
-    report = [python, str(checkout / "scripts" / "report.py"), str(folder / "trace"), f"--shiviz={folder / 'shiviz'}"]
-    subprocess.run(report, check=True)
+    make_moved(master, folder / "moved")
+    for run in (folder, folder / "moved"):
+        report = [python, str(checkout / "scripts" / "report.py"), str(run / "trace"), f"--shiviz={run / 'shiviz'}"]
+        subprocess.run(report, check=True)
 
 
 if __name__ == "__main__":
