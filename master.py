@@ -30,7 +30,7 @@ from control.settings import Arguments, Settings, StartupError, check_files, ena
 from formats.wal import StorageError
 from rpc import tracing
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 
 def main() -> int:
