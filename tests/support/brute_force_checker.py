@@ -12,7 +12,7 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from support.topology import Topology
+from tools.dev.topology import Topology
 
 Held = tuple[tuple[int, int], ...]
 """(server, version), sorted."""
@@ -76,7 +76,7 @@ class BruteForceChecker:
 
     def _change_topology(self, command: str, ids: list[int]) -> None:
         before = set(self._topology.channels)
-        self._topology.apply(command, *ids)
+        self._topology.apply("killServer" if command == "died" else command, *ids)
         if command == "died":
             self._died.update(ids)
             self._lingering |= before - self._topology.channels

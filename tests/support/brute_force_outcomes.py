@@ -13,7 +13,7 @@ from itertools import permutations
 from random import Random
 from typing import NamedTuple
 
-from support.topology import Topology
+from tools.dev.topology import Topology
 
 MAX_STATES = 15_000
 
@@ -102,7 +102,7 @@ class _Enumerator:
         return state._replace(stores=tuple(sorted(stores.items())), in_flight=state.in_flight | in_flight)
 
     def _change_topology(self, command: str, ids: list[int]) -> None:
-        self._topology.apply(command, *ids)
+        self._topology.apply("killServer" if command == "died" else command, *ids)
         channels = self._topology.channels
         empty = dict.fromkeys(self._topology.servers, (0,) * len(self._keys))
         after = set()

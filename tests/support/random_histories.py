@@ -11,7 +11,7 @@ from random import Random
 from typing import Any
 
 from support.histories import HistoryWriter, to_jsonl
-from support.topology import Topology
+from tools.dev.topology import Topology
 
 KEYS = ("a", "b")
 

@@ -1,16 +1,20 @@
 """A reference model that predicts a master's output.
 
-The oracle imports nothing from the store and has no vector clocks. It numbers writes in script order, and the highest
-number wins. For each server and key it tracks the *set* of writes that may be current. Without gossip the set has one
-element, so predictions are exact. With gossip, a write may have reached any server in its partition, and each answer
-narrows the set again.
+The oracle shares only the names of the commands with the store, and has no vector clocks. It numbers writes in script
+order, and the highest number wins. For each server and key it tracks the *set* of writes that may be current. Without
+gossip the set has one element, so predictions are exact. With gossip, a write may have reached any server in its
+partition, and each answer narrows the set again.
 """
 
 from __future__ import annotations
 
 import re
-from collections import deque
-from collections.abc import Callable, Iterable
+from collections import defaultdict, deque
+from collections.abc import Iterable
+from typing import assert_never
+
+from formats.commands import CommandName, is_command_name
+from tools.dev.topology import Topology
 
 NOTHING = 0
 """The write number of a missing value."""
@@ -32,10 +36,8 @@ class Oracle:
 
     def __init__(self, gossip: bool) -> None:
         self.gossip = gossip
-        self.running: set[int] = set()
-        self.stores: dict[int, dict[bytes, set[int]]] = {}  # of all servers that ever ran
-        self.links: set[frozenset[int]] = set()
-        self.clients: dict[int, list[int]] = {}
+        self.topology = Topology()
+        self.stores: dict[int, dict[bytes, set[int]]] = defaultdict(dict)
         self.seen: dict[tuple[int, bytes], int] = {}
         self.values: list[bytes] = [b"ERR_KEY"]  # by the number of the write
         self.answers: deque[bytes] = deque()
@@ -45,104 +47,46 @@ class Oracle:
         words = re.split(rb"[ \t]+", line.rstrip(b"\n").removesuffix(b"\r").strip(b" \t"))
         if words[0] == b"" or words[0].startswith(b"#"):
             return False
-        commands: dict[bytes, tuple[Callable[..., None], int]] = {
-            b"joinServer": (self.join_server, 1),
-            b"killServer": (self.kill_server, 1),
-            b"joinClient": (self.join_client, 2),
-            b"breakConnection": (self.break_connection, 2),
-            b"createConnection": (self.create_connection, 2),
-            b"stabilize": (self.stabilize, 0),
-            b"printStore": (self.print_store, 1),
-            b"get": (self.get, 2),
-        }
+        name = words[0].decode("ascii", "replace")
+        if not is_command_name(name):
+            return True
         try:
-            if words[0] == b"put":
-                self.put(line, words)
-            else:
-                command, count = commands.get(words[0], (None, 0))
-                if command is None or len(words) != count + 1:
-                    raise FaultError
-                if words[0] == b"get":
-                    command(number(words[1]), words[2])
-                else:
-                    command(*map(number, words[1:]))
+            self.execute(name, line, words)
         except FaultError:
             return True
         if self.gossip:
             self.spread()
         return False
 
-    # -- topology ------------------------------------------------------------------------------------------
-
-    def join_server(self, server: int) -> None:
-        if server in self.clients or server in self.running:
-            raise FaultError
-        self.links |= {frozenset((server, other)) for other in self.running}
-        self.running.add(server)
-        self.stores.setdefault(server, {})
-
-    def kill_server(self, server: int) -> None:
-        self.check_running(server)
-        self.running.discard(server)
-        self.links = {link for link in self.links if server not in link}
-
-    def join_client(self, client: int, server: int) -> None:
-        if client in self.stores:
-            raise FaultError
-        self.check_running(server)
-        connections = self.clients.setdefault(client, [])
-        if server not in connections:
-            connections.append(server)
-
-    def break_connection(self, first: int, second: int) -> None:
-        self.check_ends(first, second)
-        self.links.discard(frozenset((first, second)))
-        for client, server in ((first, second), (second, first)):
-            if server in self.clients.get(client, ()):
-                self.clients[client].remove(server)
-
-    def create_connection(self, first: int, second: int) -> None:
-        self.check_ends(first, second)
-        for end in (first, second):
-            if end not in self.clients:
-                self.check_running(end)
-        for client, server in ((first, second), (second, first)):
-            if client in self.clients:
-                if server not in self.clients[client]:
-                    self.clients[client].append(server)
-                return
-        self.links.add(frozenset((first, second)))
-
-    def check_running(self, server: int) -> None:
-        if server not in self.running:
-            raise FaultError
-
-    def check_ends(self, first: int, second: int) -> None:
-        known = self.stores.keys() | self.clients.keys()
-        if not known >= {first, second} or first == second or self.clients.keys() >= {first, second}:
-            raise FaultError
+    def execute(self, name: CommandName, line: bytes, words: list[bytes]) -> None:
+        """Execute a command. Raises FaultError or PredictionError."""
+        match name:
+            case "put":
+                self.put(line, words)
+            case "get":
+                (client,) = numbers(words[1:-1], 1)
+                self.get(client, words[-1])
+            case "printStore":
+                self.print_store(*numbers(words[1:], 1))
+            case "stabilize":
+                numbers(words[1:], 0)
+                self.stabilize()
+            case "joinServer" | "killServer":
+                require(self.topology.apply(name, *numbers(words[1:], 1)))
+            case "joinClient" | "breakConnection" | "createConnection":
+                require(self.topology.apply(name, *numbers(words[1:], 2)))
+            case "shapeConnection":  # the shape is assumed to be valid
+                require(len(words) > 3 and self.topology.apply(name, *numbers(words[1:3], 2)))
+            case _:
+                assert_never(name)
 
     # -- what moves writes ---------------------------------------------------------------------------------
-
-    def components(self) -> list[set[int]]:
-        """Return the sets of servers that can reach each other."""
-        left, found = set(self.running), []
-        while left:
-            partition, frontier = set(), [left.pop()]
-            while frontier:
-                server = frontier.pop()
-                partition.add(server)
-                near = {other for other in left if frozenset((server, other)) in self.links}
-                left -= near
-                frontier += near
-            found.append(partition)
-        return found
 
     def held(self, partition: Iterable[int], key: bytes) -> list[set[int]]:
         return [self.stores[server].get(key, {NOTHING}) for server in partition]
 
     def stabilize(self) -> None:
-        for partition in self.components():
+        for partition in self.topology.partitions():
             for key in {key for server in partition for key in self.stores[server]}:
                 sets = self.held(partition, key)
                 oldest = max(map(min, sets))
@@ -151,7 +95,7 @@ class Oracle:
 
     def spread(self) -> None:
         """Allow for gossip having replicated any write within its partition."""
-        for partition in self.components():
+        for partition in self.topology.partitions():
             for key in {key for server in partition for key in self.stores[server]}:
                 anywhere = set().union(*self.held(partition, key))
                 for server in partition:
@@ -161,16 +105,14 @@ class Oracle:
     # -- puts and answers ----------------------------------------------------------------------------------
 
     def usable(self, client: int) -> list[int]:
-        servers = [server for server in self.clients.get(client, ()) if server in self.running]
-        if not servers:
-            raise FaultError
+        servers = self.topology.usable(client)
+        require(bool(servers))
         return servers
 
     def put(self, line: bytes, words: list[bytes]) -> None:
-        if len(words) < 4:
-            raise FaultError
+        require(len(words) >= 4)
         match = re.match(rb"[ \t]*put[ \t]+[0-9]+[ \t]+[^ \t]+[ \t]+(.*?)[ \t]*\r?\n?\Z", line, re.DOTALL)
-        client = number(words[1])
+        (client,) = numbers(words[1:2], 1)
         assert match is not None
         server = self.usable(client)[0]
         self.values.append(match[1])
@@ -208,7 +150,7 @@ class Oracle:
         return answer[len(key) + 1 :]
 
     def print_store(self, server: int) -> None:
-        self.check_running(server)
+        require(server in self.topology.running)
         store = self.stores[server]
         for key in sorted(store):
             writes = {self.values[write]: write for write in store[key]}
@@ -228,11 +170,16 @@ class Oracle:
             raise PredictionError(f"unexpected output: {self.answers}")
 
 
-def number(word: bytes) -> int:
-    """Parse an id. Raises FaultError."""
-    if not re.fullmatch(rb"[0-9]{1,18}", word):
+def require(condition: bool) -> None:
+    """Raise FaultError unless the condition holds."""
+    if not condition:
         raise FaultError
-    return int(word)
+
+
+def numbers(words: list[bytes], count: int) -> list[int]:
+    """Parse exactly *count* ids. Raises FaultError."""
+    require(len(words) == count and all(re.fullmatch(rb"[0-9]{1,18}", word) for word in words))
+    return list(map(int, words))
 
 
 def check(script: list[bytes], stdout: bytes, stderr: str, status: int, gossip: bool) -> Oracle:
