@@ -459,8 +459,8 @@ def _fits_on_line(key: bytes, value: bytes | None = None) -> bool:
     if not _LINE_KEY.fullmatch(key.decode("utf-8", "surrogateescape")):
         return False
     if value is None:
-        return not key.endswith(b"\r")
-    return bool(value) and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t\r"
+        return not key.endswith((b"\r", b"\x1a"))
+    return bool(value) and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t\r\x1a"
 
 
 def _to_bytes(text: Text) -> bytes:

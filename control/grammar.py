@@ -306,4 +306,4 @@ def _fits_on_line(command: Command) -> bool:
     last = command.value if command.name == "put" else command.key
     if not last or not _LINE_KEY.fullmatch(command.key):
         return False
-    return b"\n" not in last and last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\r"
+    return b"\n" not in last and last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\r\x1a"

@@ -10,12 +10,15 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from control import grammar
-from formats.text import BOM, CTRL_Z, Decoder, NotTextError
+from formats.text import BOM, Decoder, NotTextError
 
 READ_BYTES = 64 << 10  # a larger buffer is freshly mapped for each read, which takes 40 µs
 
 MAX_READY_READS = 64
 """The most reads that `LineReader.ready` makes, so that a huge line can't delay pending output."""
+
+CTRL_Z_SECONDS = 0.5
+"""How long a line that ends in Ctrl-Z waits for the end of the input. Its writer may be waiting for an answer."""
 
 _CR_LINE = re.compile(rb"[^\r]+")
 
@@ -45,7 +48,10 @@ class LineReader:
     def wait(self) -> None:
         """Wait until a line is available or the input has ended."""
         while not self.lines and not self._at_eof:
-            self._read()
+            if self._decoder.holds_line_ending and not wait_for(self._fd, select.POLLIN, CTRL_Z_SECONDS):
+                self._split(self._decoder.release())
+            else:
+                self._read()
 
     def next(self) -> bytes | OversizedLine | None:
         """Wait for the next line and return it without its line ending, or None at the end of the input."""
@@ -78,6 +84,11 @@ class LineReader:
         except NotTextError as error:
             self.failure, self._at_eof = str(error), True
             return
+        self._split(data)
+        if self._at_eof:
+            self._finish(self._pop_partial())
+
+    def _split(self, data: bytes) -> None:
         first, *others = data.split(b"\n")
         self._extend(first)
         if others:
@@ -87,8 +98,6 @@ class LineReader:
             *complete, last = others
             self.lines.extend(map(_trim, complete) if b"\r" in data or BOM in data else complete)
             self._extend(last)
-        if self._at_eof:
-            self._finish(self._pop_partial())
 
     def _extend(self, data: bytes) -> None:
         if isinstance(self._partial, OversizedLine):
@@ -109,7 +118,6 @@ class LineReader:
         if isinstance(rest, OversizedLine):
             self.lines.append(rest)
             return
-        rest = rest.removesuffix(CTRL_Z)
         if not self._seen_lf:
             rest = rest.removesuffix(b"\r")
             if _has_command_after_cr(rest):

@@ -21,8 +21,8 @@ from typing import BinaryIO
 BOM = codecs.BOM_UTF8
 """The UTF-8 byte-order mark. In concatenated files it can start any line."""
 
-CTRL_Z = b"\x1a"
-"""The end-of-file character of DOS."""
+_END_MARK = re.compile(rb"\x1a\r?\n?\Z")
+"""Ctrl-Z, the end-of-file character of DOS, and the line ending that an editor may have added after it."""
 
 _ENCODINGS = {  # longest first: the BOM of UTF-32-LE starts with the BOM of UTF-16-LE
     codecs.BOM_UTF32_LE: "utf-32-le",
@@ -47,12 +47,13 @@ class NotTextError(Exception):
 
 
 class Decoder:
-    """An incremental converter from any supported encoding to UTF-8."""
+    """An incremental converter from any supported encoding to UTF-8. It drops a Ctrl-Z that ends the text."""
 
     def __init__(self) -> None:
         self._undecided: bytes | None = b""  # the first bytes, until the encoding is known
         self._decoder: codecs.IncrementalDecoder | None = None
         self._head = b""  # the start of the decoded text
+        self._held = b""  # a Ctrl-Z with its line ending, until it is known whether the text ends there
 
     def decode(self, data: bytes, final: bool = False) -> bytes:
         """Convert the next chunk. Raises NotTextError as soon as a signature is complete."""
@@ -67,7 +68,20 @@ class Decoder:
             data = self._decoder.decode(data, final).encode("utf-8", "surrogatepass")
         if len(self._head) < _SIGNATURE_BYTES:
             self._check_signature(data, final)
+        data = self.release() + data
+        if mark := _END_MARK.search(data, max(0, len(data) - len(b"\x1a\r\n"))):
+            data, self._held = data[: mark.start()], b"" if final else mark[0]
         return data
+
+    @property
+    def holds_line_ending(self) -> bool:
+        """Whether an LF is being held back, because it follows a Ctrl-Z that may end the text."""
+        return self._held.endswith(b"\n")
+
+    def release(self) -> bytes:
+        """Return what is being held back, as ordinary text."""
+        held, self._held = self._held, b""
+        return held
 
     def _detect_encoding(self, data: bytes) -> bytes:
         """Choose the decoder, and return the data without its UTF-16 or UTF-32 BOM."""
@@ -89,7 +103,7 @@ class Decoder:
 
 def clean(data: bytes) -> bytes:
     """Return the clean form of a whole text, in which the last line also ends in LF. Raises NotTextError."""
-    data = Decoder().decode(data, final=True).removesuffix(CTRL_Z)
+    data = Decoder().decode(data, final=True)
     data = data.replace(b"\r\n", b"\n") if b"\n" in data else data.replace(b"\r", b"\n")
     data = data.removeprefix(BOM).replace(b"\n" + BOM, b"\n")
     return data if not data or data.endswith(b"\n") else data + b"\n"
@@ -150,7 +164,7 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
                 raise _too_large(f"line {number}", limit, file)
         if not chunk:
             break
-    rest = _drain(line).removesuffix(CTRL_Z)
+    rest = _drain(line)
     if number == 1:  # there is no LF at all, so lines may end in CR
         *lines, rest = rest.split(b"\r")
         yield from (part.removeprefix(BOM) + b"\n" for part in lines)

@@ -84,6 +84,21 @@ def test_line_arrives_before_eof() -> None:
     os.close(reader)
 
 
+def test_ctrl_z_ends_only_the_last_line() -> None:
+    assert lines_of([b"a\x1a\n", b"b\x1a", b"\n", b"c\x1a\r", b"\n"]) == [b"a\x1a", b"b\x1a", b"c"]
+
+
+def test_line_with_ctrl_z_arrives_before_eof() -> None:
+    """A harness may send a key that ends in Ctrl-Z, and wait for the answer."""
+    reader, writer = os.pipe()
+    try:
+        os.write(writer, b"get 5 k\x1a\n")
+        assert line_reader.LineReader(reader).next() == b"get 5 k\x1a"
+    finally:
+        os.close(reader)
+        os.close(writer)
+
+
 def test_only_complete_lines_are_ready() -> None:
     reader, writer = os.pipe()
     lines = line_reader.LineReader(reader)

@@ -38,6 +38,7 @@ SAVED = {
     "with CR alone": CLEAN.replace("\n", "\r").encode(),
     "with a mark and CR alone": (MARK + CLEAN).replace("\n", "\r").encode(),
     "with Ctrl-Z": CLEAN.encode() + b"\x1a",
+    "with Ctrl-Z and CRLF": CLEAN.encode() + b"\x1a\r\n",
     "without a last line end": CLEAN.rstrip().encode(),
     "in capitals": CLEAN.replace("join", "JOIN").replace("get", "Get").encode(),
     "with Unicode whitespace": CLEAN.replace("Server 0", "Server\u3000 0")
@@ -82,7 +83,7 @@ def test_values_are_unchanged() -> None:
 def saved_forms(source: str) -> Iterator[bytes]:
     """Encode a text with every combination of byte-order mark, encoding, line ending and end of file."""
     encodings = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
-    endings = ("", "\n", "\x1a", "\n\x1a")
+    endings = ("", "\n", "\x1a", "\n\x1a", "\x1a\n", "\n\x1a\n")
     for mark, encoding, newline, end in product(("", MARK), encodings, ("\n", "\r\n", "\r"), endings):
         if mark or encoding == "utf-8":  # other encodings are recognized only by their mark
             yield (mark + source.rstrip() + end).replace("\n", newline).encode(encoding)

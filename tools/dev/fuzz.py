@@ -114,11 +114,10 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
 
     A script with CR line endings is rejected (the result is empty) if a line is not a command, a comment or blank.
     """
-    *whole, last = stream.split(b"\n")
+    *whole, last = re.sub(rb"\x1a\r?\n?\Z", b"", stream).split(b"\n")
     if whole or len(last) > grammar.MAX_LINE + 1:
-        end = last if len(last) > grammar.MAX_LINE + 1 else last.removesuffix(b"\x1a")
-        return [(line, line.removesuffix(b"\r")) for line in whole] + [(end, end)]
-    last = last.removesuffix(b"\x1a").removesuffix(b"\r")
+        return [(line, line.removesuffix(b"\r")) for line in whole] + [(last, last)]
+    last = last.removesuffix(b"\r")
     parts = last.split(b"\r")
     texts = [part.removeprefix(_BOM).decode("utf-8", "surrogateescape") for part in parts]
     if not any(map(_BEGINNING.match, texts[1:])):
