@@ -286,7 +286,7 @@ BUGS = {
     NoMultiHop: "Eventual Consistency",
     NoReadYourWrites: "Read Your Writes",
     NoMonotonicReads: "Monotonic Reads",
-    ErrKeyForErrDep: "Read Your Writes",
+    ErrKeyForErrDep: "ERR_KEY instead of ERR_DEP",
     AlwaysErrDep: "Availability",
     ErrDepForever: "Availability",
     LeakAcrossCut: "Partition Isolation",

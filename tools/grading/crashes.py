@@ -18,6 +18,7 @@ from __future__ import annotations
 import errno
 import os
 import re
+import signal
 
 from tools.grading.case import Case
 from tools.grading.sandbox import RunResult
@@ -49,11 +50,10 @@ _END_OF_INPUT = re.compile(
 )
 
 _ENVIRONMENT = re.compile(
-    r"It could not be started|It killed the worker|End of stderr: .*("
     r"No module named|Cannot find module|UnsupportedClassVersionError|Could not find or load main class|"
     r"(:|command) not found|error while loading shared libraries|Permission denied|EACCES|Read-only file system|"
     r"Value too large|No space left|Address already in use|EADDRINUSE|Network is unreachable|"
-    r"Cannot assign requested address|UnknownHostException|gaierror)"
+    r"Cannot assign requested address|UnknownHostException|gaierror"
 )
 
 _ENDINGS = {
@@ -61,6 +61,7 @@ _ENDINGS = {
     "processes": "It exceeded the process limit and was killed.",
     "memory": "It exceeded the memory limit and was killed.",
     "total memory": "Its processes together exceeded the memory limit and were killed.",
+    "disk": "Its files exceeded the disk limit, so it was killed.",
     "lost": "It killed the worker process that supervised it.",
 }
 
@@ -78,7 +79,7 @@ def crash_of(case: Case, result: RunResult) -> str:
     if result.ending != "ended" or result.status == 0:
         return ""
     if result.status < 0:
-        return f"It was killed by signal {-result.status}."
+        return _signal_note(-result.status)
     if ended_with_input(result.stderr):
         return ""
     if shows_failure(result.stderr):
@@ -88,12 +89,17 @@ def crash_of(case: Case, result: RunResult) -> str:
     return ""
 
 
-def notes_of_ending(result: RunResult, crash: str) -> list[str]:
+def _signal_note(number: int) -> str:
+    meaning = (signal.strsignal(number) or "unknown").partition(":")[0]  # macOS appends the number
+    return f"It was killed by signal {number} ({meaning.lower()})."
+
+
+def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True) -> list[str]:
     """Describe anything unusual about the end of a run. *crash* is the result of `crash_of`."""
     notes = [crash] if crash else []
     if result.ending == "time":
         notes.append(f"It timed out after {result.seconds:.0f} s and was killed.")
-        if result.may_buffer:
+        if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
             notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
     elif result.ending == "failed":
         notes.append(f"It could not be started: {_START_ERRORS.get(result.status) or os.strerror(result.status)}.")
@@ -112,9 +118,17 @@ def notes_of_stderr(result: RunResult) -> list[str]:
     return [f"End of stderr: {'; '.join(lines)}"] if lines else []
 
 
+def environment_cause(result: RunResult) -> str:
+    """Return the note about a failure that the grading machine may have caused, or ""."""
+    if result.ending in ("failed", "lost"):
+        return notes_of_ending(result, "")[0]
+    return notes_of_stderr(result)[0] if any(map(_ENVIRONMENT.search, failure_lines(result.stderr))) else ""
+
+
 def blames_environment(note: str) -> bool:
     """Check whether one of these notes describes a failure that the grading machine may have caused."""
-    return _ENVIRONMENT.search(note) is not None
+    pattern = f"It could not be started|It killed the worker|End of stderr: .*({_ENVIRONMENT.pattern})"
+    return re.search(pattern, note) is not None
 
 
 def failure_lines(stderr: bytes) -> list[str]:

@@ -37,6 +37,7 @@ class Kind(Enum):
     ISOLATION = "Partition Isolation"
     READ_YOUR_WRITES = "Read Your Writes"
     MONOTONIC_READS = "Monotonic Reads"
+    MISSING_ERR_DEP = "ERR_KEY instead of ERR_DEP"
     CONVERGENCE = "Eventual Consistency"
     RETENTION = "Write Retention"
     DURABILITY = "Durability"
@@ -45,7 +46,8 @@ class Kind(Enum):
     @property
     def headline(self) -> str:
         """The title of a report."""
-        return self.value if self in (Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED) else f"{self.value} violated"
+        is_guarantee = self not in (Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.MISSING_ERR_DEP)
+        return f"{self.value} violated" if is_guarantee else self.value
 
 
 class RunViolation(NamedTuple):
@@ -57,6 +59,10 @@ class RunViolation(NamedTuple):
     message: str
     contradicts: int = 0
     """If servers have diverged, the line with the other answer."""
+    unanswered: int = 0
+    """If the run as a whole is at fault, the first line without an answer."""
+    output_line: int = 0
+    """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
 
 
 class _Access(NamedTuple):
@@ -86,8 +92,9 @@ class GuaranteeChecker:
     An answer maps keys to values or errors.
     """
 
-    def __init__(self, durable: bool, client_cache: bool) -> None:
+    def __init__(self, durable: bool, client_cache: bool, allow_err_key: bool = False) -> None:
         self._client_cache = client_cache
+        self._allow_err_key = allow_err_key
         self._spread = Spread(durable, client_cache)
         self._order = WriteOrder()
         self._puts: list[_Access] = []  # by write number
@@ -222,6 +229,10 @@ class GuaranteeChecker:
         latest, earlier = self._sessions[read.node, read.key]
         if not newer >> latest & 1:
             return None
+        if write is None and not (self._check_agreement(read) or self._check_stored(read, None, newer)):
+            advice = "The client depends on a write that its server is missing, so print ERR_DEP here"
+            sentence = f"{earlier}, then got ERR_KEY in line {read.line}. {advice}"
+            return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence)
         kind, verb = (Kind.READ_YOUR_WRITES, "read ") if earlier.command == "put" else (Kind.MONOTONIC_READS, "")
         result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
         return _violation(kind, read, f"{earlier}, then {result} in line {read.line}{self._evidence(write, latest)}")

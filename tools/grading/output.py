@@ -11,8 +11,10 @@ from tools.grading.case import Case, Line, from_text, to_text
 class ParsedOutput:
     """The lines of one run, divided into possible answers and everything else."""
 
-    def __init__(self, case: Case, stdout: bytes) -> None:
-        self.raw = read_lines(stdout)
+    def __init__(self, case: Case, stdout: bytes, cut_off: bool = False) -> None:
+        """*cut_off* means that the program was stopped, so its output may end anywhere, even within a line."""
+        self.cut_off = cut_off
+        self.raw = read_lines(stdout[: stdout.rfind(b"\n") + 1] if cut_off else stdout)
         self.answers: list[Line] = []
         self.positions: list[int] = []  # the index in `raw` of each answer
         self.noise: list[bytes] = []  # lines that are neither answers nor filtered out by the pattern

@@ -2,6 +2,9 @@
 
 The script's keys and values are located in each output line. The text around them is the line's *layout*, and the most
 common layouts are combined into candidate patterns. The caller tests whether a candidate accepts the program.
+
+A pattern must fit other scripts too, so it never contains a key or a value of this one. Nor may it ignore a line that
+has the form of an answer, because that would hide a bug.
 """
 
 from __future__ import annotations
@@ -13,14 +16,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
-from tools.grading.case import Case, to_text
+from tools.grading.case import Case, from_text, to_text
 from tools.grading.output import ParsedOutput, read_lines
 
 _MAX_LAYOUTS = 4
 _MAX_LOG_PREFIXES = 8
 _MAX_SAMPLED_LINES = 200
-_MAX_LINE_BYTES = 2_000
+_MAX_LINE_BYTES = 10_000
 _MAX_OUTPUT_BYTES = 1 << 20
+
+_COLOUR = re.compile(rb"\x1b\[[0-9;]*[A-Za-z]")
+"""A terminal escape sequence. It ends in a letter, but separates words."""
 
 
 class _Layout(NamedTuple):
@@ -45,8 +51,7 @@ def candidate_patterns(runs: Sequence[tuple[Case, bytes]]) -> Iterator[str]:
         if len(stdout) > _MAX_OUTPUT_BYTES or any(len(line) > _MAX_LINE_BYTES for line in lines):
             return
         for line in lines[:_MAX_SAMPLED_LINES]:
-            has_several_answers = len(_find_all(case.keys, line)) > 1 and len(_find_all(case.values, line)) > 1
-            if not has_several_answers and (layout := _layout(case, line)):
+            if (layout := _layout(case, line)) and _is_general(case, line):
                 layouts[layout] += 1
     common = [_PLAIN, *(layout for layout, _ in layouts.most_common(_MAX_LAYOUTS) if layout != _PLAIN)]
     for size in range(1, len(common) + 1):
@@ -85,7 +90,23 @@ def _layout(case: Case, line: bytes) -> _Layout | None:
     return _Layout(_generalize(prompt), _generalize(to_text(separator)), _generalize(to_text(line[value.end() :])))
 
 
+def _is_general(case: Case, line: bytes) -> bool:
+    """Check that the layout of a line has no key or value in it, as it would if the line held several answers."""
+    *earlier_values, value = _find_all(case.values, line)
+    keys = _find_all(case.keys, line[: value.start()])
+    if earlier_values or len(keys) > 1 or _find_all(case.keys, line[value.end() :]):
+        return False
+    label = _without_colours(line[: value.start()]).rstrip(b" \t:=")
+    return bool(keys) or not label.endswith(tuple(case.keys))  # a key may be attached to a word
+
+
+def _without_colours(line: bytes) -> bytes:
+    """Replace escape sequences by spaces, keeping all positions."""
+    return _COLOUR.sub(lambda match: b" " * len(match[0]), line)
+
+
 def _find_all(words: Iterable[bytes], line: bytes) -> list[re.Match[bytes]]:
+    line = _without_colours(line)
     present = sorted((word for word in words if word in line), key=len, reverse=True)
     return [*re.finditer(rb"(?<!\w)(?:%s)(?!\w)" % b"|".join(map(re.escape, present)), line)] if present else []
 
@@ -114,7 +135,9 @@ def _combine(layouts: Sequence[_Layout], runs: Sequence[tuple[Case, bytes]]) -> 
     for case, stdout in runs:
         for line in _misread(case.with_pattern(start + key + value), stdout):
             word = re.split(r"(?<=.)[\s:]", re.sub(start, "", to_text(line)))[0]
-            if word in map(to_text, case.keys):  # a wrong answer, not a log line
+            entry = re.search(start + key + value, to_text(line))
+            is_entry = entry and all(text and text.isalnum() for text in map(entry.groupdict().get, ("key", "value")))
+            if is_entry or _find_all(case.keys | case.values, from_text(word)):  # a wrong answer, not a log line
                 return None
             log_prefixes.add(_generalize(word))
     if len(log_prefixes) > _MAX_LOG_PREFIXES:

@@ -9,10 +9,14 @@ A first pass uses the format alone to find the spans of lines that can answer ea
 readings through the script, each with its own checker, and drops those that violate a guarantee. If too many readings
 reach the same position, they are merged into one in which the disputed answers are unknown. That keeps the time
 polynomial, and can only make the check more lenient.
+
+If the program was stopped, its output may end at any question, or in the middle of a store. The answers from there on
+are unknown, and violate nothing.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from copy import deepcopy
 from typing import NamedTuple
@@ -39,14 +43,22 @@ class OutputVerdict(NamedTuple):
     violations: list[RunViolation]
     answers: dict[int, list[bytes]]
     """The lines of each answer, by script line, as far as the output could be read."""
-    truncated: bool
-    """Whether some get has no answer."""
+    unanswered: int
+    """The first script line whose answer is missing or incomplete, or 0."""
+    answers_correct: bool
+    """Whether every answer is there and correct, even if there are other lines too."""
+
+    @property
+    def truncated(self) -> bool:
+        """Whether some get has no answer."""
+        return bool(self.unanswered)
 
 
 class _Reading(NamedTuple):
     position: int
     answers: dict[int, _Answer]
     checker: GuaranteeChecker
+    unanswered: int = 0
 
 
 class _Option(NamedTuple):
@@ -56,6 +68,7 @@ class _Option(NamedTuple):
     end: int
     answer: _Answer | None
     violations: list[RunViolation]
+    unanswered: int
 
 
 def check_output(case: Case, output: ParsedOutput) -> OutputVerdict:
@@ -76,16 +89,17 @@ class _OutputReader:
     def check(self) -> OutputVerdict:
         spans, end = self._find_spans()
         violations, reading = self._follow(spans)
-        truncated = len(spans) < len(self._case.questions)
-        if problem := self._format_problem(len(spans), end):
-            violations = [RunViolation(Kind.FORMAT, 0, problem)]  # the answers may be misaligned, so don't blame them
+        problem = self._format_problem(len(spans), end)
+        unanswered = problem.unanswered if problem else reading.unanswered
+        answers_correct = not (problem or violations or unanswered)
+        if problem:
+            violations = [problem]  # the answers may be misaligned, so don't blame them
         elif self._output.noise:
-            problem = f"It printed a line that is not an answer: '{printable(self._output.noise[0])}'."
             if resemble_answers(self._case, self._output.noise):  # a store may only seem incomplete
                 violations = []
-            violations.insert(0, RunViolation(Kind.FORMAT, 0, problem))
+            violations.insert(0, self._noise_problem())
         answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in reading.answers.items()}
-        return OutputVerdict(violations, answers, truncated)
+        return OutputVerdict(violations, answers, unanswered, answers_correct)
 
     # -- the format ----------------------------------------------------------------------------------------
 
@@ -112,6 +126,8 @@ class _OutputReader:
         if question.key is not None:
             if start < len(self._pairs) and self._pairs[start][0] in (question.key, b""):
                 yield start + 1
+            elif self._is_cut_off_at(start):
+                yield start
             return
         yield start
         keys = set()
@@ -123,6 +139,9 @@ class _OutputReader:
             keys.add(key)
             yield position + 1
 
+    def _is_cut_off_at(self, position: int) -> bool:
+        return self._output.cut_off and position == len(self._pairs)
+
     def _only_key_with(self, value: bytes) -> bytes:
         keys = self._keys_with.get(value, set())
         return min(keys) if len(keys) == 1 else b""
@@ -133,22 +152,31 @@ class _OutputReader:
         answer = {key or asked or self._only_key_with(value): value for key, value in self._pairs[start:end]}
         return None if b"" in answer else answer
 
-    def _format_problem(self, answered: int, end: int) -> str:
+    def _format_problem(self, answered: int, end: int) -> RunViolation | None:
         raw, positions = self._output.raw, self._output.positions
         if answered < len(self._case.questions):
             question = self._case.questions[answered]
-            rest = raw[positions[end - 1] + 1 :] if end else raw
-            instead = f"the next output is '{printable(rest[0])}'" if rest else "the output ends before it"
-            return f"Line {question.line} ({printable(question.text)}) has no answer of the form key:value; {instead}."
+            start = positions[end - 1] + 1 if end else 0
+            problem = f"Line {question.line} ({printable(question.text)}) has no answer of the form key:value"
+            if start == len(raw):
+                return RunViolation(Kind.FORMAT, 0, f"{problem}; the output ends before it.", unanswered=question.line)
+            problem += f"; the next output is '{printable(raw[start])}'."
+            return _wrong_format(problem, start)._replace(unanswered=question.line)
         if end < len(positions):
-            return f"It printed more answers than the script asks for, such as '{printable(raw[positions[end]])}'."
+            problem = f"It printed more answers than the script asks for, such as '{printable(raw[positions[end]])}'."
+            return _wrong_format(problem, positions[end])
         for position, (_, value) in zip(positions, self._pairs, strict=True):
             if value not in self._case.values:
-                return (
-                    f"It printed '{printable(raw[position])}', but '{printable(value)}' is not ERR_KEY, ERR_DEP or "
-                    "a value from the script."
-                )
-        return ""
+                reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
+                return _wrong_format(f"It printed '{printable(raw[position])}', but {reason}.", position)
+        return None
+
+    def _noise_problem(self) -> RunViolation:
+        line = self._output.noise[0]
+        problem = f"It printed a line that is not an answer: '{printable(line)}'."
+        if entry := re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line):
+            problem += f" The script has no key {printable(entry[1])}; is a data file left over from an earlier run?"
+        return _wrong_format(problem, self._output.raw.index(line))
 
     # -- the guarantees ------------------------------------------------------------------------------------
 
@@ -163,17 +191,14 @@ class _OutputReader:
             else:
                 for reading in readings:
                     reading.checker.apply(line, command)
-        return violations, readings[0]
+        return violations, max(readings, key=lambda reading: (not reading.unanswered, reading.unanswered))
 
     def _extend(self, readings: list[_Reading], line: int, spans: _Spans) -> tuple[list[_Reading], list[RunViolation]]:
         """Extend readings by one answer. If none stays valid, continue with the least wrong one."""
         command = self._case.commands[line]
-        options = []
-        for reading in readings:
-            for end in reversed(spans[reading.position]):
-                answer = self._answer(line, reading.position, end)
-                violations = [] if answer is None else reading.checker.check(line, command, answer)
-                options.append(_Option(reading, end, answer, violations))
+        options = [
+            self._option(reading, line, end) for reading in readings for end in reversed(spans[reading.position])
+        ]
         best = min(options, key=lambda option: len(option.violations))
         options = [option for option in options if not option.violations] or [best]
         by_end: dict[int, list[_Option]] = {}
@@ -184,14 +209,24 @@ class _OutputReader:
             if len(rivals) > _MAX_READINGS:
                 extended.append(self._merge(rivals, line))
                 continue
-            for (_, answers, checker), _, answer, _ in rivals:
+            for (_, answers, checker, _), _, answer, _, unanswered in rivals:
                 if len(options) > 1:
                     answers, checker = dict(answers), deepcopy(checker)
                 checker.apply(line, command, answer)
                 if answer is not None:
                     answers[line] = answer
-                extended.append(_Reading(end, answers, checker))
+                extended.append(_Reading(end, answers, checker, unanswered))
         return extended, best.violations
+
+    def _option(self, reading: _Reading, line: int, end: int) -> _Option:
+        """Check the answer that ends at *end*."""
+        command = self._case.commands[line]
+        answer = self._answer(line, reading.position, end)
+        is_missing = command.name == "get" and end == reading.position
+        violations = [] if answer is None or is_missing else reading.checker.check(line, command, answer)
+        if is_missing or (violations and command.name == "printStore" and self._is_cut_off_at(end)):
+            return _Option(reading, end, None, [], reading.unanswered or line)
+        return _Option(reading, end, answer, violations, reading.unanswered)
 
     def _merge(self, options: list[_Option], line: int) -> _Reading:
         """Make one reading from the answers that all options share."""
@@ -201,11 +236,17 @@ class _OutputReader:
             for number, answer in first.items()
             if answer is not None and all(other.get(number) == answer for other in others)
         }
-        return _Reading(options[0].end, shared, self._replay(shared, line))
+        unanswered = [option.unanswered for option in options]
+        return _Reading(options[0].end, shared, self._replay(shared, line), max(unanswered) if all(unanswered) else 0)
 
     def _replay(self, answers: dict[int, _Answer], last_line: int) -> GuaranteeChecker:
-        checker = GuaranteeChecker(self._case.settings.durable, self._case.settings.client_cache)
+        settings = self._case.settings
+        checker = GuaranteeChecker(settings.durable, settings.client_cache, settings.allow_err_key)
         for line, command in self._case.commands.items():
             if line <= last_line:
                 checker.apply(line, command, answers.get(line))
         return checker
+
+
+def _wrong_format(message: str, position: int) -> RunViolation:
+    return RunViolation(Kind.FORMAT, 0, message, output_line=position + 1)

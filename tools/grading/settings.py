@@ -77,6 +77,8 @@ class CaseSettings(_Overridable):
     """Whether the guarantees include that a killed server keeps its data."""
     client_cache: bool = True
     """Whether the guarantees let a client keep values, to answer with them or to pass them to another server."""
+    allow_err_key: bool = False
+    """Whether the guarantees accept ERR_KEY in place of ERR_DEP if the server may have no value for the key."""
 
     @property
     def keyless(self) -> bool:
@@ -97,6 +99,8 @@ class SubmissionSettings(_Overridable):
     """Required files, as glob patterns such as `*.pdf`."""
     pattern: str = ""
     """Overrides the pattern of every test."""
+    separate_processes: bool = False
+    """Whether the assignment requires several processes. A program that never starts one is listed for the teacher."""
 
 
 _CHOICES = {"visibility": VISIBILITIES, "order": ORDERS, "conflicts": CONFLICTS, "credit": CREDITS, "check": CHECKS}

@@ -7,7 +7,7 @@ from itertools import islice, product
 from random import Random
 
 import pytest
-from submissions.variants import FREEDOMS, ClientCache, ClientRelay, Plain, Volatile
+from submissions.variants import FREEDOMS, ClientCache, ClientRelay, ErrKeyForErrDep, Plain, Volatile
 from support.any_store import possible_answers
 from support.cases import case, guarantee_case, marked, run_variant, small_script
 
@@ -110,6 +110,20 @@ def test_client_cache_can_be_forbidden() -> None:
     assert "came from a client cache" in violations(MOVED, "b", client_cache=False)[0]
 
 
+@pytest.mark.parametrize(("access", "values"), [("put 5 x a", ""), ("put 6 x a, stabilize, get 5 x", "a")])
+def test_err_key_from_a_server_that_may_lack_the_key(access: str, values: str) -> None:
+    script = f"{access}, joinServer 2, breakConnection 5 0, createConnection 5 2, get 5 x"
+    (violation,) = violations(script, f"{values} ERR_KEY")
+    assert violation.startswith("ERR_KEY instead of ERR_DEP: ") and violation.endswith("print ERR_DEP here.")
+    assert violations(script, f"{values} ERR_KEY", allow_err_key=True) == []
+
+
+@pytest.mark.parametrize(("script", "value"), [(MOVED, "a"), (MOVED, "ERR_KEY"), ("put 5 x a, get 5 x", "ERR_KEY")])
+def test_allow_err_key_accepts_no_stale_or_lost_value(script: str, value: str) -> None:
+    (violation,) = violations(script, value, allow_err_key=True)
+    assert violation.startswith("Read Your Writes: ")
+
+
 def test_partition_agrees_on_a_write_that_may_be_lost() -> None:
     script = "joinServer 2, joinClient 7 2, put 7 x a, killServer 2, stabilize, get 5 x, get 6 x"
     assert violations(script, "a a") == violations(script, "ERR_KEY ERR_KEY") == []
@@ -140,7 +154,9 @@ def test_no_false_alarm(pytestconfig: pytest.Config) -> None:
         if seed % 5 == 0:
             script = tuple(command._replace(value=command.value and rng.choice((b"a", b"b"))) for command in script)
         caches = ClientCache in freedoms or ClientRelay in freedoms
-        test = guarantee_case(script, durable=Volatile not in freedoms, client_cache=caches)
+        err_key = seed % 7 == 0
+        freedoms += [ErrKeyForErrDep] * err_key
+        test = guarantee_case(script, durable=Volatile not in freedoms, client_cache=caches, allow_err_key=err_key)
         store = type("Combination", (*freedoms, Plain), {})(seed)
         assert mark(test, run_variant(store, test)).violations == (), (seed, freedoms)
 

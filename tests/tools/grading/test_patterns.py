@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 
 import pytest
-from support.cases import CORRECT, SCRIPT, marked
+from support.cases import CORRECT, SCRIPT, case, marked
+
+from tools.grading.patterns import candidate_patterns
 
 
 def decorated(layout: str, output: bytes = CORRECT) -> bytes:
@@ -35,10 +38,22 @@ def test_pattern_also_fits_other_scripts(layout: str, check: str) -> None:
     assert not result.correct
     setting = tomllib.loads(result.notes[-1].partition("would accept it: ")[2])
     assert setting == {"pattern": result.suggested_pattern}
-    script, output = (text.replace(b"red", b"green") for text in (SCRIPT, CORRECT))
+    script, output = (re.sub(rb"\ba\b", b"apple", text.replace(b"red", b"green")) for text in (SCRIPT, CORRECT))
     assert marked(decorated(layout, output), script=script, check=check, **setting).correct
 
 
 @pytest.mark.parametrize("output", [CORRECT.replace(b"big", b"ERR_KEY"), CORRECT + b"a:junk", b"a:red"])
 def test_no_pattern_for_wrong_answers(output: bytes) -> None:
     assert marked(decorated("> {0}:{1}\n", output)).suggested_pattern == ""
+
+
+@pytest.mark.parametrize("prompt", ["", "> "])
+def test_no_pattern_hides_a_key_from_an_earlier_run(prompt: str) -> None:
+    output = decorated(prompt + "{0}:{1}\n", CORRECT.replace(b"a:red\nb:big\nc", b"a:red\nb:big\nold:value\nc"))
+    assert marked(output, check="guarantees").suggested_pattern == ""
+
+
+@pytest.mark.parametrize("line", [b"a=red b=big", b"{'a': 'red', 'b': 'big'}", b"red,big", b"red (a)", b"keya:red"])
+def test_no_pattern_contains_a_key_or_value(line: bytes) -> None:
+    """Such a line is treated like any log line."""
+    assert [*candidate_patterns([(case(), line)])] in ([], [*candidate_patterns([(case(), b"ready")])])

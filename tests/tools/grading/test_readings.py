@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from support.cases import CORRECT, marked
 
+from tools.grading import readings
 from tools.grading.guarantees import Kind
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
@@ -24,6 +25,13 @@ def test_exponentially_many_readings() -> None:
     assert violation.kind is Kind.READ_YOUR_WRITES
 
 
+def test_merged_reading_keeps_the_undisputed_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readings, "_MAX_READINGS", 0)  # merge after every answer
+    script = START + b"joinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
+    (violation,) = marked(b"x:b\nx:a\n", script=script, check="guarantees").violations
+    assert violation.kind is Kind.MONOTONIC_READS
+
+
 def test_answers_without_keys() -> None:
     settings = {"check": "guarantees", "pattern": "^(?P<value>.*)$"}
     assert marked(b"red\nbig\nbig\nred\nERR_KEY\nred", **settings).correct
@@ -37,6 +45,7 @@ def test_answers_without_keys() -> None:
         (b"a:red\nb=big\n", "the next output is 'b=big'."),
         (CORRECT + b"b:big\n", "more answers than the script asks for, such as 'b:big'."),
         (CORRECT + b"bye\n", "a line that is not an answer: 'bye'."),
+        (CORRECT + b"old:value\n", "The script has no key old; is a data file left over from an earlier run?"),
         (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
     ],
 )

@@ -10,7 +10,7 @@ from tools.grading.settings import CaseSettings, SettingError, parse_settings
 @pytest.mark.parametrize(
     ("given_settings", "why"),
     [
-        ({"pionts": 1}, "there is no setting 'pionts'; there are check, client_cache, "),
+        ({"pionts": 1}, "there is no setting 'pionts'; there are allow_err_key, check, "),
         ({"points": "two"}, "points must be a number, not 'two'"),
         ({"points": -1}, "points must be at least 0, not -1.0"),
         ({"points": True}, "points must be a number, not True"),

@@ -2,46 +2,85 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from formats.text import printable
 from tools.grading.bug_search.search import Finding
 from tools.grading.feedback import failure_page
 from tools.grading.guarantees import Kind
-from tools.grading.output import ParsedOutput
-from tools.grading.readings import check_output
+from tools.grading.output import ParsedOutput, read_lines
+from tools.grading.verdict import check_run
 
 _MAX_RAW_LINES = 12
+
+_EXPECTED_FORM = (
+    "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
+    "each printStore, and nothing else."
+)
 
 
 def describe(finding: Finding, location: str) -> Iterator[str]:
     """Yield the headline, the explanation, and the script with the program's answers. *location* ends the headline."""
-    violation, (case, run, _), reproduced, repetitions = finding
-    frequency = f" (reproduced {reproduced} of {repetitions} times)" if repetitions > 1 else ""
+    violation, (case, run, _) = finding.violation, finding.trial
+    frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.kind.headline}{frequency}{location}"
     yield printable(violation.message, 1000)
+    if violation.kind is Kind.MISSING_ERR_DEP:
+        yield "If your course accepts ERR_KEY here, add --allow-err-key."
     yield ""
+    yield from _script(finding)
     output = ParsedOutput(case, run.stdout)
-    answers = {} if violation.kind is Kind.FORMAT else check_output(case, output).answers
+    if violation.kind is Kind.FORMAT or (violation.unanswered and output.noise):
+        yield from _excerpt("Its output:", output.raw, violation.output_line)
+        yield ""
+        yield _EXPECTED_FORM
+    if violation.kind is Kind.FORMAT or violation.unanswered:
+        stderr = read_lines(run.stderr)
+        if len(stderr) > 1:  # the explanation quotes a single line
+            yield from _excerpt("End of stderr:", stderr[-_MAX_RAW_LINES:])
+    if finding.out_of_time:
+        yield ""
+        yield "Shrinking ran out of time, so a shorter script may exist. Raise --shrink-time to look for it."
+
+
+def _script(finding: Finding) -> Iterator[str]:
+    """Yield the numbered script with the answers, and mark the line that is at fault."""
+    violation, (case, run, _) = finding.violation, finding.trial
+    answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
     finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
     width = max((len(printable(line)) for line in case.script), default=0)
     for number, line in zip(case.numbers, case.script, strict=True):
         answer = "  ".join(map(printable, answers.get(number, ())))
-        if not answer and number in answers and finished:
+        if number == violation.unanswered:
+            answer = "(no answer)"
+        elif not answer and number in answers and finished:
             answer = "(empty)"
-        yield f"{'>' if number == violation.line else ' '}{number:3}  {printable(line):{width}}   {answer}".rstrip()
-    if violation.kind is Kind.FORMAT and output.raw:
-        yield ""
-        yield "Its output starts with:" if len(output.raw) > _MAX_RAW_LINES else "Its output:"
-        yield from (f"      {printable(line, 100)}" for line in output.raw[:_MAX_RAW_LINES])
+        marker = ">" if number in (violation.line, violation.unanswered) else " "
+        yield f"{marker}{number:3}  {printable(line):{width}}   {answer}".rstrip()
+
+
+def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:
+    """Yield the first lines of an output, or those up to the *marked* one, which counts from 1."""
+    if not lines:
+        return
+    yield ""
+    yield title
+    start = max(0, marked - _MAX_RAW_LINES)
+    if start:
+        yield "      ..."
+    for number, line in enumerate(lines[start : start + _MAX_RAW_LINES], start + 1):
+        yield f"{'>' if number == marked else ' '}     {printable(line, 100)}"
+    if start + _MAX_RAW_LINES < len(lines):
+        yield "      ..."
 
 
 def save(finding: Finding, folder: Path) -> Path:
     """Save the script, its expected output if it has one, and a page. Return the script's path. Raises OSError."""
     kind, (case, _, mark) = finding.violation.kind, finding.trial
     folder.mkdir(parents=True, exist_ok=True)
-    path = folder / f"{kind.value.lower().replace(' ', '-')}.txt"
+    path = folder / f"{re.sub('[ _]', '-', kind.value.lower())}.txt"
     path.write_bytes(b"".join(line + b"\n" for line in case.script))
     if case.expected_output is None:
         path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search

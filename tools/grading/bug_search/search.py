@@ -9,17 +9,18 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
+from formats.text import printable
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.case import Case
+from tools.grading.crashes import crash_of, ended_with_input, notes_of_ending, notes_of_stderr, shows_failure
 from tools.grading.expected import ExpectationError
 from tools.grading.guarantees import Kind, RunViolation
-from tools.grading.output import ParsedOutput
+from tools.grading.output import ParsedOutput, read_lines
 from tools.grading.patterns import candidate_patterns, resemble_answers
 from tools.grading.settings import CaseSettings
 from tools.grading.suite import make_case
@@ -28,6 +29,7 @@ _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10
 _MAX_SHRINKS_PER_KIND = 3
 _SHORT_LINES = 15
+_MAX_QUOTED_LINES = 10
 
 _SMOKE_TEST = (
     b"joinServer 0",
@@ -55,6 +57,8 @@ class Finding(NamedTuple):
     trial: Trial
     reproduced: int = 0
     repetitions: int = 0
+    out_of_time: bool = False
+    """Whether the time for shrinking ran out, so that a shorter script may exist."""
 
     @property
     def is_flaky(self) -> bool:
@@ -68,7 +72,7 @@ class BugSearch:
     def __init__(
         self, runner: TrialRunner, settings: CaseSettings, shrink_seconds: float, progress: Callable[[float, str], None]
     ) -> None:
-        """Use *settings* for generated scripts. *progress* receives the seconds searched and the current activity."""
+        """Use *settings* for generated scripts. *progress* receives the seconds of random search and the activity."""
         self.findings: dict[str, Finding] = {}  # by kind, or in a replay by script and kind
         self.tests_run = 0
         self.failed_tests: list[str] = []
@@ -84,7 +88,7 @@ class BugSearch:
     def smoke_test(self) -> bool:
         """Run a trivial script, and return whether the program works well enough to search. Raises CannotRunError."""
         (trial,) = self._search([make_case("smoke test", _SMOKE_TEST, self._settings)], "starting")
-        self._check_start(trial)
+        self._check_start(trial, is_trivial=True)
         (trial,) = self._adopt_pattern([trial])
         unreadable = trial.violation(Kind.FORMAT)
         if violation := trial.violation(Kind.HANG) or unreadable:
@@ -104,10 +108,12 @@ class BugSearch:
             self._investigate(trial)
 
     def run_random(self, scripts: Iterator[Commands], seconds: float) -> None:
-        """Run scripts until the search has taken this long, not counting the first shrink of each kind."""
+        """Run scripts for this long, not counting the first shrink of each kind."""
         cases = filter(None, (_case_of("random script", script, self._settings) for script in scripts))
         while self._seconds < seconds and (batch := [*islice(cases, self._runner.jobs)]):
+            started = time.monotonic()
             trials = self._search(batch, f"random script {self.random_scripts_run + 1}")
+            self._seconds += time.monotonic() - started
             self.random_scripts_run += len(trials)
             for trial in trials:
                 self._investigate(trial, retry=self._seconds < seconds)
@@ -127,9 +133,7 @@ class BugSearch:
 
     def _search(self, cases: Sequence[Case], activity: str) -> list[Trial]:
         self._report(activity)
-        started = time.monotonic()
         trials = self._runner.run(cases)
-        self._seconds += time.monotonic() - started
         for trial in trials:
             for violation in trial.mark.violations:
                 self.findings.setdefault(violation.kind.name, Finding(violation, trial))
@@ -138,31 +142,38 @@ class BugSearch:
     def _report(self, activity: str) -> None:
         self._progress(self._seconds, f"{len(self.findings)} found, {activity}")
 
-    def _check_start(self, trial: Trial) -> None:
-        """Raise CannotRunError if a program that crashed without output also crashes on an empty script."""
-        crash = trial.violation(Kind.CRASH)
-        if crash and not trial.run.stdout:
-            (empty,) = self._runner.run([make_case("empty", [], self._settings)])
-            if empty.violation(Kind.CRASH):
-                raise CannotRunError(crash.message)
+    def _check_start(self, trial: Trial, is_trivial: bool = False) -> None:
+        """Raise CannotRunError if a run failed without any answer, and the script is not the cause.
+
+        That is so if the program refuses a trivial script with an error status, or fails on an empty script too.
+        """
+        case, run, _ = trial
+        lines = read_lines(run.stdout)
+        if not _has_failed(trial) or resemble_answers(case, lines) or ParsedOutput(case, run.stderr).answers:
+            return
+        refused = run.ending == "ended" and run.status > 0 and not shows_failure(run.stderr)
+        if (is_trivial and refused) or _has_failed(self._runner.run([make_case("empty", [], self._settings)])[0]):
+            notes = notes_of_ending(
+                run, crash_of(case, run) or (f"It exited with status {run.status}." if refused else "")
+            )
+            output = [printable(line, 200) for line in lines[-_MAX_QUOTED_LINES:]]
+            summary = " ".join(notes + notes_of_stderr(run))
+            raise CannotRunError("\n  ".join([f"{summary} End of stdout:", *output]) if output else summary)
 
     def _adopt_pattern(self, trials: list[Trial]) -> list[Trial]:
-        """If a pattern would fix the output format, report that once, use it from now on, and recheck the trials."""
+        """If a pattern makes the answers right, report that once, use it from now on, and recheck the trials."""
         finding = _tally(trials, Kind.FORMAT)
         if finding is None:
             return trials
-        options = {}
         for pattern in candidate_patterns([(trial.case, trial.run.stdout) for trial in trials]):
             rechecked = [evaluate(trial.case.with_pattern(pattern), trial.run) for trial in trials]
-            if sum(map(_is_misread, rechecked)) < sum(map(_is_misread, trials)):
-                options[pattern] = rechecked
-        if not options:
-            return trials
-        best = min(options, key=lambda pattern: sum(map(_is_misread, options[pattern])))
-        self.suggested_pattern = self._runner.pattern = best
-        self.findings.setdefault(Kind.FORMAT.name, Finding(finding.violation, finding.trial))
-        self._shrinks[Kind.FORMAT] = _MAX_SHRINKS_PER_KIND
-        return options[best]
+            repaired = [new for old, new in zip(trials, rechecked, strict=True) if old.violation(Kind.FORMAT)]
+            if any(trial.mark.correct for trial in repaired) and not any(map(_is_misread, rechecked)):
+                self.suggested_pattern = self._runner.pattern = pattern
+                self.findings.setdefault(Kind.FORMAT.name, Finding(finding.violation, finding.trial))
+                self._shrinks[Kind.FORMAT] = _MAX_SHRINKS_PER_KIND
+                return rechecked
+        return trials
 
     def _investigate(self, trial: Trial, retry: bool = False) -> None:
         """Shrink a script for each new kind of violation, and with *retry* for kinds that have no good script yet."""
@@ -196,17 +207,23 @@ class BugSearch:
             candidate = _case_of(case.name, script, case.settings)
             if candidate is None or not (finding := self._fails_repeatedly(candidate, kind)):
                 return False
+            if kind is Kind.HANG and original.violation.unanswered and not finding.violation.unanswered:
+                return False  # only a missing answer shows that the program is stuck, rather than unable to exit
             case, self.findings[kind.name] = candidate, finding
             return True
 
+        out_of_time = False
         if kind is not Kind.UNEXPECTED or case.expected_output is None:  # an expected output fits only its own script
             script = tuple(case.commands.values())
-            prefix = tuple(command for line, command in case.commands.items() if line <= original.violation.line)
-            with suppress(_OutOfTimeError):
+            last = original.violation.line or original.violation.unanswered
+            prefix = tuple(command for line, command in case.commands.items() if line <= last)
+            try:
                 shrink(prefix if 0 < len(prefix) < len(script) and fails(prefix) else script, fails)
+            except _OutOfTimeError:
+                out_of_time = True
         trials = self._repeat(case)
         unconfirmed = original._replace(repetitions=len(trials) if case is original.trial.case else 0)
-        self.findings[kind.name] = _tally(trials, kind) or unconfirmed
+        self.findings[kind.name] = (_tally(trials, kind) or unconfirmed)._replace(out_of_time=out_of_time)
 
     def _fails_repeatedly(self, case: Case, kind: Kind) -> Finding | None:
         for runs in (1, _FAILURES_IN_A_ROW - 1):  # most candidates pass, so start with a single run
@@ -237,6 +254,12 @@ def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
     """Return the first violation of this kind, with the number of trials that have one."""
     failures = [(violation, trial) for trial in trials if (violation := trial.violation(kind))]
     return Finding(*failures[0], len(failures), len(trials)) if failures else None
+
+
+def _has_failed(trial: Trial) -> bool:
+    """Check whether a program crashed or exited with an error status, other than for reaching the end of its input."""
+    run = trial.run
+    return bool(trial.violation(Kind.CRASH)) or (run.status != 0 and not ended_with_input(run.stderr))
 
 
 def _is_misread(trial: Trial) -> bool:
