@@ -15,7 +15,6 @@ environment.enter(__name__, ())
 import io
 import json
 from collections.abc import Sequence
-from pathlib import Path
 
 from checking.history.verdict import check_with_excerpt, format_verdict
 from scripts.shared import make_parser, run_main
@@ -30,20 +29,22 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         "daadkvs check history.jsonl",
         more="Exit status: 0 if the history is valid, 1 if it is invalid, 2 if it is incomplete or can't be decided.",
     )
-    parser.add_argument("history", metavar="FILE", type=Path, help="a history recorded with --history")
+    parser.add_argument("history", metavar="FILE", help="a history recorded with --history; - for standard input")
     parser.add_argument("--json", action="store_true", help="print the verdict as JSON")
     options = parser.parse_args(argv)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # keys and values may be anything
+    source = "standard input" if options.history == "-" else options.history
     try:
-        verdict, excerpt = check_with_excerpt(options.history)
+        with sys.stdin.buffer if options.history == "-" else open(options.history, "rb") as file:
+            verdict, excerpt = check_with_excerpt(file)
     except OSError as error:
-        parser.exit(2, f"error: {options.history}: {error.strerror}\n")
+        parser.exit(2, f"error: {source}: {error.strerror}\n")
     try:
         if options.json:
             print(json.dumps(verdict._asdict()))
         else:
-            print(format_verdict(options.history, verdict, excerpt))
+            print(format_verdict(source, verdict, excerpt))
         sys.stdout.flush()
     except BrokenPipeError:  # the reader has exited; the exit status still gives the verdict
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -40,19 +40,19 @@ class Verdict(NamedTuple):
 
 def check(path: Path) -> Verdict:
     """Check a history file. Raises OSError."""
-    return check_with_excerpt(path)[0]
+    with path.open("rb") as file:
+        return check_with_excerpt(file)[0]
 
 
-def check_with_excerpt(path: Path) -> tuple[Verdict, Excerpt]:
-    """Check a history file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
+def check_with_excerpt(file: BinaryIO) -> tuple[Verdict, Excerpt]:
+    """Check the rest of an open file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
     try:
-        with path.open("rb") as file:
-            if file.seekable():
-                return _check_lines(lines_of(file), file)
-            with tempfile.TemporaryFile() as copy:
-                return _check_lines(_tee(lines_of(file), copy), copy)
+        if file.seekable() and file.tell() == 0:
+            return _check_lines(lines_of(file), file)
+        with tempfile.TemporaryFile() as copy:
+            return _check_lines(_tee(lines_of(file), copy), copy)
     except MemoryError:
-        raise OSError(errno.ENOMEM, "not enough memory to check this history", str(path)) from None
+        raise OSError(errno.ENOMEM, "not enough memory to check this history", file.name) from None
 
 
 def _tee(lines: Iterable[bytes], copy: BinaryIO) -> Iterator[bytes]:
@@ -184,8 +184,8 @@ def _describe(entry: dict[str, Any], name: str, server: int | None) -> str:
     return f"{f} {' '.join(map(str, value))}".rstrip()
 
 
-def format_verdict(path: Path, verdict: Verdict, excerpt: Excerpt) -> str:
-    """Format a verdict for the terminal."""
+def format_verdict(source: str, verdict: Verdict, excerpt: Excerpt) -> str:
+    """Format a verdict for the terminal. *source* names the history."""
     lines = [f"{verdict.verdict}: {verdict.why or _counted(verdict.operations, 'operation')}"]
     lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]
     for name, (count, *cases) in verdict.broken.items():
@@ -193,7 +193,7 @@ def format_verdict(path: Path, verdict: Verdict, excerpt: Excerpt) -> str:
             violations = _counted(int(count), "violation")
             lines.append(f"(not a fault) {violations} of {name}, which is not guaranteed across keys; {cases[0]}")
     if any(re.search(r"\bline [0-9]", text) for text in lines):
-        lines.append(f"(line numbers refer to {path})")
+        lines.append(f"(line numbers refer to {source})")
     return "\n".join(lines)
 
 

@@ -46,6 +46,15 @@ def test_status_and_output(tmp_path: Path) -> None:
     assert run_check("--help").returncode == 0
 
 
+@pytest.mark.parametrize("redirection", ['cat "$0" | "$@"', '"$@" < "$0"'])
+def test_standard_input(redirection: str, tmp_path: Path) -> None:
+    path = tmp_path / "history"
+    path.write_text(to_jsonl(HEADER, [*put_and_get()[:-1], put_and_get()[-1] | {"value": ["k", "blue"]}]))
+    result = subprocess.run(["sh", "-c", redirection, path, *CHECK, "-"], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (1, "")
+    assert result.stdout == run_check(str(path)).stdout.replace(str(path), "standard input")
+
+
 def test_closed_stdout(tmp_path: Path) -> None:
     path = tmp_path / "history"
     path.write_text(to_jsonl(HEADER, put_and_get()))
