@@ -21,6 +21,7 @@ from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import ScriptStep
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.text import to_text
 
 FORMAT = 1
 """The version of this format, in the first object of each run."""
@@ -65,14 +66,14 @@ class JsonOutput(TrackedOutput):
             case Stored(server, timestamp):
                 fields |= {"server": server, "timestamp": timestamp}
             case Value(value, server, timestamp):
-                fields |= {"value": _text(value), "server": server, "timestamp": timestamp}
+                fields |= {"value": to_text(value), "server": server, "timestamp": timestamp}
             case NoValue(server):
                 fields |= {"answer": Missing.KEY.value, "server": server}
             case Unsatisfied():
                 fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command)}
             case Store(server, entries):
                 fields |= {
-                    "store": [[_text(key), _text(value)] for key, value, _ in entries],
+                    "store": [[to_text(key), to_text(value)] for key, value, _ in entries],
                     "server": server,
                     "timestamps": [timestamp for _, _, timestamp in entries],
                 }
@@ -125,15 +126,15 @@ class JsonOutput(TrackedOutput):
         fields = {"type": kind, **self._location()}
         if step is None:
             return fields
-        fields["text"] = _text(step.text)
+        fields["text"] = to_text(step.text)
         if step.inspection is not None:
             fields |= {"f": step.inspection.name, "ids": list(step.inspection.ids)}
         elif step.command is not None:
             fields |= {"f": step.command.name, "ids": list(step.command.ids)}
             if step.command.name in ("put", "get"):
-                fields["key"] = _text(step.command.key)
+                fields["key"] = to_text(step.command.key)
             elif step.command.name == "shapeConnection":
-                fields["shape"] = _text(step.command.key)
+                fields["shape"] = to_text(step.command.key)
         return fields
 
     def _add_timed(self, fields: dict[str, Any], now: int | None = None) -> None:
@@ -151,11 +152,6 @@ class JsonOutput(TrackedOutput):
         if self._lines:
             data, self._lines = "".join(self._lines).encode("ascii"), []
             write_all(1, data)
-
-
-def _text(data: bytes) -> str:
-    """Decode bytes losslessly: each byte that is not valid UTF-8 becomes a lone surrogate."""
-    return data.decode("utf-8", "surrogateescape")
 
 
 def _status(overview: Overview, with_lacks: bool = True) -> dict[str, Any]:

@@ -40,6 +40,7 @@ from control import grammar
 from control.explain import Explanations, SessionTracker
 from control.membership import Overview
 from control.script_reader import ScriptStep
+from formats.text import from_text, to_text
 from rpc import tracing, transport
 
 if TYPE_CHECKING:
@@ -209,7 +210,7 @@ class Prompt:
         line = line.strip(" \t").removeprefix(PROMPT.strip()).lstrip(" \t")  # copied examples include the prompt
         if line.startswith("?"):
             line = f"help {line[1:].lstrip()}".rstrip()
-        data = line.encode("utf-8", "surrogateescape")
+        data = from_text(line)
         name, *words = _SEPARATOR.split(line, maxsplit=3)
         if name.lower() in grammar.INTERACTIVE_COMMANDS:
             return self._run_interactive(name.lower(), line[len(name) :].lstrip(" \t"))
@@ -224,7 +225,7 @@ class Prompt:
             if name in ("put", "get") and succeeded and len(words) > 1 and is_quoted(words[1]):
                 self._print(QUOTED_KEY_HINT)
         else:
-            word = name.encode("utf-8", "surrogateescape")
+            word = from_text(name)
             self._runner.error(self._runner.advice.annotate(grammar.unknown(word, grammar.ALL_COMMANDS), data))
         return True
 
@@ -268,7 +269,7 @@ class Prompt:
         elif word.lower() in known:
             self._print("\n".join(help_page(known[word.lower()], width)))
         else:
-            data = word.encode("utf-8", "surrogateescape")
+            data = from_text(word)
             self._runner.error(f"help: {grammar.unknown(data, (*grammar.ALL_COMMANDS, *TOPICS))}")
 
     def _status(self) -> None:
@@ -374,7 +375,7 @@ class _PlainInput:
             data += chunk
         if not data:
             raise EOFError
-        return data.decode("utf-8", "surrogateescape").removesuffix("\n").split("\n")
+        return to_text(data).removesuffix("\n").split("\n")
 
 
 def _drain(fd: int) -> None:

@@ -18,7 +18,7 @@ from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
 from formats.messages import Command as Command
-from formats.text import WHITESPACE_PATTERN, may_have_invisible, printable
+from formats.text import WHITESPACE_PATTERN, from_text, may_have_invisible, printable, to_text
 from protocol.shaping import Shape
 
 MAX_JSON_LINE = 6 * MAX_LINE
@@ -264,7 +264,7 @@ def is_json(line: bytes | bytearray) -> bool:
 
 def _parse_json(line: bytes) -> Command | Inspection:
     try:
-        fields = json.loads(line.decode("utf-8", "surrogateescape"))
+        fields = json.loads(to_text(line))
     except json.JSONDecodeError as error:
         raise CommandError(f"invalid JSON: {error.msg}: column {error.colno}") from None
     except (ValueError, RecursionError, MemoryError):
@@ -287,7 +287,7 @@ def _json_bytes(name: str, field: str, text: object) -> bytes:
     if not isinstance(text, str):
         raise CommandError(f'{name}: "{field}" must be a string')
     try:
-        return text.encode("utf-8", "surrogateescape")
+        return from_text(text)
     except UnicodeEncodeError:
         raise CommandError(f'{name}: "{field}" has a lone surrogate outside \\udc80 to \\udcff') from None
 
@@ -298,8 +298,8 @@ def format_command(command: Command) -> bytes:
         return command.line
     fields: dict[str, object] = {"f": command.name, "ids": command.ids}
     for field in _JSON_FIELDS[command.name]:
-        fields[field] = getattr(command, field).decode("utf-8", "surrogateescape")
-    return json.dumps(fields, ensure_ascii=False).encode("utf-8", "surrogateescape")
+        fields[field] = to_text(getattr(command, field))
+    return from_text(json.dumps(fields, ensure_ascii=False))
 
 
 def _fits_on_line(command: Command) -> bool:

@@ -22,6 +22,7 @@ from control.grammar import UncertainPutError
 from control.settings import Arguments, StartupError
 from formats.causes import Cause
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.text import to_text
 
 FORMAT = 1
 """The format version in the header line."""
@@ -162,4 +163,4 @@ def _pair(key: bytes, value: bytes) -> str:
 
 
 def _bytes(data: bytes) -> str:
-    return quoted(data.decode("utf-8", "surrogateescape"))
+    return quoted(to_text(data))

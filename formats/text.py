@@ -109,6 +109,16 @@ def clean(data: bytes) -> bytes:
     return data if not data or data.endswith(b"\n") else data + b"\n"
 
 
+def to_text(data: bytes) -> str:
+    """Decode bytes losslessly, for JSON: each byte that is not valid UTF-8 becomes a lone surrogate (PEP 383)."""
+    return data.decode("utf-8", "surrogateescape")
+
+
+def from_text(text: str) -> bytes:
+    """Reverse `to_text`. Raises UnicodeEncodeError for a surrogate that `to_text` never produces."""
+    return text.encode("utf-8", "surrogateescape")
+
+
 # -- reading files -----------------------------------------------------------------------------------------
 
 MAX_FILE_BYTES = 128 << 20

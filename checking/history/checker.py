@@ -16,7 +16,7 @@ from checking.history.propagation import ContradictionError, KeyLog, UndecidedEr
 from checking.history.reasons import verify_key
 from checking.history.timeline import TICKS_PER_LINE, Timeline
 from formats.causes import read_cause
-from formats.text import printable
+from formats.text import from_text, printable
 
 MAX_SHOWN = 40
 """Longer values are shortened in messages, and stored as hashes to save memory."""
@@ -330,7 +330,7 @@ class Checker:
         shown: dict[str, int] = {}
         last: bytes | None = None
         for (name, value), version in zip(entry["value"], entry["timestamp"], strict=True):
-            raw = name.encode("utf-8", "surrogateescape")
+            raw = from_text(name)
             if last is not None and raw <= last:
                 raise InvalidHistoryError(f"line {line}: the store's keys are not sorted, at {show(name)}", line)
             last = raw

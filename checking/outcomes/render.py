@@ -14,7 +14,7 @@ from checking.outcomes.analysis import LineAnswers, Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import Get, Plan
 from checking.outcomes.schedules import play
-from formats.text import clean, printable
+from formats.text import clean, printable, to_text
 
 PAGE = Path(__file__).resolve().parent / "page.html"
 
@@ -142,11 +142,11 @@ def to_dict(found: Outcomes, shown: int) -> dict[str, Any]:
 def _line_to_dict(answers: LineAnswers) -> dict[str, Any]:
     return {
         "line": answers.line,
-        "command": _lossless(answers.command),
+        "command": to_text(answers.command),
         "depends": answers.depends,
         "complete": answers.is_complete,
         "answers": [
-            {"key": _lossless(key), "values": [None if value is None else _lossless(value) for value in values]}
+            {"key": to_text(key), "values": [None if value is None else to_text(value) for value in values]}
             for key, values in answers.keys
         ],
     }
@@ -154,7 +154,7 @@ def _line_to_dict(answers: LineAnswers) -> dict[str, Any]:
 
 def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
     fields: dict[str, Any] = {
-        "stdout": _lossless(outcome.stdout),
+        "stdout": to_text(outcome.stdout),
         "deaths": [{"server": death.server, "before_line": death.line} for death in outcome.deaths],
         "schedule": None,
     }
@@ -163,7 +163,7 @@ def _outcome_to_dict(outcome: Outcome, is_shown: bool) -> dict[str, Any]:
         fields["schedule"] = [_exchange_to_dict(outcome.plan, exchange) for exchange in schedule]
         if not any(exchange.only_put for exchange in schedule):
             printed = play(outcome.plan, schedule)
-            fields["printed"] = [{"line": line, "text": _lossless(text)} for line, text in printed.items()]
+            fields["printed"] = [{"line": line, "text": to_text(text)} for line, text in printed.items()]
     return fields
 
 
@@ -175,10 +175,6 @@ def _exchange_to_dict(plan: Plan, exchange: ScheduledExchange) -> dict[str, Any]
         "arrives": list(_lines_around(plan, exchange.received)),
         "text": _exchange(plan, exchange),
     }
-
-
-def _lossless(raw: bytes) -> str:
-    return raw.decode("utf-8", "surrogateescape")
 
 
 # -- the page -----------------------------------------------------------------------------------------------
