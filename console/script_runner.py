@@ -14,7 +14,7 @@ from console.command_runner import CommandRunner
 from console.player import line_formatter
 from console.progress import ProgressBar, progress_bar_for
 from console.streams import hidden_when_writing, write_all
-from control import grammar
+from control import grammar, trace_events
 from control.script_reader import RawLines, Script
 from control.settings import Arguments
 from formats.text import first_invisible
@@ -126,8 +126,7 @@ class ScriptRunner:
         if runner.history is not None:
             runner.history.invoke([step.command for step in steps if step.command])
         if tracing.on:
-            commands = [[step.where, grammar.format_command(step.command)] for step in steps if step.command]
-            tracing.event("group", commands=commands)
+            trace_events.record_batch(steps)
         if not cluster.start_batch(batch):
             self._run_one_by_one(script, source)
             return None

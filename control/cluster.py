@@ -15,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, assert_never
 
 import msgpack
 
@@ -24,11 +24,12 @@ from control.data_directory import DataDirectory
 from control.grammar import CommandError, UncertainPutError
 from control.hosts import EngineError, Hosts, LocalHost
 from control.launcher import Launcher
-from control.membership import ClientEntry, Membership, Overview, ServerEntry
+from control.membership import ClientEntry, Membership, Overview, ServerEntry, no_usable_server
 from control.run_directory import RunDirectory
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
 from control.supervisor import Supervisor, gather, send
+from formats.causes import Cause
 from formats.limits import PROBE_SECONDS, client_timeout
 from formats.messages import (
     Command,
@@ -60,16 +61,6 @@ class Cluster:
         the run survives, such as corruption. Raises StorageError if the data directory is unusable, and OSError if the
         run cannot start for another reason.
         """
-        self._handlers: dict[str, Callable[[Command], Outcome | None]] = {
-            "joinServer": self._join_server,
-            "killServer": self._kill_server,
-            "joinClient": self._join_client,
-            "breakConnection": self._break_connection,
-            "createConnection": self._create_connection,
-            "stabilize": self._stabilize,
-            "printStore": self._print_store,
-            "shapeConnection": self._shape_connection,
-        }
         self._settings = settings
         self._warn = warn
         self.startup_warnings: list[str] = []
@@ -134,13 +125,37 @@ class Cluster:
         Pass the original *timestamp* when retrying a put or get from a batch.
         """
         self.notice_deaths()
-        handler = self._handlers.get(command.name)
         try:
-            outcome = handler(command) if handler else self._put_or_get(command, timestamp)
+            return self._dispatch(command, timestamp)
         finally:
             if self._hosts.has_new_loss():  # report all processes of a lost host together
                 self.notice_deaths()
-        return Done() if outcome is None else outcome
+
+    def _dispatch(self, command: Command, timestamp: int | None) -> Outcome:
+        match command.name:
+            case "put":
+                return self._put_or_get(command, command.value, timestamp)
+            case "get":
+                return self._put_or_get(command, None, timestamp)
+            case "printStore":
+                return self._print_store(command)
+            case "joinServer":
+                self._join_server(command)
+            case "killServer":
+                self._kill_server(command)
+            case "joinClient":
+                self._join_client(command)
+            case "breakConnection":
+                self._break_connection(command)
+            case "createConnection":
+                self._create_connection(command)
+            case "shapeConnection":
+                self._shape_connection(command)
+            case "stabilize":
+                self._stabilize(command)
+            case _:
+                assert_never(command.name)
+        return Done()
 
     def _join_server(self, command: Command) -> None:
         (server_id,) = command.ids
@@ -225,7 +240,8 @@ class Cluster:
             method = "print_more"
         self._members.running_server(server_id)
 
-    def _put_or_get(self, command: Command, timestamp: int | None) -> OperationOutcome:
+    def _put_or_get(self, command: Command, value: bytes | None, timestamp: int | None) -> OperationOutcome:
+        """Execute a put, or a get if *value* is None."""
         (client_id,) = command.ids
         client = self._members.running_client(client_id)
         assert client.remote is not None
@@ -233,7 +249,6 @@ class Cluster:
             timestamp = self._timestamp()
         if tracing.on:
             tracing.event("issued", timestamps=[timestamp])
-        value = command.value if command.name == "put" else None
         limit = client_timeout(self._supervisor.limit, len(client.connections), len(command.value))
         if self._members.shapes is not None:
             limit += self._members.shapes.extra_time(client_id, client.connections)
@@ -242,19 +257,19 @@ class Cluster:
         except transport.CallError as failure:
             self._supervisor.lose_client(client, failure, limit)
             text = f"client {client_id} is not running"
-            if command.name == "put":
-                raise UncertainPutError(f"{text}; uncertain: the value may stand later", timestamp) from failure
-            raise CommandError(text) from failure
+            if value is not None:
+                raise UncertainPutError(f"{text}; uncertain: the value may still appear later", timestamp) from failure
+            raise CommandError(text, Cause("not_running", client_id)) from failure
         if losses:
             self._supervisor.lose_reported(dict(losses))
         match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
             case UncertainPut():
-                why = "uncertain: the server was lost before it answered; the value may stand later"
+                why = "uncertain: the server was lost before it answered; the value may still appear later"
                 raise UncertainPutError(why, timestamp)
             case Unusable():
-                raise CommandError(self._why_unusable(client))
+                raise no_usable_server(client_id, client.connections)
             case answer:
                 return answer
 
@@ -263,14 +278,6 @@ class Cluster:
             return self._clock.next()
         except StorageError as error:
             raise CommandError(str(error)) from error
-
-    def _why_unusable(self, client: ClientEntry) -> str:
-        if not client.connections:
-            return f"client {client.id} has no connection"
-        if len(client.connections) == 1:
-            return f"client {client.id} has only server {client.connections[0]}, which is not running"
-        listed = ", ".join(map(str, client.connections))
-        return f"none of the servers of client {client.id} is running: {listed}"
 
     # -- batches -------------------------------------------------------------------------------------------
 

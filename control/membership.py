@@ -10,6 +10,7 @@ import msgpack
 import router
 from control.grammar import CommandError
 from control.hosts import Host
+from formats.causes import Cause
 from protocol.shaping import Shapes
 from router import MembershipTable
 from rpc import transport
@@ -79,31 +80,31 @@ class Membership:
     def check_server_may_join(self, server_id: int) -> None:
         """Raise CommandError unless a server with this id may be started. An id keeps its kind for the whole run."""
         if server_id in self.clients:
-            raise CommandError(f"id {server_id} is taken by a client")
+            raise CommandError(f"id {server_id} is taken by a client", Cause("is_client", server_id))
         if server_id in self.servers and self.servers[server_id].running:
-            raise CommandError(f"server {server_id} is already running")
+            raise CommandError(f"server {server_id} is already running", Cause("already_running", server_id))
 
     def check_client_may_join(self, client_id: int) -> None:
         """Raise CommandError unless a client may have this id. It may be running already."""
         if client_id in self.servers:
-            raise CommandError(f"id {client_id} is taken by a server")
+            raise CommandError(f"id {client_id} is taken by a server", Cause("is_server", client_id))
 
     def running_server(self, server_id: int) -> ServerEntry:
         """Return the server with this id. Raises CommandError if it is not running."""
         if server_id in self.clients:
-            raise CommandError(f"id {server_id} is a client's, not a server's")
+            raise CommandError(f"id {server_id} is a client's, not a server's", Cause("is_client", server_id))
         server = self.servers.get(server_id)
         if server is None or not server.running:
-            raise CommandError(f"server {server_id} is not running")
+            raise CommandError(f"server {server_id} is not running", Cause("not_running", server_id))
         return server
 
     def running_client(self, client_id: int) -> ClientEntry:
         """Return the client with this id. Raises CommandError if it is not running."""
         if client_id in self.servers:
-            raise CommandError(f"id {client_id} is a server's, not a client's")
+            raise CommandError(f"id {client_id} is a server's, not a client's", Cause("is_server", client_id))
         client = self.clients.get(client_id)
         if client is None or not client.running:
-            raise CommandError(f"client {client_id} is not running")
+            raise CommandError(f"client {client_id} is not running", Cause("not_running", client_id))
         return client
 
     def ends_of_connection(
@@ -114,7 +115,9 @@ class Membership:
         for node_id in node_ids:
             end = self.servers.get(node_id) or self.clients.get(node_id)
             if end is None:
-                raise CommandError(f"id {node_id} is unknown: neither a server nor a client of this run")
+                raise CommandError(
+                    f"id {node_id} is unknown: neither a server nor a client of this run", Cause("unknown_id", node_id)
+                )
             ends.append(end)
         first, second = ends
         if first is second:
@@ -162,6 +165,17 @@ class Membership:
         members: dict[int, ServerEntry | ClientEntry] = {**self.servers, **self.clients}
         hosts = {node_id: member.host for node_id, member in members.items()}
         return {node_id: host.name for node_id, host in hosts.items() if host is not None and host.name}
+
+
+def no_usable_server(client_id: int, connections: Sequence[int]) -> CommandError:
+    """Return the error for a client that is connected to no running server."""
+    if not connections:
+        text = f"client {client_id} has no connection"
+    elif len(connections) == 1:
+        text = f"client {client_id} has only server {connections[0]}, which is not running"
+    else:
+        text = f"none of the servers of client {client_id} is running: {', '.join(map(str, connections))}"
+    return CommandError(text, Cause("no_usable_server", client_id))
 
 
 # -- the state of the cluster at one moment ----------------------------------------------------------------

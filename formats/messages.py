@@ -31,6 +31,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
+from formats.commands import Command as Command
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.validation import check_bytes, check_numbers, check_versions, checker
 from vector_clock import Dot, Replica, Version
@@ -42,22 +43,7 @@ STORE_CHUNK_BYTES = 4 << 20
 """The approximate size of one chunk of a store."""
 
 
-# -- commands, operations and writes -----------------------------------------------------------------------
-
-
-class Command(NamedTuple):
-    """One parsed command. *ids* are in the order given; *key* and *value* are empty if the command takes none."""
-
-    name: str
-    ids: tuple[int, ...] = ()
-    key: bytes = b""
-    value: bytes = b""
-
-    @property
-    def line(self) -> bytes:
-        """The command as a script line, for display. Not every key and value can be parsed back from it."""
-        words = [self.name.encode(), *(b"%d" % node_id for node_id in self.ids), self.key, self.value]
-        return b" ".join(word for word in words if word)
+# -- operations and writes ---------------------------------------------------------------------------------
 
 
 class Write(NamedTuple):

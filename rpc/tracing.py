@@ -23,12 +23,12 @@ process. The details are a map:
 | event    | process | meaning and details                                                                        |
 |----------|---------|--------------------------------------------------------------------------------------------|
 | run      | master  | the run starts. version; options; scripts: file names, "standard input" or "the prompt"    |
-| command  | master  | a command starts. where: "line 12"; text: the command as a script line, or as a JSON       |
-|          |         | object if a line cannot express its key or value                                           |
-| group    | master  | a batch starts. commands: [[where, text], …]                                               |
+| command  | master  | a command starts. where: "line 12"; line: 12; command: [name, ids, key, value]             |
+| group    | master  | a batch starts. commands: [[where, line, command], …]                                      |
 | issued   | master  | timestamps: one for each put and get of the last command or batch                          |
 | printed  | master  | text: the output of commands                                                               |
-| error    | master  | text: the line on stderr. The event "warning" has the same form                            |
+| error    | master  | text: the line on stderr; its parts where, line, command_name and reason; cause and node   |
+|          |         | (formats/causes.py). The event "warning" has the same form                                 |
 | killed   | master  | server: the id of a server that killServer stopped or that was found dead                  |
 | stable   | master  | a stabilize has finished                                                                   |
 | started  | server  | incarnation; delta: the recovered data (model.pack_delta); damages: any corruption found   |
@@ -57,6 +57,7 @@ by its timestamp, which is the same in every process. If a process is killed or 
 process's trace), the last event may be incomplete and is ignored. A later process with the same name truncates it and
 appends to the file.
 
+Releases up to 0.3.0 store commands and errors only as text; control/trace_events.py reads both forms.
 In older formats, both ends record every link, even when a server starts. The oldest format stores the whole vector
 clock, {process name: event number, …}, in place of the number; `read` extracts the process's own entry.
 """
@@ -328,7 +329,7 @@ def count_aborted_batches(trace: Path) -> int:
     count = 0
     for event in read(trace / "master.trace"):
         if event.name == "group":
-            in_flight = {where for where, _ in event.details["commands"]}
+            in_flight = {where for where, *_ in event.details["commands"]}
         elif event.name == "command" and event.details["where"] in in_flight:
             count += 1
             in_flight = set()
