@@ -54,7 +54,20 @@ import msgpack
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Missing, Operation, Write, answer_to_get
 from formats.validation import check_bytes, check_versions, checker
-from vector_clock import Context, Dot, Replica, Version, WireContext, WireDot, clock_of, dot_of, past_of, past_to_wire
+from vector_clock import (
+    Context,
+    Dot,
+    Replica,
+    Version,
+    WireContext,
+    WireDot,
+    clock_of,
+    dot_of,
+    is_older,
+    past_of,
+    past_to_wire,
+    supersedes,
+)
 
 CHUNK_BYTES = 1 << 20
 """The approximate size of one answer to a pull. An answer ends with the write that reaches this size."""
@@ -362,19 +375,11 @@ class Pull:
 # -- last-writer-wins and session guarantees ---------------------------------------------------------------
 
 
-def supersedes(write: Write, other: Write) -> bool:
-    """Return whether *write* wins over another write to the same key."""
-    if write.timestamp != other.timestamp:
-        return write.timestamp > other.timestamp
-    return write.dot > other.dot  # one put, stored by two servers during a fail-over
-
-
 def readable(current: Write | None, seen: Version | None) -> Write | Missing:
     """Return the *current* write of a key if a session that has *seen* this version may read it, or else why not."""
     if current is None:
         return Missing.KEY if seen is None else Missing.DEPENDENCY
-    # Only timestamps are compared: two dots with the same timestamp are the same write, so neither is older.
-    if seen is not None and current.timestamp < seen.timestamp:
+    if seen is not None and is_older(current.timestamp, seen.timestamp):
         return Missing.DEPENDENCY
     return current
 

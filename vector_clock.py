@@ -64,7 +64,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 MAX_ENTRIES = 20
 """The size above which a vector clock is pruned. The newest entry of each server is always kept."""
@@ -221,6 +221,11 @@ class Version(NamedTuple):
     past: tuple[int, ...]
     """The vector clock in wire form, or () if its only entry is the write's own dot."""
 
+    @property
+    def dot(self) -> Dot:
+        """The unique id of the write."""
+        return Dot(Replica(self.server, self.incarnation), self.counter)
+
 
 def dot_of(version: Version) -> Dot:
     """Return the dot of a version."""
@@ -243,6 +248,34 @@ def past_of(seen: Version | None, server: int, incarnation: int, counter: int) -
 def past_to_wire(clock: VectorClock, dot: Dot) -> tuple[int, ...]:
     """Encode *clock* as `Version.past` for the write with this dot."""
     return () if clock.entries == (dot,) else clock.to_wire()
+
+
+# -- the order of writes -----------------------------------------------------------------------------------
+
+
+class Versioned(Protocol):
+    """A version, or a write that has one."""
+
+    @property
+    def timestamp(self) -> int: ...
+
+    @property
+    def dot(self) -> Dot: ...
+
+
+def is_older(timestamp: int, other: int) -> bool:
+    """Return whether the write with *timestamp* is older than the write with the *other* timestamp.
+
+    Timestamps extend happened-before, so this one comparison orders causally related and concurrent writes alike.
+    """
+    return timestamp < other
+
+
+def supersedes(write: Versioned, other: Versioned) -> bool:
+    """Return whether *write* replaces another write to the same key (last-writer-wins)."""
+    if write.timestamp == other.timestamp:  # one put, stored by two servers during a fail-over
+        return write.dot > other.dot
+    return is_older(other.timestamp, write.timestamp)
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------

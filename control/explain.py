@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from formats.messages import Command, NoValue, Outcome, Stored, Value
 from formats.text import capital, listed, shown
+from vector_clock import is_older
 
 if TYPE_CHECKING:
     from control.membership import Overview
@@ -119,7 +120,7 @@ def _describe_held(write: HeldWrite | None, facts: GetFacts) -> str:
         held += f", written by client {write.author}{in_line(write.where)}"
     if required is None:
         return held
-    if write.timestamp < required.timestamp:  # the two may be concurrent: the store compares only timestamps
+    if is_older(write.timestamp, required.timestamp):  # even if their vector clocks are concurrent
         return f"{held}. That write has an earlier timestamp, so the server must not return it"
     if facts.is_err_dep:
         return f"was out of date at the time, but has since received {write.value} by gossip"
@@ -294,12 +295,16 @@ class SessionTracker:
             dependency,
             asked=[(server, held[server]) for server in cluster.connections(client) if server in held],
             is_err_dep=True,
-            up_to_date=[server for server, write in held.items() if write and write.timestamp >= dependency.timestamp],
+            up_to_date=[
+                server
+                for server, write in held.items()
+                if write and not is_older(write.timestamp, dependency.timestamp)
+            ],
             partitions=overview.partitions(),
             unresponsive=sorted(overview.links.keys() - held.keys()),
         )
         for server, timestamp in self._observed[command.key].items():
-            if timestamp < dependency.timestamp or server in facts.up_to_date:
+            if is_older(timestamp, dependency.timestamp) or server in facts.up_to_date:
                 continue
             if overview.servers.get(server) is None:
                 facts.down[server] = self._outages.get(server, Outage())

@@ -126,7 +126,7 @@ MUTANTS = [
     Mutant(
         "a session cannot read its own write",
         "model.py",
-        "current.timestamp < seen.timestamp",
+        "is_older(current.timestamp, seen.timestamp)",
         "current.timestamp <= seen.timestamp",
     ),
     Mutant(
