@@ -19,7 +19,8 @@ When an append would take the files beyond 1.5 times the live data plus `SLACK_B
 and lists the writes that it holds. Writes are immutable, so that list is a copy of the store, and another thread can
 write it to snapshot.G+1 without a lock while appends continue. The finished snapshot is renamed into place, and the
 previous generation is deleted. (Compare Bitcask's merge, and Redis's log rewrite, which gets its copy by forking.)
-Because the list is made before the append, it never contains the log's last record, which `cut_batch` may roll back.
+Because the list is made before the append, it never contains the log's last record, which may be a batch that is
+later discarded.
 
 If the process exits before the snapshot is complete, the next start compacts before it serves requests. Otherwise a
 series of short runs would never finish a compaction.
@@ -32,7 +33,8 @@ Power loss
 With fsync "always" or "interval", everything reaches stable storage before anything depends on it: the end of a log
 before the next log and its directory entry; a snapshot and its entry before older files are deleted; new directories
 in their parents; and at startup, all that was read. With "never", a persistent store still syncs its snapshots, so that
-compaction can't endanger data that the kernel wrote long ago. (So does Redis with "appendfsync no".)
+compaction can't endanger data that the kernel wrote long ago. (So does Redis with "appendfsync no".) It also syncs the
+removal of a discarded batch. The batch's dots are used again, so if its record came back, a dot would name two writes.
 
 After a failed fsync, the kernel may have dropped the dirty pages, and the next fsync would succeed anyway. That log is
 never trusted again: nothing is acknowledged until `renew` has put a new log and a full snapshot on stable storage.
@@ -146,6 +148,7 @@ class Storage:
         self._folder = folder
         self._incarnation = incarnation
         self._fsync = fsync
+        self._persistent = persistent
         self._progress = progress or Progress()
         self._generations = Generations(
             folder, incarnation, fsync != "never", persistent, start_executor, self._progress
@@ -244,7 +247,7 @@ class Storage:
         """Log a delta so that it survives a crash of this process, and with fsync "always" a power loss too.
 
         *source* must not contain the delta yet, because a snapshot of it may be taken. A *batch* number lets
-        `cut_batch` roll the delta back after a crash. Raises StorageError, with nothing appended.
+        `cut_batch` remove the delta after a crash. Raises StorageError, with nothing appended.
         """
         if self._generations.log.failure is not None:
             self.renew(source)
@@ -253,6 +256,20 @@ class Storage:
             raise StorageError(f"{self._generations.log.path}: {os.strerror(errno.ENOSPC)}")
         kind, body = (b"D", delta) if batch is None else (b"G", batch_body(batch, delta))
         self._generations.log.append(kind, body, self._fsync == "always")
+
+    def discard_batch(self, source: SnapshotSource) -> None:
+        """Remove the batch that was appended last, and that *source* does not contain.
+
+        If the log can't be truncated, it is replaced by a snapshot of *source*. Raises StorageError if that fails too.
+        """
+        log = self._generations.log
+        try:
+            log.remove_last()
+            if self._persistent or self._fsync != "never":
+                log.sync()
+        except (StorageError, OSError):
+            with _as_storage_error(self._folder):
+                self._generations.compact_now(source)
 
     def renew(self, source: SnapshotSource) -> None:
         """Write all of *source* as a new generation if an fsync of the log has failed. Raises StorageError.
@@ -514,10 +531,10 @@ def list_files(folder: Path) -> StoreFiles:
     return StoreFiles(snapshots, logs, obsolete)
 
 
-def cut_batch(folder: Path, batch: int, fsync: str = "never") -> None:
-    """Roll back an unacknowledged batch if it is the last record in a dead server's log. Raises StorageError.
+def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
+    """Remove a discarded batch if it is the last record in a dead server's log. Raises StorageError.
 
-    *fsync* is the server's policy.
+    The truncation is synced if the store is *persistent*.
     """
     with _as_storage_error(folder):
         lock = Lock(folder / "lock")
@@ -529,7 +546,7 @@ def cut_batch(folder: Path, batch: int, fsync: str = "never") -> None:
             offset = Scan(newest, 0).final_batch_offset(batch) if newest else None
             if newest and offset is not None:
                 os.truncate(newest, offset)
-                if fsync != "never":
+                if persistent:
                     sync_path(newest)
         finally:
             lock.release()

@@ -69,7 +69,7 @@ class BatchCalls:
             self._supervisor.kill([server])
         try:
             assert server.host is not None
-            server.host.cut_batch(server_id, batch_id, self._settings.fsync)
+            server.host.cut_batch(server_id, batch_id, self._settings.data_directory is not None)
         except transport.CallError:
             server.pending_rollback = batch_id  # its host is lost too, so roll back when the server is restarted
         except StorageError as error:

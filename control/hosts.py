@@ -60,7 +60,7 @@ class Host(Protocol):
     def has_store(self, server_id: int) -> bool:
         """Return whether the server's folder has any files. Raises OSError, CallError."""
 
-    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
+    def cut_batch(self, server_id: int, batch: int, persistent: bool) -> None:
         """Remove a batch from a dead server's log. Raises StorageError, or CallError if the host doesn't answer."""
 
 
@@ -140,8 +140,8 @@ class LocalHost:
     def has_store(self, server_id: int) -> bool:
         return holds_store(folder_of(self._stores, server_id))
 
-    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
-        cut_batch(folder_of(self._stores, server_id), batch, fsync)
+    def cut_batch(self, server_id: int, batch: int, persistent: bool) -> None:
+        cut_batch(folder_of(self._stores, server_id), batch, persistent)
 
     def host_for_server(self, server_id: int) -> Host:
         if server_id in self._remote_stores:

@@ -63,7 +63,7 @@ class Launcher:
         host = server.host
         assert host is not None
         if server.pending_rollback is not None and host.has_store(server.id):
-            host.cut_batch(server.id, server.pending_rollback, self._settings.fsync)
+            host.cut_batch(server.id, server.pending_rollback, self._settings.data_directory is not None)
         server.pending_rollback = None
         incarnation = self._clock.next()
         if server.watchdog is None:

@@ -328,6 +328,7 @@ class RecordFile:
         self._closing = threading.Lock()  # keeps the descriptor from being closed and reused during a sync
         self._fd = open_file(path, os.O_RDWR | os.O_CREAT)
         self._dirty_tail = os.fstat(self._fd).st_size > size
+        self._last_offset = size  # of the last record that this object has appended
 
     def append(self, kind: bytes, body: bytes, sync: bool = False) -> None:
         """Append a record. Raises StorageError; a partial record is then removed, at the latest by the next append."""
@@ -348,9 +349,16 @@ class RecordFile:
                 raise
             raise StorageError(f"{self.path}: {error.strerror}") from error
         self._dirty_tail = False
+        self._last_offset = self.size
         self.size += len(record)
         if sync:
             self.synced = self.size
+
+    def remove_last(self) -> None:
+        """Remove the record that was appended last. Raises OSError; the next append then tries again first."""
+        self.size, self._dirty_tail = self._last_offset, True
+        self.synced = min(self.synced, self.size)
+        self.truncate_tail()
 
     def truncate_tail(self) -> None:
         """Remove anything after the last complete record. Raises OSError."""

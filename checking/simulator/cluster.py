@@ -26,6 +26,9 @@ class MemoryLog:
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
         self.deltas.append(delta)
 
+    def discard_batch(self, source: Model) -> None:
+        self.deltas.pop()
+
     def renew(self, source: Model) -> None:
         pass
 

@@ -182,8 +182,8 @@ class RemoteHost:
         """Give a store on this host a new fingerprint, and return it. Raises CallError."""
         return str(self._agent.call("renew_fingerprint", server_id))
 
-    def cut_batch(self, server_id: int, batch: int, fsync: str) -> None:
-        error = self._agent.call("cut_group", server_id, batch, fsync)
+    def cut_batch(self, server_id: int, batch: int, persistent: bool) -> None:
+        error = self._agent.call("cut_group", server_id, batch, persistent)
         if error is not None:
             raise StorageError(error)
 

@@ -239,7 +239,7 @@ def test_batch_rollback_is_durable(folders: Folders) -> None:
         replica.put((b"k", b"v"))
         replica.put((b"k", b"w"), batch=7)
         replica.close()
-        cut_batch(folder, 7, "always")
+        cut_batch(folder, 7, persistent=True)
     for _ in disk.cuts():
         pass
     for rng in (None, Random(1), Random(2)):
