@@ -100,7 +100,7 @@ class _Client(transport.Service):
     def exposed_execute_group(
         self, batch_id: int, members: int, keys: bytes, payload: bytes
     ) -> tuple[bytes | None, Losses]:
-        """Execute this client's sub-batch on its first running server. The arguments are those of `batch.Calls.send`.
+        """Prepare this client's sub-batch on its first running server. The arguments are those of `batch.Calls.send`.
 
         Return the packed answers to the gets (None if the server aborted or failed), and that server if it failed.
         """
@@ -118,7 +118,7 @@ class _Client(transport.Service):
                 if tracing.on:
                     self._trace_batch(server, gets)
         except transport.ResourceLimitError:
-            pass  # the batch is aborted, and the retried commands will report the reason
+            pass  # the batch is discarded, and a command that runs alone will report the reason
         except transport.CallError as failure:
             self._record_loss(server, _cause_of(failure))
         return gets, ((server, self._lost[server]),) if server in self._lost else ()
@@ -144,10 +144,8 @@ class _Client(transport.Service):
         return packed
 
     def exposed_undo_group(self) -> None:
-        """Forget the last sub-batch, because its server failed and it has been rolled back."""
+        """Forget the last sub-batch, because its batch has been discarded."""
         self._sub_batch.undo()
-        if tracing.on:
-            tracing.event("undone")
 
     def _ask(self, server: int, operation: Operation) -> tuple[Any, Token]:
         """Execute an operation on one server (implements `session.Ask`)."""

@@ -12,11 +12,11 @@ Threads
 - A background thread writes snapshots and removes old files, so that appends need not wait.
 - The main thread waits for the watchdog to exit, and then terminates the process.
 
-In a batch (protocol/batch.py), the clients' threads wait for each other, and the last to arrive executes all
-sub-batches. A thread that wants to start, answer or apply an exchange waits until the batch is released.
+In a batch (protocol/batch.py), the clients' threads wait for each other, and the last to arrive prepares all
+sub-batches. Until the master commits or discards them, exchanges and single operations wait.
 
 One lock guards the peer and the storage. It is never held during a call to another process. A write is logged before
-any client or neighbour sees it, and applied before the lock is released.
+any client or neighbour sees it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ import msgpack
 from formats import messages, output
 from formats.messages import Columns, Operation, Write
 from formats.wal import Progress, StorageError
-from model import Decision, Model, pack_delta
+from model import Model, pack_delta
 from protocol.batch import Answers, ServerBatch
 from protocol.peer import GossipRequest, Peer, unpack_entries
 from protocol.shaping import Shape
@@ -57,6 +57,9 @@ class _TimedLog:
 
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
         self._write(self.storage.append, delta, source, batch)
+
+    def discard_batch(self, source: Model) -> None:
+        self._write(self.storage.discard_batch, source)
 
     def renew(self, source: Model) -> None:
         self._write(self.storage.renew, source)
@@ -167,19 +170,28 @@ class Server:
     # -- puts, gets and printStore -------------------------------------------------------------------------
 
     def execute(self, operation: Operation) -> bytes | str:
-        """Execute one operation and return the packed reply. If logging fails, change nothing and return the reason."""
-        operations = [operation]
+        """Execute one operation and return the packed reply. If it is refused, change nothing and return the reason.
+
+        The master sends nothing while a batch is prepared, but an operation that it gave up on may still arrive then.
+        """
+        operations, batches = [operation], self._peer.batches
         with self._lock:
+            if batches.exchanges_paused and not self._wait(self._released, lambda: not batches.exchanges_paused):
+                return "busy with a batch"
+            if self._sync_failure is not None and operation.value is not None:
+                reason, self._sync_failure = self._sync_failure, None
+                return reason
             try:
-                decision = self._execute(operations)
+                decision = self._peer.execute(operations, time.monotonic())
             except StorageError as error:
                 return str(error)
+            self._after_append()
             if tracing.on:
                 tracing.event("executed", parts=[tracing.operations(operations, decision.answers)])
         return _pack(decision.single_reply())
 
-    def execute_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> Answers | None:
-        """Execute a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
+    def prepare_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> Answers | None:
+        """Prepare a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
 
         Blocks until all *members* have sent their sub-batches, for at most half the timeout.
         """
@@ -189,59 +201,47 @@ class Server:
             if batch is None:
                 return None
             if batch.add(session, operations):
-                self._execute_batch(batch)
-                self._batch_closed.notify_all()
-            elif not self._wait_until_closed(batch):
-                batch.abort()
-                self._batch_closed.notify_all()
-            return batch.answers(session)
-
-    def _wait_until_closed(self, batch: ServerBatch) -> bool:
-        """Wait for the other members of a batch. Return False after half the timeout. The caller holds the lock."""
-        deadline = Deadline(self._options.timeout / 2)
-        return deadline.wait(lambda seconds: self._batch_closed.wait_for(lambda: batch.closed, seconds))
-
-    def _execute_batch(self, batch: ServerBatch) -> None:
-        """Execute a complete batch. The caller holds the lock."""
-
-        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
-            try:
-                decision = self._execute(operations, batch_id)
-            except StorageError:
-                return None
-            if tracing.on:
-                parts = [tracing.operations(operations, decision.answers, session) for session in batch.sub_batches]
-                tracing.event("executed", parts=parts)
-            return decision
-
-        batch.execute(self._peer.model, execute)
-
-    def _execute(self, operations: list[Operation], batch: int | None = None) -> Decision:
-        """Execute operations, or raise StorageError and change nothing. The caller holds the lock."""
-        reason = self._sync_failure
-        if reason is not None and any(operation.value is not None for operation in operations):
-            if batch is None:  # outside a batch, this error reaches the user
-                self._sync_failure = None
-            raise StorageError(reason)
-        decision = self._peer.execute(operations, time.monotonic(), batch)
-        self._after_append()
-        return decision
-
-    def batch_answers(self, batch_id: int, session: int) -> Answers | None:
-        """Return the result of `execute_batch` for a failed client. Abort the batch if it is still incomplete."""
-        with self._lock:
-            answers = self._peer.batches.answers(batch_id, session)
+                self._prepare(batch)
+            else:
+                self._wait(self._batch_closed, lambda: batch.closed)
+            batch.close()
             self._batch_closed.notify_all()
-            return answers
+            return batch.answers.get(session)
 
-    def release_batch(self) -> None:
-        """Resume exchanges, because the batch has completed on all servers."""
+    def _prepare(self, batch: ServerBatch) -> None:
+        """Prepare a complete batch, unless it must be aborted. The caller holds the lock."""
+        if self._sync_failure is not None and any(operation.value is not None for operation in batch.operations()):
+            return  # only a put that runs alone can report this
+        try:
+            decision = self._peer.prepare_batch(batch)
+        except StorageError:
+            return
+        self._after_append()
+        if tracing.on and decision is not None:
+            operations = batch.operations()
+            parts = [tracing.operations(operations, decision.answers, session) for session in batch.sub_batches]
+            tracing.event("executed", parts=parts)
+
+    def commit_batch(self, batch_id: int) -> None:
+        """Apply a prepared batch. Raises ValueError if it is not prepared."""
         with self._lock:
-            self._peer.release_batch()
+            self._peer.commit_batch(batch_id, time.monotonic())
+            self._exchanges.wake_up()
             self._released.notify_all()
 
+    def discard_batch(self, batch_id: int) -> None:
+        """Make sure that a batch has no effect. Raises StorageError, after which this server must be killed."""
+        with self._lock:
+            self._peer.discard_batch(batch_id)
+            self._batch_closed.notify_all()
+            self._released.notify_all()
+
+    def _wait(self, condition: threading.Condition, is_done: Callable[[], bool]) -> bool:
+        """Wait for *is_done*, or return False after half the timeout. The caller holds the lock."""
+        return Deadline(self._options.timeout / 2).wait(lambda seconds: condition.wait_for(is_done, seconds))
+
     def _wait_for_release(self) -> None:
-        """Wait while a batch has exchanges paused. The caller holds the lock, which is released during the wait."""
+        """Wait while a batch is prepared. The caller holds the lock, which is released during the wait."""
         self._released.wait_for(lambda: not self._peer.batches.exchanges_paused)
 
     def writes(self, key: bytes | None = None) -> Iterable[Write]:
@@ -444,12 +444,12 @@ class _Service(transport.Service):
         """Return the next chunk, or b"" after the last."""
         return next(self._chunks, b"")
 
-    # Some RPC names say "group" for a batch. They must not change, because traces record them.
-    def exposed_group_answers(self, batch_id: int, session: int) -> Answers | None:
-        return self._server.batch_answers(batch_id, session)
+    # These RPC names say "group" for a batch, and "release" for commit. They must not change: traces record them.
+    def exposed_release_group(self, batch_id: int) -> None:
+        self._server.commit_batch(batch_id)
 
-    def exposed_release_group(self) -> None:
-        self._server.release_batch()
+    def exposed_discard_group(self, batch_id: int) -> None:
+        self._server.discard_batch(batch_id)
 
     # for clients
 
@@ -459,7 +459,7 @@ class _Service(transport.Service):
     def exposed_execute_group(
         self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
     ) -> Answers | None:
-        return self._server.execute_batch(batch_id, session, members, Columns(*sub_batch))
+        return self._server.prepare_batch(batch_id, session, members, Columns(*sub_batch))
 
     # for neighbours
 

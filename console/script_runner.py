@@ -2,7 +2,7 @@
 
 Collecting a batch never waits for input, so a harness that writes one line and waits for the answer gets it. The next
 batch is collected while the cluster executes the current one. protocol/batch.py explains why batches don't change the
-output.
+output. The lines of a discarded batch are put back into the script, and collected again.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ from console.command_runner import CommandRunner
 from console.player import line_formatter
 from console.progress import ProgressBar, progress_bar_for
 from console.streams import hidden_when_writing, write_all
-from control import grammar, trace_events
-from control.script_reader import RawLines, Script
+from control import grammar
+from control.script_reader import RawLines, Script, ScriptStep
 from control.settings import Arguments
 from formats.text import first_invisible
-from protocol.batch import BATCH_BYTES, BATCH_COMMANDS, Batch, Retry
+from protocol.batch import BATCH_BYTES, Batch, Committed, Discarded
+from protocol.batch_planner import BatchPlanner
 from rpc import tracing
 
 MAX_BATCHED_LINE = grammar.MAX_KEY
@@ -31,6 +32,17 @@ class PendingBatch(NamedTuple):
     batch: Batch
     source: RawLines
 
+    @property
+    def lines(self) -> range:
+        """The line numbers."""
+        return range(self.source.first_number, self.source.first_number + len(self.source.lines))
+
+    def lines_at(self, positions: list[int]) -> list[int]:
+        """Return the line numbers of the commands at these positions in the batch."""
+        numbered = zip(self.lines, self.source.lines, strict=True)
+        numbers = [number for number, line in numbered if not grammar.is_blank_or_comment(line)]
+        return [numbers[position] for position in positions]
+
 
 class ScriptRunner:
     """Feeds the lines of a script to a `CommandRunner`, or to the cluster in batches."""
@@ -39,6 +51,7 @@ class ScriptRunner:
         self._runner = runner
         self._arguments = arguments
         self._format_line = line_formatter(1)
+        self._planner: BatchPlanner
 
     def run(self, name: str) -> None:
         """Run the script in a file, or on standard input if *name* is "-"."""
@@ -50,6 +63,7 @@ class ScriptRunner:
             runner.error(f"{name}: {error.strerror}")
             return
         script = Script(fd, f"{file}: line" if file else "line", self._echo if arguments.show else None, arguments.json)
+        self._planner = BatchPlanner()
         runner.output.begin_file(file)
         progress = None if arguments.quiet or arguments.show else progress_bar_for(fd)
         with hidden_when_writing(progress):
@@ -78,7 +92,7 @@ class ScriptRunner:
                     return
                 self._runner.run_step(step)
             elif commands > 1:
-                pending = self._run_batch(script, pending)
+                commands, pending = self._run_batch(script, pending)
             else:
                 self._run_one_by_one(script, pending.source)
                 pending = None
@@ -91,11 +105,11 @@ class ScriptRunner:
 
     def _collect(self, script: Script) -> PendingBatch | None:
         """Take the waiting lines that can form a batch, or return None if there are none. Never blocks."""
-        batch = self._runner.cluster.new_batch()
-        output, is_json = self._runner.output, self._arguments.json
+        first, is_json = script.number + 1, self._arguments.json
+        batch = self._runner.cluster.new_batch(is_json, predicts_misses=not self._planner.knows_misses(first))
 
         def accept(line: bytes) -> bool:
-            if batch.size >= BATCH_COMMANDS or batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
+            if batch.bytes >= BATCH_BYTES or len(line) > MAX_BATCHED_LINE:
                 return False
             match = grammar.OPERATION.fullmatch(line.strip(grammar.SPACE_OR_TAB))
             if match is None:
@@ -104,46 +118,47 @@ class ScriptRunner:
             client_id, key = int(put_client or get_client), put_key or get_key
             if not key.isascii() and first_invisible(key):  # needs the full parser, and may cause a warning
                 return False
-            if is_json and not output.may_batch(client_id, key, value):
-                return False
             if not batch.accepts(client_id, value is None):
                 return False
             batch.add(client_id, key, value)
             return True
 
-        source = script.take(accept)
+        source = script.take(accept, self._planner.max_lines(first))
         return PendingBatch(batch, source) if source.lines else None
 
-    def _run_batch(self, script: Script, pending: PendingBatch) -> PendingBatch | None:
-        """Execute a batch. Return the next one, which is collected in the meantime."""
+    def _run_batch(self, script: Script, pending: PendingBatch) -> tuple[int, PendingBatch | None]:
+        """Execute a batch. Return the number of commands that are done, and the next batch, collected meanwhile."""
         runner, cluster = self._runner, self._runner.cluster
         batch, source = pending
         runner.begin_step(next(script.steps(source)))
-        cluster.notice_deaths()
+        cluster.notice_deaths_before_batch()
         # Plain output can be built from the batch alone, so the lines are parsed only if something records them.
         is_recorded = runner.output.needs_every_command or runner.history is not None or tracing.on
         steps = list(script.steps(source)) if is_recorded else []
-        if runner.history is not None:
-            runner.history.invoke([step.command for step in steps if step.command])
-        if tracing.on:
-            trace_events.record_batch(steps)
-        if not cluster.start_batch(batch):
+        if runner.history is not None:  # the commands in flight are the first ones, from a discarded batch
+            runner.history.invoke([step.command for step in steps[runner.history.in_flight :] if step.command])
+        if not cluster.start_batch(batch, steps):
             self._run_one_by_one(script, source)
-            return None
-        next_batch = self._collect(script)
-        try:
-            answers = cluster.finish_batch(batch)
-            if not is_recorded and len(answers) == len(batch.sub_batches):
-                runner.output.append(batch.printed(answers))
-            else:
-                for step, outcome in zip(steps or script.steps(source), batch.outcomes(answers), strict=True):
-                    if isinstance(outcome, Retry):
-                        runner.flush()
-                        runner.run_step(step, outcome.timestamp)
-                    else:
-                        assert step.command is not None
-                        runner.complete(step, step.command, outcome)
-        finally:
-            cluster.release_batch(batch)
+            return batch.size, None
+        following = self._collect(script)
+        result = cluster.finish_batch(batch)
+        if isinstance(result, Discarded):
+            if following is not None:
+                script.put_back(following.source)
+            script.put_back(source)
+            self._planner.discarded(pending.lines, pending.lines_at(result.misses))
+            return 0, None
+        self._planner.committed(pending.lines)
+        self._print(batch, result, steps)
+        return batch.size, following
+
+    def _print(self, batch: Batch, result: Committed, steps: list[ScriptStep]) -> None:
+        """Print the answers of a batch, and record them if its *steps* have been parsed."""
+        runner = self._runner
+        if steps:
+            for step, outcome in zip(steps, batch.outcomes(result), strict=True):
+                assert step.command is not None
+                runner.complete(step, step.command, outcome)
+        else:
+            runner.output.append(batch.printed(result))
         runner.flush()
-        return next_batch

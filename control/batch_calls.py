@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Collection
+from contextlib import suppress
 
 import msgpack
 
 from control.membership import Membership
 from control.settings import Settings
-from control.supervisor import (
-    Supervisor,
-)
+from control.supervisor import Supervisor
 from formats.limits import BATCH_TIMEOUTS
 from formats.wal import StorageError
 from protocol.batch import MemberAnswer
@@ -20,7 +18,10 @@ from rpc.deadline import Deadline
 
 
 class BatchCalls:
-    """The master's calls for one batch. `protocol.batch` documents each method."""
+    """The master's calls for one batch. `protocol.batch` documents each method.
+
+    A process that fails is killed here, but reported by a later command, as it would be without batches.
+    """
 
     def __init__(
         self, settings: Settings, members: Membership, supervisor: Supervisor, warn: Callable[[str], None]
@@ -46,34 +47,41 @@ class BatchCalls:
         try:
             answers, losses = self._pending[client_id].wait(self._deadline)
         except (KeyError, transport.CallError) as failure:
-            client.loss = failure if isinstance(failure, transport.CallError) else None
+            self._supervisor.kill_unreported(client, failure if isinstance(failure, transport.CallError) else None)
+            self._supervisor.postpone_report(client)
             return None
         _, latest_loss = losses[-1] if losses else (None, None)
         return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
 
-    def kill_client(self, client_id: int) -> None:
-        self._supervisor.kill_client(self._members.clients[client_id])
+    def commit(self, server_ids: Collection[int], batch_id: int) -> None:
+        self._ask_servers(server_ids, "release_group", batch_id)
 
-    def answers_of(self, server_id: int, batch_id: int, client_id: int) -> list[Any] | None:
-        answers = self._supervisor.ask_servers({server_id: ("group_answers", batch_id, client_id)}).get(server_id)
-        return None if answers is None else msgpack.unpackb(answers[0])
+    def discard(self, server_ids: Collection[int], batch_id: int) -> Collection[int]:
+        return self._ask_servers(server_ids, "discard_group", batch_id)
 
-    def is_running(self, server_id: int) -> bool:
-        return self._members.servers[server_id].running
+    def _ask_servers(self, server_ids: Collection[int], *call: str | int) -> Collection[int]:
+        """Make one call on each server. Kill and return those that don't answer."""
+        answers, failures = self._supervisor.try_servers(dict.fromkeys(server_ids, call))
+        for server_id, failure in failures.items():
+            self._supervisor.kill_unreported(self._members.servers[server_id], failure)
+        return [server_id for server_id in server_ids if server_id not in answers]
 
-    def roll_back(self, server_id: int, loss: str, batch_id: int) -> None:
+    def kill_server(self, server_id: int, loss: str) -> None:
+        self._supervisor.kill_unreported(self._members.servers[server_id], self._supervisor.diagnose(server_id, loss))
+
+    def truncate(self, server_id: int, batch_id: int) -> None:
         server = self._members.servers[server_id]
-        if server.running:
-            failure = self._supervisor.diagnose(server_id, loss)
-            server.loss = None if type(failure) is transport.CallError else failure
-            self._supervisor.kill([server])
+        self._supervisor.postpone_report(server)
         try:
             assert server.host is not None
             server.host.cut_batch(server_id, batch_id, self._settings.data_directory is not None)
         except transport.CallError:
-            server.pending_rollback = batch_id  # its host is lost too, so roll back when the server is restarted
+            server.pending_rollback = batch_id  # its host is lost too, so truncate when the server is restarted
         except StorageError as error:
             self._warn(f"{error}; server {server_id} may keep the last puts of its clients")
 
     def undo(self, client_id: int) -> None:
-        self._supervisor.ask_client(self._members.clients[client_id], "undo_group")
+        remote = self._members.clients[client_id].remote
+        assert remote is not None
+        with suppress(transport.CallError):  # the client has died, and its session with it
+            remote.notify("undo_group")

@@ -14,11 +14,13 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, assert_never
 
 import msgpack
 
+from control import trace_events
 from control.batch_calls import BatchCalls
 from control.data_directory import DataDirectory
 from control.grammar import CommandError, UncertainPutError
@@ -26,6 +28,7 @@ from control.hosts import EngineError, Hosts, LocalHost
 from control.launcher import Launcher
 from control.membership import ClientEntry, Membership, Overview, ServerEntry, no_usable_server
 from control.run_directory import RunDirectory
+from control.script_reader import ScriptStep
 from control.settings import Settings
 from control.stabilize import RunningServers, stabilize
 from control.supervisor import Supervisor, gather, send
@@ -34,17 +37,20 @@ from formats.limits import PROBE_SECONDS, client_timeout
 from formats.messages import (
     Command,
     Done,
+    NoValue,
     OperationOutcome,
     Outcome,
     PrintedStore,
     Refusal,
     Store,
     UncertainPut,
+    Unsatisfied,
     Unusable,
+    Value,
     outcome_from_wire,
 )
 from formats.wal import StorageError
-from protocol.batch import Batch
+from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
 from rpc.deadline import Deadline
@@ -120,23 +126,20 @@ class Cluster:
     # -- commands ------------------------------------------------------------------------------------------
 
     def execute(self, command: Command, timestamp: int | None = None) -> Outcome:
-        """Execute a command and return its outcome. Raises CommandError.
-
-        Pass the original *timestamp* when retrying a put or get from a batch.
-        """
-        self.notice_deaths()
+        """Execute a command and return its outcome. Raises CommandError."""
+        self._supervisor.notice_deaths(self._used_by(*command.ids) if command.name in ("put", "get") else None)
         try:
-            return self._dispatch(command, timestamp)
+            return self._dispatch(command)
         finally:
             if self._hosts.has_new_loss():  # report all processes of a lost host together
                 self.notice_deaths()
 
-    def _dispatch(self, command: Command, timestamp: int | None) -> Outcome:
+    def _dispatch(self, command: Command) -> Outcome:
         match command.name:
             case "put":
-                return self._put_or_get(command, command.value, timestamp)
+                return self._put_or_get(command, command.value)
             case "get":
-                return self._put_or_get(command, None, timestamp)
+                return self._put_or_get(command, None)
             case "printStore":
                 return self._print_store(command)
             case "joinServer":
@@ -240,13 +243,12 @@ class Cluster:
             method = "print_more"
         self._members.running_server(server_id)
 
-    def _put_or_get(self, command: Command, value: bytes | None, timestamp: int | None) -> OperationOutcome:
+    def _put_or_get(self, command: Command, value: bytes | None) -> OperationOutcome:
         """Execute a put, or a get if *value* is None."""
         (client_id,) = command.ids
         client = self._members.running_client(client_id)
         assert client.remote is not None
-        if timestamp is None:
-            timestamp = self._timestamp()
+        timestamp = self._timestamp()
         if tracing.on:
             tracing.event("issued", timestamps=[timestamp])
         limit = client_timeout(self._supervisor.limit, len(client.connections), len(command.value))
@@ -271,7 +273,20 @@ class Cluster:
             case Unusable():
                 raise no_usable_server(client_id, client.connections)
             case answer:
+                if isinstance(answer, Value | NoValue | Unsatisfied):
+                    first = next(self._running_servers(client), None)
+                    client.first_server_was_stale = first is not None and answer.server != first.id
                 return answer
+
+    def _running_servers(self, client: ClientEntry) -> Iterator[ServerEntry]:
+        """Yield a client's running servers in the order in which it tries them."""
+        return (server for server_id in client.connections if (server := self._members.servers[server_id]).running)
+
+    def _used_by(self, client_id: int) -> Iterator[ServerEntry | ClientEntry]:
+        """Yield the members whose death a put or get of this client is certain to notice."""
+        if (client := self._members.clients.get(client_id)) is not None:
+            yield client
+            yield from takewhile(self._supervisor.is_postponed, self._running_servers(client))
 
     def _timestamp(self) -> int:
         try:
@@ -281,23 +296,37 @@ class Cluster:
 
     # -- batches -------------------------------------------------------------------------------------------
 
-    def new_batch(self) -> Batch:
-        """Return an empty batch that knows which commands it can accept."""
-        return Batch(self._batch_servers)
+    def new_batch(self, explains_err_dep: bool, predicts_misses: bool) -> Batch:
+        """Return an empty batch that knows which commands it can accept.
 
-    def _batch_servers(self, client_id: int) -> list[int]:
-        """Return a client's running servers in order, or none if its commands must run alone."""
+        With *explains_err_dep*, every ERR_DEP is a miss, since the explanation needs the stores as that get left them.
+        With *predicts_misses*, the gets of a client whose last get missed are not accepted.
+        """
+        return Batch(lambda client_id: self._route(client_id, explains_err_dep, predicts_misses))
+
+    def _route(self, client_id: int, explains_err_dep: bool, predicts_misses: bool) -> Route | None:
+        """Return where a client's sub-batch goes, or None if its commands must run alone."""
         client = self._members.clients.get(client_id)
-        if client is None or not client.running:
-            return []
+        servers = list(self._running_servers(client)) if client is not None and client.running else []
+        if client is None or not servers or any(map(self._supervisor.is_postponed, (client, servers[0]))):
+            return None
         shapes = self._members.shapes
         if shapes is not None and shapes.has_shape(client_id, client.connections):
-            return []  # one slow client would keep all the others waiting
-        return [server for server in client.connections if self._members.servers[server].running]
+            return None  # one slow client would keep all the others waiting
+        can_miss = explains_err_dep or len(servers) > 1
+        return Route(servers[0].id, can_miss, can_miss and predicts_misses and client.first_server_was_stale)
 
-    def start_batch(self, batch: Batch) -> bool:
-        """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out."""
-        if not all(map(self._batch_servers, batch.sub_batches)):
+    def notice_deaths_before_batch(self) -> None:
+        """Report new deaths. Those found in a discarded batch still wait for a command that uses the dead process."""
+        self._supervisor.notice_deaths(used=())
+
+    def start_batch(self, batch: Batch, steps: list[ScriptStep]) -> bool:
+        """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out.
+
+        Its *steps* are needed only in a traced run.
+        """
+        routes = batch.routes()
+        if routes is None:
             return False
         try:
             first = self._clock.next(batch.size)
@@ -305,24 +334,18 @@ class Cluster:
         except StorageError:
             return False
         if tracing.on:
+            trace_events.record_batch(steps)
             tracing.event("issued", timestamps=list(range(first, first + batch.size)))
         self._batch_calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
-        server_of = {client_id: self._batch_servers(client_id)[0] for client_id in batch.sub_batches}
-        batch.start(self._batch_calls, batch_id, first, server_of)
+        batch.start(self._batch_calls, batch_id, first, routes)
         return True
 
-    def finish_batch(self, batch: Batch) -> dict[int, list[Any]]:
-        """Wait for a batch to end, and return the answers to each client's gets (see `Batch.finish`).
-
-        The caller must retry the remaining commands with `execute`, which also reports any dead processes, and then
-        call `release_batch`.
-        """
-        return batch.finish(self._batch_calls)
-
-    def release_batch(self, batch: Batch) -> None:
-        """Tell the servers that the batch is complete, so that they may gossip and replace their logs again."""
-        if self._settings.gossip_interval > 0 or self._settings.fsync == "interval":
-            self._supervisor.ask_servers(dict.fromkeys(batch.members, ("release_group",)))
+    def finish_batch(self, batch: Batch) -> Committed | Discarded:
+        """Wait for a batch, and commit or discard it. Processes that fail are reported by later commands."""
+        result = batch.finish(self._batch_calls)
+        if isinstance(result, Discarded):
+            tracing.event("discarded", first=batch.timestamps.start, count=batch.size, cause=result.cause)
+        return result
 
     # -- stabilize -----------------------------------------------------------------------------------------
 

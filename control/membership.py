@@ -37,7 +37,7 @@ class ServerEntry:
         self.loss: transport.CallError | None = None
         """How it failed during a batch, until that is reported. None if it simply died."""
         self.pending_rollback: int | None = None
-        """A batch that could not be rolled back because the host was lost. This must happen before the next start."""
+        """A discarded batch that is still in its log because the host was lost. The next start removes it."""
 
     @property
     def running(self) -> bool:
@@ -58,6 +58,8 @@ class ClientEntry:
         self.loss: transport.CallError | None = None
         """How it failed during a batch, until that is reported. None if it simply died."""
         self.connections: list[int] = []
+        self.first_server_was_stale = False
+        """Whether its first running server answered ERR_DEP to its last get that ran alone."""
 
     @property
     def running(self) -> bool:

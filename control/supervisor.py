@@ -86,6 +86,7 @@ class Supervisor:
         self._report = report
         self._open = selectors.DefaultSelector()  # unlike poll, its cost doesn't grow with the cluster
         self._closed: dict[transport.Remote, ServerEntry | ClientEntry] = {}  # closed locally by a failed call
+        self._postponed: set[ServerEntry | ClientEntry] = set()  # see `postpone_report`
 
     @contextmanager
     def shorter_timeout(self, seconds: float) -> Iterator[None]:
@@ -105,23 +106,36 @@ class Supervisor:
         reported and killed. Raises CallInterruptedError only after all calls have been sent, and then reports only the
         servers that are known to be dead.
         """
-        answers: dict[int, Any] = {}
         lost: dict[int, transport.CallError] = {}
-        sent = send(self._to_running(calls))
-        waited = 0.0
         try:
-            while sent:
-                results = gather(sent, Deadline(self.limit))
-                answers |= results.answers
-                lost |= results.failures
-                if results.interrupted:
-                    raise transport.CallInterruptedError
-                waited += self.limit
-                busy = self.probe(results.unresponsive) if results.unresponsive and waited <= self._timeout else set()
-                lost |= dict.fromkeys(results.unresponsive - busy, transport.UnresponsiveError())
-                sent = {server_id: sent[server_id] for server_id in busy}
+            return self._call_servers(calls, lost)
         finally:
             self.lose(lost)
+
+    def try_servers(
+        self, calls: Mapping[int, tuple[Any, ...]]
+    ) -> tuple[dict[int, Any], dict[int, transport.CallError]]:
+        """Call servers as `ask_servers` does, but return the failures too, and leave them to the caller."""
+        lost: dict[int, transport.CallError] = {}
+        return self._call_servers(calls, lost), lost
+
+    def _call_servers(
+        self, calls: Mapping[int, tuple[Any, ...]], lost: dict[int, transport.CallError]
+    ) -> dict[int, Any]:
+        """Return the answers, and add the failures to *lost*, where they outlast a CallInterruptedError."""
+        answers: dict[int, Any] = {}
+        sent = send(self._to_running(calls))
+        waited = 0.0
+        while sent:
+            results = gather(sent, Deadline(self.limit))
+            answers |= results.answers
+            lost |= results.failures
+            if results.interrupted:
+                raise transport.CallInterruptedError
+            waited += self.limit
+            busy = self.probe(results.unresponsive) if results.unresponsive and waited <= self._timeout else set()
+            lost |= dict.fromkeys(results.unresponsive - busy, transport.UnresponsiveError())
+            sent = {server_id: sent[server_id] for server_id in busy}
         return answers
 
     def ask_without_killing(self, *requests: tuple[Any, ...] | Mapping[int, tuple[Any, ...]]) -> list[dict[int, Any]]:
@@ -241,11 +255,10 @@ class Supervisor:
         remote.close()
         self._closed.pop(remote, None)
 
-    def _disconnected(self) -> list[ServerEntry | ClientEntry]:
-        """Return the members with a closed connection, sorted by id, without blocking."""
+    def _disconnected(self) -> set[ServerEntry | ClientEntry]:
+        """Return the members with a closed connection, without blocking."""
         readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
-        disconnected = [member for remote, member in readable if not remote.alive]
-        return sorted([*disconnected, *self._closed.values()], key=lambda member: member.id)
+        return {*(member for remote, member in readable if not remote.alive), *self._closed.values()}
 
     def close(self) -> None:
         """Close all connections, which makes their processes exit."""
@@ -257,22 +270,51 @@ class Supervisor:
 
     # -- deaths --------------------------------------------------------------------------------------------
 
-    def notice_deaths(self) -> None:
-        """Report the servers and clients that have crashed, and treat them as killed from now on."""
-        for member in self._disconnected():
+    def notice_deaths(self, used: Iterable[ServerEntry | ClientEntry] | None = None) -> None:
+        """Report the servers and clients that have crashed, and treat them as killed from now on.
+
+        If the members that the next command uses are given as *used*, postponed reports about others keep waiting.
+        """
+        dead = self._disconnected() | self._postponed
+        if used is not None and self._postponed:
+            dead -= self._postponed.difference(used)
+        for member in sorted(dead, key=lambda member: member.id):
             if isinstance(member, ClientEntry):
                 self.lose_client(member, _disconnect_reason(member))
             else:
                 self.lose({member.id: _disconnect_reason(member)})
-                member.loss = None
                 if member.watchdog is not None and not member.watchdog.alive:
                     self.drop_watchdog(member)
+
+    def kill_unreported(self, member: ServerEntry | ClientEntry, failure: transport.CallError | None) -> None:
+        """Kill a member that failed in a batch, and leave the report to `notice_deaths`."""
+        if not member.running:
+            return
+        if isinstance(member, ClientEntry):
+            member.loss = failure
+            self.kill_client(member)
+        else:
+            member.loss = None if type(failure) is transport.CallError else failure
+            self.kill([member])
+
+    def postpone_report(self, member: ServerEntry | ClientEntry) -> None:
+        """Report a member that failed in a discarded batch only when a command uses it, as a serial run would.
+
+        The processes of a lost host are all reported together, so they are not postponed.
+        """
+        if member.running and not (member.host is not None and member.host.is_lost):
+            self._postponed.add(member)
+
+    def is_postponed(self, member: ServerEntry | ClientEntry) -> bool:
+        """Return whether a member is dead, and the report waits for a command that uses it."""
+        return member in self._postponed
 
     def lose(self, failures: Mapping[int, transport.CallError]) -> None:
         """Report failed servers, and make sure that they are dead."""
         lost = [server_id for server_id in failures if self._members.servers[server_id].running]
         for server_id in lost:
-            self._report(server_id, _describe_loss(self._members.servers[server_id], failures[server_id], self.limit))
+            server = self._members.servers[server_id]
+            self._report(server_id, _describe_loss(server, server.loss or failures[server_id], self.limit))
         if lost:  # it is empty for nearly every command
             self.take_down(lost)
 
@@ -352,7 +394,8 @@ class Supervisor:
 
     def forget_process(self, server: ServerEntry) -> None:
         """Record that a server's process is gone."""
-        server.pid = 0
+        server.pid, server.loss = 0, None
+        self._postponed.discard(server)
         if server.remote is not None:
             self._unwatch(server.remote)
             server.remote = None
@@ -365,6 +408,7 @@ class Supervisor:
         self._unwatch(client.remote)
         client.remote = None
         client.connections = []
+        self._postponed.discard(client)
         self.kill_client(client)
 
     def kill_client(self, client: ClientEntry) -> None:

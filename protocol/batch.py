@@ -9,58 +9,46 @@ consecutive puts and gets together if they are already waiting on its standard i
 
 The commands of a *batch* get consecutive timestamps. Those of one client form its *sub-batch*, which travels as columns
 (formats/messages.py). The client adds the versions that it has seen and sends the sub-batch to its first running
-server. That server waits for the sub-batches of all its *members*, the clients that use it in this batch. It then
-executes them in timestamp order, which is script order, with a single append to its log.
+server. A batch takes effect on all its servers or on none, by two-phase commit:
 
     master                clients                server
     | -- sub-batches ---> | -- sub-batch ------> |   waits for all members,
-    |                     |                      |   then executes everything at once
+    |                     |                      |   decides and logs everything at once
     | <- answers -------- | <- answers, seen --- |
-    | -- release ------------------------------> |   resumes exchanges
+    | -- commit or discard --------------------> |   applies the writes, or truncates its log
 
-Four rules make a batch indistinguishable from serial execution:
+1. *Prepare.* A server waits for the sub-batches of all its *members*, the clients that use it in this batch. It decides
+   their commands in timestamp order, which is script order, and logs the writes in one record, but does not apply them.
+   It *aborts* instead if a sub-batch is late, if the answers would be too large for a message, or if logging fails.
+2. *Commit*, if every client has returned its answers and no get has *missed*. A get misses if its server answers
+   ERR_DEP although the client has another server to ask. The master then prints the answers in script order.
+3. Otherwise *discard*. Servers drop their decisions and truncate their logs, and clients restore their sessions.
+   Nothing of the batch remains, so its commands run again as if they were new, with new timestamps
+   (protocol/batch_planner.py).
 
-1. Each server executes its commands in script order, whichever clients they come from.
-2. No get can observe a fail-over. A client with several running servers contributes only puts, and after such a put the
-   batch accepts no more gets.
-3. A server pauses all exchanges from its first sub-batch until the master releases the batch. So gossip cannot carry a
-   put to a server that has yet to execute an earlier get.
-4. Answers are printed in script order, once the whole batch is complete.
+While a server is prepared, nothing else changes its replica or its log: exchanges and single operations wait. So the
+batch appears to run at the instant at which the last server prepares, and its record stays last in each log.
 
 Failures
 --------
-A server executes all its sub-batches or none. It *aborts* if one does not arrive in time, if the answers would be too
-large for a message, or if logging fails. The master then retries those commands one by one, in script order, before it
-releases the batch. **A retried command keeps its timestamp.** With a new one, a put would supersede a later put that
-another server has already stored.
-
-If a client fails, the master fetches its answers from its server. A server that has not executed the batch by then
-aborts it, and rejects late sub-batches.
-
-If a server fails, its share is *rolled back* and retried. The batch's record is truncated from its log, and its clients
-forget their answers. This is safe because nothing has been reported to the user and, by rule 3, no other server has
-received the writes.
-
-A retried put may fail over to a server that has already executed later puts. Last-writer-wins gives the same store in
-either order, and by rule 2 no get sees the difference. But a replica must assign its dots in timestamp order, or vector
-clocks would contradict timestamps, so that server starts a new incarnation (see `Peer.execute`).
+A server that fails after it has answered all its members keeps the writes in its log, so the batch can still commit.
+If the batch is discarded, the master kills each server that does not confirm this, and truncates that server's log.
+Only the master ends a prepared batch. If it dies first, the writes, which nobody was told of, survive in some logs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from operator import attrgetter
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 
 import msgpack
 
-from formats.messages import Columns, Operation, OperationOutcome, Stored, answer_to_get, outcome_of
+from formats.messages import Columns, Missing, Operation, OperationOutcome, Stored, answer_to_get, outcome_of
 from formats.output import answer_line
-from model import Decision, Model
+from model import Decision
 from protocol.session import Session
 
-BATCH_COMMANDS = 5000
-"""The maximum number of commands in a batch."""
 BATCH_BYTES = 1 << 20
 """The approximate maximum size of the keys and values in a batch."""
 
@@ -89,87 +77,60 @@ def pack_answers(operations: list[Operation], decision: Decision) -> dict[int, A
 class ServerBatch:
     """One server's share of a batch."""
 
-    def __init__(self, batch_id: int, members: int, answer_bytes: int) -> None:
+    def __init__(self, batch_id: int, members: int) -> None:
         self.batch_id = batch_id
         self.sub_batches: dict[int, list[Operation]] = {}
         """Session -> its operations, in order of arrival."""
         self.closed = False
-        """Whether the batch has been executed or aborted. A closed batch accepts no more sub-batches."""
+        """Whether the batch has been prepared or aborted. A closed batch accepts no more sub-batches."""
+        self.answers: dict[int, Answers] = {}
+        """Session -> its reply. Empty unless the batch has been prepared."""
         self._members = members
-        self._answer_bytes = answer_bytes
-        self._answers: dict[int, Answers] = {}
 
     def add(self, session: int, operations: list[Operation]) -> bool:
         """Add a session's sub-batch. Return whether all members have now sent theirs."""
         self.sub_batches[session] = operations
         return len(self.sub_batches) == self._members
 
-    def execute(self, model: Model, apply: Callable[[list[Operation], int], Decision | None]) -> None:
-        """Execute all sub-batches in script order, or none if the answers would be too large.
-
-        *apply* receives the operations and the batch id. It must log and commit them and return the decision, or return
-        None without changing anything if logging fails.
-        """
+    def operations(self) -> list[Operation]:
+        """Return the operations of all sub-batches in script order."""
         operations = [operation for sub_batch in self.sub_batches.values() for operation in sub_batch]
         if len(self.sub_batches) > 1:
             operations.sort(key=attrgetter("timestamp"))
-        decision = apply(operations, self.batch_id) if self._fits(model, operations) else None
-        if decision is not None:
-            self._answers = pack_answers(operations, decision)
+        return operations
+
+    def close(self) -> None:
+        """Accept no more sub-batches. This aborts the batch unless it is prepared."""
         self.closed = True
-
-    def _fits(self, model: Model, operations: list[Operation]) -> bool:
-        return model.answer_bytes(operations) <= self._answer_bytes
-
-    def abort(self) -> None:
-        """Close the batch without executing it. Do nothing if it has already been executed."""
-        self.closed = True
-
-    def answers(self, session: int) -> Answers | None:
-        """Return the reply to a session, or None if the batch was not executed."""
-        return self._answers.get(session)
 
 
 class ServerBatches:
-    """A server's latest batch, and whether it has paused exchanges."""
+    """A server's latest batch, and its decision while it is prepared. `Peer` prepares, commits and discards it."""
 
-    def __init__(self, pauses_exchanges: bool, answer_bytes: int = ANSWER_BYTES) -> None:
-        """Start without a batch. *pauses_exchanges* must be false if the master will not call `release`.
+    def __init__(self) -> None:
+        self.latest = ServerBatch(0, 0)  # a placeholder: real ids are above 0
+        self.prepared: Decision | None = None
+        """The decision of the latest batch, from when it is logged until it is committed or discarded."""
 
-        A batch whose answers exceed *answer_bytes* is aborted.
-        """
-        self.exchanges_paused = False
-        """Whether exchanges must wait for `release`."""
-        self._pauses_exchanges = pauses_exchanges
-        self._answer_bytes = answer_bytes
-        self._latest = ServerBatch(0, 0, 0)  # a placeholder: real ids are above 0
+    @property
+    def exchanges_paused(self) -> bool:
+        """Whether a batch is prepared, so that exchanges and single operations must wait."""
+        return self.prepared is not None
 
     def open(self, batch_id: int, members: int) -> ServerBatch | None:
-        """Return the batch for an arriving sub-batch, or None if that batch is closed or outdated.
+        """Return the batch for an arriving sub-batch, or None if the sub-batch must be rejected.
 
-        An id above the latest starts a new batch, which expects *members* sub-batches.
+        An id above the latest starts a new batch of *members* sub-batches, unless the latest is still prepared.
         """
-        if batch_id > self._latest.batch_id:
-            self._latest = ServerBatch(batch_id, members, self._answer_bytes)
-            self.exchanges_paused = self._pauses_exchanges
-        batch = self._latest
-        return batch if batch.batch_id == batch_id and not batch.closed else None
+        if batch_id > self.latest.batch_id and self.prepared is None:
+            self.latest = ServerBatch(batch_id, members)
+        return self.latest if self.latest.batch_id == batch_id and not self.latest.closed else None
 
-    def answers(self, batch_id: int, session: int) -> Answers | None:
-        """Return the reply to a session whose client has failed, or None if the batch was not executed.
-
-        A batch that is still incomplete is aborted, even if none of its sub-batches has arrived.
-        """
-        if batch_id > self._latest.batch_id:
-            self._latest = ServerBatch(batch_id, 0, 0)
-        if batch_id != self._latest.batch_id:
-            return None
-        self._latest.abort()
-        return self._latest.answers(session)
-
-    def release(self) -> None:
-        """Resume exchanges, because the batch has completed on all servers."""
-        self.exchanges_paused = False
+    def close(self, batch_id: int) -> Decision | None:
+        """Reject a batch's sub-batches from now on, even if none has arrived. Return its decision if it is prepared."""
+        if (batch := self.open(batch_id, 0)) is not None:
+            batch.close()
+        return self.prepared if self.latest.batch_id == batch_id else None
 
 
 # -- the client's side -------------------------------------------------------------------------------------
@@ -206,11 +167,31 @@ class MemberAnswer(NamedTuple):
     """How the server failed, if it did: "died", "silent" (timed out) or an error message."""
 
 
-class Retry(NamedTuple):
-    """A command that its batch did not execute. The master must retry it alone."""
+class Route(NamedTuple):
+    """Where a client's sub-batch goes."""
 
-    timestamp: int
-    """The original timestamp, which the retry must use."""
+    server: int
+    """Its first running server."""
+    can_miss: bool
+    """Whether an ERR_DEP from that server is a miss rather than the answer."""
+    expects_miss: bool = False
+    """Whether its next get is likely to miss, and had better run alone."""
+
+
+class Committed(NamedTuple):
+    """A batch has taken effect on all its servers."""
+
+    answers: dict[int, list[Any]]
+    """Client -> the answers to its gets."""
+
+
+class Discarded(NamedTuple):
+    """A batch has had no effect."""
+
+    cause: Literal["failover", "aborted", "failure"]
+    """Whether gets missed, a server aborted, or a process failed."""
+    misses: list[int]
+    """For "failover", the positions of the gets that missed, in ascending order."""
 
 
 class Calls(Protocol):
@@ -222,23 +203,23 @@ class Calls(Protocol):
         *members* is the number of clients that share its server. For *keys* and *payload*, see `messages.Columns`.
         """
 
-    def wait(self, client: int) -> MemberAnswer | None:
-        """Wait for a client's reply. Return None if the client is dead or times out."""
+    def wait(self, client: int, /) -> MemberAnswer | None:
+        """Wait for a client's reply. Return None, after killing the client, if it is dead or times out."""
 
-    def kill_client(self, client: int) -> None:
-        """Make sure that a client is dead."""
+    def commit(self, servers: Collection[int], batch_id: int, /) -> None:
+        """Make these servers commit the batch, and kill those that don't confirm it."""
 
-    def answers_of(self, server: int, batch_id: int, client: int, /) -> list[Any] | None:
-        """Fetch the answers to a client's gets from its server. Return None if the server aborted or failed."""
+    def discard(self, servers: Collection[int], batch_id: int, /) -> Collection[int]:
+        """Make these servers discard the batch. Kill and return those that don't confirm it."""
 
-    def is_running(self, server: int) -> bool:
-        """Return whether a server is still considered alive."""
+    def kill_server(self, server: int, loss: str, /) -> None:
+        """Kill a server that a client has reported as failed (see `MemberAnswer.server_loss`)."""
 
-    def roll_back(self, server: int, loss: str, batch_id: int, /) -> None:
-        """Make sure that a server is dead, and remove the batch's record from the end of its log."""
+    def truncate(self, server: int, batch_id: int, /) -> None:
+        """Remove the batch's record, if there is one, from the end of a dead server's log."""
 
-    def undo(self, client: int) -> None:
-        """Make a client forget its sub-batch (see `SubBatch.undo`)."""
+    def undo(self, client: int, /) -> None:
+        """Make a client forget its sub-batch before it runs any other command (see `SubBatch.undo`)."""
 
 
 class ClientCommands(NamedTuple):
@@ -257,42 +238,35 @@ class Batch:
     Its methods block only in the `Calls` that they are given.
     """
 
-    def __init__(self, servers_of: Callable[[int], Sequence[int]] = lambda _: ()) -> None:
-        """Create an empty batch.
-
-        *servers_of* returns a client's running servers in order, or none if the client's commands must run alone.
-        """
-        self._servers_of = servers_of
-        self._server_counts: dict[int, int] = {}  # client -> the number of its running servers
-        self._may_fail_over = False
+    def __init__(self, route_of: Callable[[int], Route | None]) -> None:
+        """Create an empty batch. *route_of* returns a client's route, or None if its commands must run alone."""
+        self._route_of = route_of
+        self._routes: dict[int, Route | None] = {}  # a cache while commands are added
         self.sub_batches: dict[int, ClientCommands] = {}
         """By client."""
         self.size = 0
         """The number of commands."""
         self.bytes = 0
         """The total size of the keys and values."""
-        self.members: dict[int, list[int]] = {}
-        """Server -> the clients that send their sub-batches to it."""
+        self.timestamps = range(0)
+        """The timestamps of the commands, once the batch has started."""
         self._gets: list[tuple[int, bytes]] = []  # (client, key) of each get, in script order
         self._batch_id = 0
-        self._first_timestamp = 0
-        self._server_of: Mapping[int, int] = {}
+        self._sent: Mapping[int, Route] = {}  # by client
+        self._members: dict[int, list[int]] = {}  # server -> the clients that send their sub-batches to it
 
     def accepts(self, client: int, is_get: bool) -> bool:
-        """Return whether a put or get of this client may be added next (rule 2 above)."""
-        servers = self._server_counts.get(client)
-        if servers is None:
-            servers = self._server_counts[client] = len(self._servers_of(client))
-        if is_get:
-            return servers == 1 and not self._may_fail_over
-        return servers > 0
+        """Return whether a put or get of this client may be added."""
+        if client not in self._routes:
+            self._routes[client] = self._route_of(client)
+        route = self._routes[client]
+        return route is not None and not (is_get and route.expects_miss)
 
     def add(self, client: int, key: bytes, value: bytes | None) -> None:
         """Add a put, or a get if *value* is None."""
         sub_batch = self.sub_batches.get(client)
         if sub_batch is None:
             sub_batch = self.sub_batches[client] = ClientCommands([], [], [])
-            self._may_fail_over |= len(self._servers_of(client)) > 1
         sub_batch.keys.append(key)
         sub_batch.values.append(value)
         sub_batch.positions.append(self.size)
@@ -303,80 +277,77 @@ class Batch:
         else:
             self.bytes += len(value)
 
-    def start(self, calls: Calls, batch_id: int, first_timestamp: int, server_of: Mapping[int, int]) -> None:
-        """Send each client its sub-batch.
+    def routes(self) -> dict[int, Route] | None:
+        """Return each client's route as it is now, or None if a failure has left a client without one."""
+        routes = {client: route for client in self.sub_batches if (route := self._route_of(client)) is not None}
+        return routes if len(routes) == len(self.sub_batches) else None
+
+    def start(self, calls: Calls, batch_id: int, first_timestamp: int, routes: Mapping[int, Route]) -> None:
+        """Send each client its sub-batch, along the current `routes`.
 
         *batch_id* must exceed all earlier ids. The commands get consecutive timestamps from *first_timestamp*.
-        *server_of* maps each client to its first running server.
         """
-        self._batch_id, self._first_timestamp, self._server_of = batch_id, first_timestamp, server_of
-        for client in self.sub_batches:
-            self.members.setdefault(server_of[client], []).append(client)
-        for clients in self.members.values():
+        self._batch_id, self._sent = batch_id, routes
+        self.timestamps = range(first_timestamp, first_timestamp + self.size)
+        for client, route in routes.items():
+            self._members.setdefault(route.server, []).append(client)
+        for clients in self._members.values():
             for client in clients:
                 sub_batch = self.sub_batches[client]
                 payload = sub_batch.values, [first_timestamp + position for position in sub_batch.positions]
                 calls.send(client, batch_id, len(clients), msgpack.packb(sub_batch.keys), msgpack.packb(payload))
 
-    def finish(self, calls: Calls) -> dict[int, list[Any]]:
-        """Wait for the batch to end, and return the answers to each client's gets.
+    def finish(self, calls: Calls) -> Committed | Discarded:
+        """Wait for all clients, and then commit or discard the batch everywhere."""
+        replies = {client: calls.wait(client) for clients in self._members.values() for client in clients}
+        answers = {client: reply.answers for client, reply in replies.items() if reply and reply.answers is not None}
+        is_prepared = len(answers) == len(replies)
+        misses = self._misses(answers) if is_prepared else []
+        if is_prepared and not misses:
+            calls.commit(self._members.keys(), self._batch_id)
+            return Committed(answers)
+        losses = {
+            self._sent[client].server: reply.server_loss
+            for client, reply in replies.items()
+            if reply and reply.server_loss is not None
+        }
+        self._discard(calls, losses, answers.keys())
+        return Discarded(
+            "failover" if misses else "failure" if losses or None in replies.values() else "aborted", misses
+        )
 
-        If a client is missing from the result, its commands were not executed. Before releasing the batch, the caller
-        must retry them one by one, in script order and with their original timestamps.
-        """
-        answered, dead, lost = self._collect(calls)
-        for client in dead:
-            calls.kill_client(client)
-            self._recover_answers(client, calls, answered, lost)
-        for server, loss in lost.items():
-            calls.roll_back(server, loss, self._batch_id)
-            for client in self.members[server]:
-                if answered.pop(client, None) is not None and client not in dead:
-                    calls.undo(client)
-        return answered
+    def _misses(self, answers: Mapping[int, list[Any]]) -> list[int]:
+        """Return the positions of the gets that missed, in ascending order."""
+        misses: list[int] = []
+        for client, gets in answers.items():
+            if self._sent[client].can_miss and Missing.DEPENDENCY.value in gets:
+                _, values, positions = self.sub_batches[client]
+                of_gets = [position for position, value in zip(positions, values, strict=True) if value is None]
+                misses += [at for at, answer in zip(of_gets, gets, strict=True) if answer == Missing.DEPENDENCY.value]
+        return sorted(misses)
 
-    def printed(self, answered: Mapping[int, list[Any]]) -> list[bytes]:
-        """Return the output of the gets in script order. Every client must be in *answered*."""
-        answers = {client: iter(gets) for client, gets in answered.items()}
+    def _discard(self, calls: Calls, losses: Mapping[int, str], answered: Collection[int]) -> None:
+        """Remove the batch from all servers, of which *losses* have failed, and from the clients that have *answered*."""
+        for server, loss in losses.items():
+            calls.kill_server(server, loss)
+        unconfirmed = calls.discard([server for server in self._members if server not in losses], self._batch_id)
+        for server in (*losses, *unconfirmed):
+            calls.truncate(server, self._batch_id)
+        for client in answered:
+            calls.undo(client)
+
+    def printed(self, committed: Committed) -> list[bytes]:
+        """Return the output of the gets in script order."""
+        answers = {client: iter(gets) for client, gets in committed.answers.items()}
         return [chunk for client, key in self._gets for chunk in answer_line(key, next(answers[client]))]
 
-    def outcomes(self, answered: Mapping[int, list[Any]]) -> list[OperationOutcome | Retry]:
+    def outcomes(self, committed: Committed) -> list[OperationOutcome]:
         """Return the outcome of each command, in script order."""
-        outcomes: list[OperationOutcome | Retry] = [
-            Retry(self._first_timestamp + position) for position in range(self.size)
-        ]
-        for client, gets in answered.items():
-            server, answers = self._server_of[client], iter(gets)
+        outcomes: dict[int, OperationOutcome] = {}
+        for client, gets in committed.answers.items():
+            server, answers = self._sent[client].server, iter(gets)
             _, values, positions = self.sub_batches[client]
             for position, value in zip(positions, values, strict=True):
-                stored = Stored(server, self._first_timestamp + position)
+                stored = Stored(server, self.timestamps[position])
                 outcomes[position] = stored if value is not None else outcome_of(next(answers), server)
-        return outcomes
-
-    def _collect(self, calls: Calls) -> tuple[dict[int, list[Any]], list[int], dict[int, str]]:
-        """Wait for all clients. Return their answers, the failed clients, and the failed servers with the cause."""
-        answered: dict[int, list[Any]] = {}
-        dead: list[int] = []
-        lost: dict[int, str] = {}
-        for server, clients in self.members.items():
-            for client in clients:
-                answer = calls.wait(client)
-                if answer is None:
-                    dead.append(client)
-                    continue
-                if answer.server_loss is not None:
-                    lost[server] = answer.server_loss
-                if answer.answers is not None:
-                    answered[client] = answer.answers
-        return answered, dead, lost
-
-    def _recover_answers(self, client: int, calls: Calls, answered: dict[int, list[Any]], lost: dict[int, str]) -> None:
-        """Fetch a failed client's answers from its server, unless the server has failed too."""
-        server = self._server_of[client]
-        if server in lost:
-            return
-        answers = calls.answers_of(server, self._batch_id, client)
-        if answers is not None:
-            answered[client] = answers
-        elif not calls.is_running(server):
-            lost[server] = "died"
+        return [outcomes[position] for position in range(self.size)]

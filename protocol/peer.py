@@ -17,7 +17,7 @@ Updates cross a link in an *exchange*, in which this server pulls from a neighbo
 
 Each side checks the link in its own membership table whenever a message arrives. Once a link is cut, an exchange in
 flight transfers nothing more, even if the link is restored, because the restored link is a new object. Exchanges are
-also paused during a batch (protocol/batch.py): the caller must wait until `batches.exchanges_paused` is false.
+also paused while a batch is prepared: the caller must wait until `batches.exchanges_paused` is false.
 
 protocol/gossip.py decides which exchanges a server starts by itself.
 
@@ -37,10 +37,11 @@ and the sender repeats the request with the missing entries:
 
 Because a request says when its sender joined, a delayed request from before a restart is recognized and rejected.
 
-Batches and the log
--------------------
-The master rolls a batch back by truncating the log, so the batch must remain the last record until it is *committed*.
-That happens when the master releases the batch or sends another command. Until then, nothing else changes the replica.
+Batches
+-------
+A batch (protocol/batch.py) separates the steps of a change. `prepare_batch` decides and logs, and then `commit_batch`
+applies or `discard_batch` truncates the log. In between, any other change is an error: it would take the batch's dots,
+or follow its record in the log.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ from typing import NamedTuple, Protocol
 from formats import validation
 from formats.messages import Operation, Write
 from model import Decision, Model, Pull, PullAnswer, PullRequest, pack_delta, unpack_delta
-from protocol.batch import ANSWER_BYTES, ServerBatches
+from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, pack_answers
 from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry
@@ -68,6 +69,9 @@ class Log(Protocol):
 
         *source* is the replica before the change, in case the log needs to be compacted into a snapshot.
         """
+
+    def discard_batch(self, source: Model) -> None:
+        """Remove the batch that was appended last. If this raises, the log may still hold it."""
 
     def renew(self, source: Model) -> None:
         """Replace an unreliable log with a new one that holds all of *source*. May raise."""
@@ -88,7 +92,7 @@ class NotLinkedError(Exception):
 
 
 class ExchangesPausedError(Exception):
-    """An exchange was used during a batch. The caller should have waited for the release."""
+    """The replica was used while a batch was prepared. The caller should have waited for its commit or discard."""
 
 
 class GossipRequest(NamedTuple):
@@ -178,13 +182,13 @@ class Peer:
         self.model = Model(replica)
         self.router = Router(replica.server)
         self.gossip = Gossip(self.model, self.router, gossip_interval)
-        self.batches = ServerBatches(gossip_interval > 0, batch_limit)
+        self.batches = ServerBatches()
+        self._batch_limit = batch_limit
         self._links: dict[int, Link] = {}  # by neighbour, created on first use
         self._shape = shape
         self._seed = seed
         self._channels: dict[int, LinkChannels | None] = {}  # by neighbour; these outlast a cut
         self._log: Log
-        self._ends_with_batch = False  # whether the log ends with a batch that the master may still roll back
         self._last_put = 0  # the timestamp of the last put that this server accepted
 
     # -- start ---------------------------------------------------------------------------------------------
@@ -204,39 +208,76 @@ class Peer:
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def execute(self, operations: Sequence[Operation], now: float, batch: int | None = None) -> Decision:
+    def execute(self, operations: Sequence[Operation], now: float) -> Decision:
         """Execute one or more operations in order, with a single append to the log.
 
-        *batch* is the id of their batch, if any. If the log raises, the store is unchanged.
+        Raises ExchangesPausedError or an error from the log, in which case the store is unchanged.
         """
+        self.check_not_paused()
         first = operations[0]
         if first.value is not None and first.timestamp < self._last_put:
-            # This put has failed over from a batch, and arrives after later puts. The next dot would claim that it
+            # The master gave up on this put, and it arrives after later ones. The next dot would claim that it
             # happened after them, so it starts a new incarnation, named by its own unique timestamp.
             self.model.replica = Replica(self.router.server, first.timestamp)
+        decision = self._decide_and_log(operations, None)
+        self._apply(decision, now)
+        return decision
+
+    def _decide_and_log(self, operations: Sequence[Operation], batch_id: int | None) -> Decision:
         decision = self.model.decide(operations)
         if decision.writes:
-            self._log.append(pack_delta(decision.writes), self.model, batch)
+            self._log.append(pack_delta(decision.writes), self.model, batch_id)
+        return decision
+
+    def _apply(self, decision: Decision, now: float) -> None:
+        if decision.writes:
             self.model.commit(decision)
             self._last_put = decision.writes[-1].timestamp
             self.gossip.schedule(now)
-        self._ends_with_batch = batch is not None and bool(decision.writes)
-        return decision
-
-    def release_batch(self) -> None:
-        """Commit the latest batch, which has completed on all servers, and resume exchanges."""
-        self.batches.release()
-        self._ends_with_batch = False
 
     def renew_log(self) -> bool:
-        """Replace the log after a failed fsync. Return False if this must wait until a batch is committed.
+        """Replace the log after a failed fsync. Return False if this must wait because a batch is prepared.
 
-        A new log would mix the batch's writes with all others, and the master could no longer roll them back.
+        The new log is written from the replica, which does not hold the prepared writes yet.
         """
-        if self._ends_with_batch:
+        if self.batches.prepared is not None:
             return False
         self._log.renew(self.model)
         return True
+
+    # -- batches -------------------------------------------------------------------------------------------
+
+    def prepare_batch(self, batch: ServerBatch) -> Decision | None:
+        """Decide and log a complete batch from `batches.open`, without applying it, and fill in its answers.
+
+        The batch is aborted if its answers would be too large, which returns None, or if the log raises.
+        """
+        batch.close()
+        operations = batch.operations()
+        if self.model.answer_bytes(operations) > self._batch_limit:
+            return None
+        decision = self.batches.prepared = self._decide_and_log(operations, batch.batch_id)
+        batch.answers = pack_answers(operations, decision)
+        return decision
+
+    def commit_batch(self, batch_id: int, now: float) -> None:
+        """Apply a prepared batch. Raises ValueError if it is not prepared."""
+        decision = self.batches.close(batch_id)
+        if decision is None:
+            raise ValueError(f"batch {batch_id} is not prepared")
+        self._apply(decision, now)
+        self.batches.prepared = None
+
+    def discard_batch(self, batch_id: int) -> None:
+        """Make sure that a batch has no effect, however much of it has arrived.
+
+        If the log raises, the batch stays prepared, so that its dots are not used again. The server must be killed.
+        """
+        decision = self.batches.close(batch_id)
+        if decision is not None:
+            if decision.writes:
+                self._log.discard_batch(self.model)
+            self.batches.prepared = None
 
     # -- links ---------------------------------------------------------------------------------------------
 
@@ -317,12 +358,11 @@ class Peer:
         if answer.pull is not None and self.model.would_change(answer.writes, answer.context):
             self._log.append(answer.pull.delta, self.model)
             self.model.apply(answer.writes, answer.context)
-            self._ends_with_batch = False
             self.gossip.schedule(now)
         self.update_membership(answer.entries, now)
 
     def check_not_paused(self) -> None:
-        """Raise ExchangesPausedError if a batch is in progress."""
+        """Raise ExchangesPausedError if a batch is prepared."""
         if self.batches.exchanges_paused:
             raise ExchangesPausedError
 

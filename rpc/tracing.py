@@ -26,6 +26,8 @@ process. The details are a map:
 | command  | master  | a command starts. where: "line 12"; line: 12; command: [name, ids, key, value]             |
 | group    | master  | a batch starts. commands: [[where, line, command], …]                                      |
 | issued   | master  | timestamps: one for each put and get of the last command or batch                          |
+| discarded| master  | the last batch had no effect, and its commands run again with new timestamps. first: its   |
+|          |         | first timestamp; count: its size; cause: "failover", "aborted" or "failure"                |
 | printed  | master  | text: the output of commands                                                               |
 | error    | master  | text: the line on stderr; its parts where, line, command_name and reason; cause and node   |
 |          |         | (formats/causes.py). The event "warning" has the same form                                 |
@@ -42,7 +44,6 @@ process. The details are a map:
 |          |         | server had sent (since release 0.3.0)                                                      |
 | operated | client  | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
 |          |         | of messages.outcome_to_wire                                                                |
-| undone   | client  | the last batch is rolled back, because its server failed before answering every client     |
 | call     | any     | a call is sent. name: the method                                                           |
 | called   | any     | a call is received. name; by: the sender; number: the send event                           |
 | answer   | any     | a reply is sent. name: the method                                                          |
@@ -57,9 +58,12 @@ by its timestamp, which is the same in every process. If a process is killed or 
 process's trace), the last event may be incomplete and is ignored. A later process with the same name truncates it and
 appends to the file.
 
+Servers and clients record a batch when they prepare it, so only the master's `discarded` shows that it had no effect.
+
 Releases up to 0.3.0 store commands and errors only as text; control/trace_events.py reads both forms.
-In older formats, both ends record every link, even when a server starts. The oldest format stores the whole vector
-clock, {process name: event number, …}, in place of the number; `read` extracts the process's own entry.
+In older formats, a client records `undone` when its share of a batch is rolled back, and both ends record every link,
+even when a server starts. The oldest format stores the whole vector clock, {process name: event number, …}, in place of
+the number; `read` extracts the process's own entry.
 """
 
 from __future__ import annotations
@@ -324,16 +328,9 @@ def with_vector_clocks(traces: Traces) -> Iterator[tuple[str, TraceEvent, dict[s
 
 
 def count_aborted_batches(trace: Path) -> int:
-    """Count the batches that were wholly or partly aborted and then executed one command at a time."""
-    in_flight: set[str] = set()
-    count = 0
-    for event in read(trace / "master.trace"):
-        if event.name == "group":
-            in_flight = {where for where, *_ in event.details["commands"]}
-        elif event.name == "command" and event.details["where"] in in_flight:
-            count += 1
-            in_flight = set()
-    return count
+    """Count the batches that were discarded because a server aborted them or a process failed."""
+    events = read(trace / "master.trace")
+    return sum(event.name == "discarded" and event.details["cause"] != "failover" for event in events)
 
 
 # -- traces from several machines --------------------------------------------------------------------------

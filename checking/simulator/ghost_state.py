@@ -26,8 +26,8 @@ class GhostState:
         """(Client, key) -> the largest timestamp that the client's session has read or written."""
         self.issued: dict[bytes, int] = {}
         """Value -> the timestamp that its put was issued with. (No two puts have the same value.)"""
+        self._prepared: list[tuple[Replica, list[Write]]] = []  # of the batch in progress
         self._executed: set[tuple[int, int]] = set()  # (server, timestamp) of each executed put
-        self._failed: set[int] = set()  # timestamps of puts that definitely failed
 
     def write_of(self, value: bytes) -> Write | None:
         """Return the logged write with this value, if any."""
@@ -54,8 +54,6 @@ class GhostState:
             raise InvariantError(f"{write} was issued with the timestamp {self.issued[write.value]}")
         if (server, timestamp) in self._executed:
             raise InvariantError(f"server {server} has executed the put of {write} twice")
-        if timestamp in self._failed:
-            raise InvariantError(f"server {server} has executed {write}, whose put has failed")
         clock = clock_of(write.version)
         for dot, other in self.writes.items():
             if other.timestamp > timestamp and clock.covers(dot):
@@ -67,19 +65,15 @@ class GhostState:
         self.seen[client, key] = timestamp
         self.acknowledged.setdefault(server, {})[key] = timestamp
 
-    def fail(self, timestamp: int) -> None:
-        """Record that a put was reported as failed. It must not be stored anywhere, now or later."""
-        for write in self.writes.values():
-            if write.timestamp == timestamp:
-                raise InvariantError(f"{write} is stored although its put failed")
-        self._failed.add(timestamp)
+    def prepared(self, replica: Replica, writes: list[Write]) -> None:
+        """Record the writes that a replica has logged for a batch. They don't exist unless the batch commits."""
+        self._prepared.append((replica, writes))
 
-    def roll_back(self, server: int, writes: list[Write], held: dict[bytes, Version]) -> None:
-        """Erase a server's latest writes. *held* is its state before them."""
-        for dot in [dot for dot, write in self.writes.items() if write in writes]:
-            del self.writes[dot]
-        self._executed -= {(server, write.timestamp) for write in writes}
-        self.held[server] = held
+    def end_batch(self, commits: bool) -> None:
+        """Record the master's decision on the batch in progress."""
+        prepared, self._prepared = self._prepared, []
+        for replica, writes in prepared if commits else ():
+            self.logged(replica, writes)
 
     def forget_disk(self, server: int) -> None:
         """Waive durability for a server that has lost all or part of its disk."""

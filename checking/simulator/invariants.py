@@ -81,12 +81,6 @@ class Invariants:
                     raise InvariantError(f"{store[key]} has won over a later put, which server {server.id} held")
             self.check_acknowledged(server)
 
-    def check_isolation(self, server: SimulatedServer, timestamps: list[int]) -> None:
-        """Check that a server has received no write of the batch in progress, which has these *timestamps*."""
-        for write in server.store().values():
-            if write.timestamp in timestamps and write.server != server.id:
-                raise InvariantError(f"server {server.id} has received {write} before its batch was released")
-
     # -- answers -------------------------------------------------------------------------------------------
 
     def expected_answer(
@@ -142,7 +136,7 @@ class Invariants:
         outcome: OperationOutcome,
         current: dict[bytes, Write],
     ) -> None:
-        """Check the outcome of a command that *server* executed in a batch.
+        """Check the outcome of a command that *server* executed in a batch that has committed.
 
         *current* is that server's store before the command, and is updated in place.
         """

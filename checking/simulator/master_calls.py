@@ -5,7 +5,9 @@ The real code in protocol/batch.py and control/stabilize.py decides how to react
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from collections.abc import Collection
+from contextlib import suppress
+from typing import NamedTuple
 
 import msgpack
 
@@ -14,22 +16,23 @@ from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
-from formats.messages import Operation, Write
+from formats.messages import Write
 from formats.wal import StorageError
-from model import Decision
 from protocol.batch import MemberAnswer, ServerBatch, SubBatch
+from protocol.peer import ExchangesPausedError
 from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
 """Client faults in a batch, selected by the second argument of the `late` step.
 
-Its sub-batch arrives too late; it dies before sending; it dies after the reply; or its sub-batch arrives after it has
-been killed.
+Its sub-batch arrives too late; it dies before sending; it dies after the reply; or its sub-batch arrives after the
+batch has been discarded.
 """
-BEFORE, AFTER, AFTER_ONE_REPLY = range(3)
+BEFORE, AFTER, AFTER_ONE_REPLY, AT_THE_END = range(4)
 """When a server hangs in a batch, selected by the second argument of the `freeze` step.
 
-Before executing it; after executing it but before any reply; or after replying to one client.
+Before preparing it; after preparing it but before any reply; after replying to one client; or just before it is told
+to commit or discard.
 """
 
 MAX_PASSES = 10
@@ -78,11 +81,11 @@ class SimulatedBatchCalls:
         self._sub_batches: dict[int, SubBatch] = {}
         self._answers: dict[int, MemberAnswer] = {}
         self._batches: dict[int, ServerBatch] = {}
-        self.current: dict[int, dict[bytes, Write]] = {}
-        """Server -> its store just before it executed the batch."""
+        self.stores: dict[int, dict[bytes, Write]] = {}
+        """Server -> its store when the master decided to commit, which is when the batch must appear to run."""
         self.lost: list[SimulatedClient] = []
         """Clients that have died."""
-        self._strays: dict[int, SentSubBatch] = {}  # client -> a sub-batch that arrives after its death
+        self._strays: list[SentSubBatch] = []  # from clients that have died
         self._frozen: set[int] = set()  # servers
 
     def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
@@ -105,7 +108,7 @@ class SimulatedBatchCalls:
             elif fault in (LOST_BEFORE, STRAY):
                 self.lost.append(sub_batch.client)
                 if fault == STRAY:
-                    self._strays[sub_batch.client.id] = sub_batch
+                    self._strays.append(sub_batch)
             else:
                 self._submit(sub_batch)
                 if fault == LOST_AFTER:
@@ -113,7 +116,7 @@ class SimulatedBatchCalls:
         self._interleaving.next()
         for client in [sub_batch.client for sub_batch in sent]:
             if client not in self.lost and self._server_of[client.id] in self._batches:
-                self._batches[self._server_of[client.id]].abort()  # its wait for the others times out
+                self._batches[self._server_of[client.id]].close()  # its wait for the others times out
         for sub_batch in late:
             self._submit(sub_batch)
         for client in [sub_batch.client for sub_batch in sent]:
@@ -134,26 +137,21 @@ class SimulatedBatchCalls:
         if batch is not None:
             self._batches[server.id] = batch
             if batch.add(client.id, operations):
-                self._execute(server, batch)
+                self._prepare(server, batch)
 
     def _freeze(self, server: SimulatedServer) -> None:
         server.freeze = None
         self._frozen.add(server.id)
 
-    def _execute(self, server: SimulatedServer, batch: ServerBatch) -> None:
-        timestamps = [operation.timestamp for sub_batch in batch.sub_batches.values() for operation in sub_batch]
-        self._world.invariants.check_isolation(server, timestamps)
+    def _prepare(self, server: SimulatedServer, batch: ServerBatch) -> None:
         self._world.touched.add(server)
-        self.current[server.id] = server.store()
-
-        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
-            try:
-                return server.peer.execute(operations, self._world.now, batch_id)
-            except StorageError:
-                return None
-
         try:
-            batch.execute(server.peer.model, execute)
+            if server.peer.prepare_batch(batch) is not None and server.stray_put is not None:
+                stray, server.stray_put = server.stray_put, None
+                with suppress(ExchangesPausedError):  # it waits, and times out
+                    server.peer.execute([stray], self._world.now)
+        except StorageError:
+            pass
         except CrashError:
             self._world.kill(server)
             return
@@ -171,7 +169,7 @@ class SimulatedBatchCalls:
             return MemberAnswer(None, "died")
         if server.id in self._frozen:
             return MemberAnswer(None, "silent")
-        answers = batch.answers(client.id) if batch is not None else None
+        answers = batch.answers.get(client.id) if batch is not None else None
         if server.freeze == AFTER_ONE_REPLY and answers is not None:
             self._freeze(server)  # no other client gets a reply
         if answers is None:
@@ -180,29 +178,45 @@ class SimulatedBatchCalls:
         self._sub_batches[client.id].commit(seen)
         return MemberAnswer(msgpack.unpackb(gets), None)
 
-    def kill_client(self, client: int) -> None:
-        pass  # it is dead already: see `lost`
+    def commit(self, servers: Collection[int], batch_id: int) -> None:
+        self.stores = {server: self._world.servers[server].store() for server in servers}
+        self._world.ghost.end_batch(commits=True)
+        for server in servers:
+            if self._reaches(server):
+                self._world.peers[server].commit_batch(batch_id, self._world.now)
 
-    def answers_of(self, server: int, batch_id: int, client: int) -> list[Any] | None:
-        if not self.is_running(server):
-            return None
-        if server in self._frozen:
-            self._world.kill(self._world.servers[server])
-            return None
-        answers = self._world.servers[server].peer.batches.answers(batch_id, client)
-        if client in self._strays:
-            self._submit(self._strays[client])
-        return None if answers is None else list(msgpack.unpackb(answers[0]))
+    def discard(self, servers: Collection[int], batch_id: int) -> Collection[int]:
+        self._world.ghost.end_batch(commits=False)
+        unconfirmed = [server for server in servers if not self._discard(server, batch_id)]
+        for stray in self._strays:
+            self._submit(stray)
+        return unconfirmed
 
-    def is_running(self, server: int) -> bool:
-        return self._world.servers[server].running
+    def _discard(self, server: int, batch_id: int) -> bool:
+        """Make one server discard the batch. Return False, having killed it, if it fails."""
+        if not self._reaches(server):
+            return False
+        try:
+            self._world.peers[server].discard_batch(batch_id)
+        except StorageError:
+            self.kill_server(server, "")
+            return False
+        return True
 
-    def roll_back(self, server: int, loss: str, batch_id: int) -> None:
-        lost = self._world.servers[server]
-        self._world.kill(lost)
-        cut_batch(lost.folder, batch_id)
-        if lost.last_batch == batch_id:
-            self._world.ghost.roll_back(server, lost.last_writes, lost.held_before_batch)
+    def _reaches(self, server_id: int) -> bool:
+        """Let gossip run, and return whether the master's next call reaches a server. If it hangs, kill it."""
+        self._interleaving.next()
+        server = self._world.servers[server_id]
+        if server.freeze == AT_THE_END or server_id in self._frozen:
+            self._world.kill(server)
+        return server.running
+
+    def kill_server(self, server: int, loss: str) -> None:
+        self._world.kill(self._world.servers[server])
+
+    def truncate(self, server: int, batch_id: int) -> None:
+        cut_batch(self._world.servers[server].folder, batch_id, persistent=True)
+        self._world.servers[server].unsynced.clear()
 
     def undo(self, client: int) -> None:
         self._sub_batches[client].undo()

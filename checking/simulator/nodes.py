@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from functools import partial
@@ -12,13 +12,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from checking.simulator.ghost_state import GhostState
-from formats.messages import Write
+from formats.messages import Operation, Write
 from formats.wal import HEADER, Progress, StorageError
 from model import Model, unpack_delta
 from protocol.peer import Peer
 from protocol.session import Session
-from storage import Storage
-from vector_clock import Version
+from storage import Storage, list_files
 
 # -- the background thread ----------------------------------------------------------------------------------
 
@@ -103,10 +102,12 @@ class SimulatedServer:
         """When it will hang during its next batch (see master_calls.py)."""
         self.fsync_fails = False
         """Whether an fsync will fail during its next batch."""
-        self.last_batch: int | None = None
-        """The batch of the log's last record, if any. `last_writes` are the writes in that record."""
-        self.last_writes: list[Write] = []
-        self.held_before_batch: dict[bytes, Version] = {}
+        self.failing_calls: tuple[str, ...] = ()
+        """The functions of `os` that will fail when it next removes a discarded batch from its log."""
+        self.stray_put: Operation | None = None
+        """A put that will arrive while its next batch is prepared."""
+        self.unsynced: dict[Path, bytes] = {}
+        """Log -> its content before a truncation that was not synced, and that a power loss would undo."""
         self.asked: dict[int, PendingRequest] = {}
         """Neighbour -> the last request of the exchange with it."""
 
@@ -131,20 +132,30 @@ class FaultyDisk:
 
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
         """Append a record as `Storage.append` does. Raises StorageError, or CrashError at a planned crash point."""
-        self._server.last_batch = None
         if self._server.full:
             raise StorageError("no space left on device")
         crash_point, self._server.crash_point = self._server.crash_point, None
         if crash_point is None or crash_point % 3 == 2:
-            writes = unpack_delta(delta)[0]
-            self._server.held_before_batch = dict(self._ghost.held.get(self._server.id, {}))
-            self._server.last_batch, self._server.last_writes = batch, writes
             self._log.append(delta, source, batch)
-            self._ghost.logged(self._server.peer.model.replica, writes)
+            record = self._ghost.logged if batch is None else self._ghost.prepared
+            record(self._server.peer.model.replica, unpack_delta(delta)[0])
         elif crash_point % 3 == 1:
             self._tear(delta, source, crash_point)
         if crash_point is not None:
             raise CrashError
+
+    def discard_batch(self, source: Model) -> None:
+        """Remove the last record as `Storage.discard_batch` does. Raises StorageError."""
+        failing, self._server.failing_calls = self._server.failing_calls, ()
+        path = self._newest_log()
+        self._server.unsynced.setdefault(path, path.read_bytes())
+
+        def sync(fd: int) -> None:
+            if path.exists() and os.path.samestat(os.fstat(fd), path.stat()):
+                self._server.unsynced.pop(path, None)
+
+        with _replacing_in_os({"fsync": sync} | dict.fromkeys(failing, _fail)):
+            self._log.discard_batch(source)
 
     def renew(self, source: Model) -> None:
         """Begin a new log, as `Storage.renew` does. Raises StorageError."""
@@ -154,7 +165,7 @@ class FaultyDisk:
 
     def fail_to_sync(self) -> None:
         """Sync the log on a device that reports an error."""
-        with _failing_fsync():
+        with _replacing_in_os({"fsync": _fail}):
             try:
                 self._log.sync()
             except StorageError:
@@ -168,26 +179,29 @@ class FaultyDisk:
     def _tear(self, delta: bytes, source: Model, where: int) -> None:
         """Leave only the beginning of the record in the file."""
         self._log.append(delta, source)
-        logs = [path for path in self._server.folder.glob("log.*") if path.suffix[1:].isdigit()]
-        path = max(logs, key=lambda path: int(path.suffix[1:]))
+        path = self._newest_log()
         size = path.stat().st_size
         with path.open("r+b") as file:
             file.truncate(size - 1 - where % (len(delta) + HEADER.size))
 
+    def _newest_log(self) -> Path:
+        files = list_files(self._server.folder)
+        return files.logs[files.last]
+
+
+def _fail(*_: object) -> None:
+    raise OSError(errno.EIO, os.strerror(errno.EIO))
+
 
 @contextmanager
-def _failing_fsync() -> Iterator[None]:
-    """Make every fsync fail within this block."""
-
-    def fail(_: object) -> None:
-        raise OSError(errno.EIO, os.strerror(errno.EIO))
-
-    original = os.fsync
-    vars(os).update(fsync=fail)
+def _replacing_in_os(functions: Mapping[str, Callable[..., None]]) -> Iterator[None]:
+    """Replace functions of `os`, by name, within this block."""
+    original = {name: getattr(os, name) for name in functions}
+    vars(os).update(functions)
     try:
         yield
     finally:
-        vars(os).update(fsync=original)
+        vars(os).update(original)
 
 
 class GossipMessage(NamedTuple):

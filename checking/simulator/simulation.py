@@ -29,6 +29,9 @@ failures shrink well.
 | late C WHEN     | in its next batch the client is too slow or dies (see master_calls.py)                      |
 | freeze S WHEN   | in its next batch the server hangs (see master_calls.py)                                    |
 | unsync S WHEN   | an fsync of the server's log fails, now or in its next batch                                |
+| jam S HOW       | truncating the server's log fails at the next discard; if HOW is odd, so does replacing it  |
+| stray S K       | a put of key K that the master gave up on arrives while the server's next batch is prepared |
+| outage S        | the server loses power, which undoes any truncation of its log that was not synced          |
 | tick N          | time passes: snapshots are written, and gossip that is due starts                           |
 | shape S T       | shapeConnection between two servers; T also selects one of the shapes in world.py           |
 | deliver N       | deliver a message in flight: the oldest, or another if N is large                           |
@@ -58,10 +61,9 @@ from checking.simulator.master_calls import Interleaving, SimulatedBatchCalls, S
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
 from control.stabilize import stabilize
-from formats.messages import Command, Operation, Stored, pack_operation, unpack_operation
+from formats.messages import Command, Operation, Stored, Unsatisfied, pack_operation, unpack_operation
 from formats.wal import StorageError
-from protocol.batch import Batch, Retry
-from protocol.peer import ExchangesPausedError
+from protocol.batch import Batch, Committed, Route
 from protocol.session import RefusedError, ServerLostError, Session, Token
 
 # -- schedules ----------------------------------------------------------------------------------------------
@@ -155,7 +157,7 @@ class Simulation(World):
 
     def _step_freeze(self, server: int, when: int) -> None:
         if self._server(server).running:
-            self._server(server).freeze = when % 3
+            self._server(server).freeze = when % 4
 
     def _step_unsync(self, number: int, when: int) -> None:
         server = self._server(number)
@@ -163,6 +165,23 @@ class Simulation(World):
             server.fsync_fails = True
         elif server.running:
             self.fail_to_sync(server)
+
+    def _step_jam(self, server: int, how: int) -> None:
+        self._server(server).failing_calls = ("ftruncate", "fsync") if how % 2 else ("ftruncate",)
+
+    def _step_stray(self, server: int, key: int) -> None:
+        value = self._new_value(key)
+        self._server(server).stray_put = Operation(KEYS[key % len(KEYS)], value, self._issue(value), None)
+
+    def _step_outage(self, number: int, _: int) -> None:
+        server = self._server(number)
+        if not server.running:
+            return
+        self.kill(server)
+        for path, content in server.unsynced.items():
+            if path.exists():
+                path.write_bytes(content)
+                self.ghost.forget_disk(server.id)
 
     def _step_restart(self, back: int, _: int) -> None:
         self.restart(back * 1000)
@@ -216,8 +235,6 @@ class Simulation(World):
             stabilize(SimulatedStabilize(self, between))
         except StorageError:
             return
-        except ExchangesPausedError as error:
-            raise InvariantError("exchanges are still paused after the batch") from error
         self.check_convergence(before)
 
     # -- puts and gets -------------------------------------------------------------------------------------
@@ -239,22 +256,21 @@ class Simulation(World):
             self.ghost.issued.setdefault(value, timestamp)
         return timestamp
 
-    def _issue_all(self, commands: list[Command]) -> list[int]:
-        """Issue consecutive timestamps for a batch."""
+    def _issue_all(self, commands: list[Command]) -> int:
+        """Issue consecutive timestamps for a batch, and return the first."""
         first = self.next_timestamp(max(1, len(commands)))
-        timestamps = list(range(first, first + len(commands)))
-        for command, timestamp in zip(commands, timestamps, strict=True):
+        for timestamp, command in enumerate(commands, first):
             if command.value:
-                self.ghost.issued.setdefault(command.value, timestamp)
-        return timestamps or [first]
+                self.ghost.issued[command.value] = timestamp
+        return first
 
-    def _operate(self, client: SimulatedClient, key: bytes, value: bytes | None, timestamp: int | None = None) -> None:
-        """Execute and check a put, or a get if *value* is None. A retried command passes its original *timestamp*."""
+    def _operate(self, client: SimulatedClient, key: bytes, value: bytes | None) -> None:
+        """Execute and check a put, or a get if *value* is None."""
         asked = [self.servers[server_id] for server_id in client.connections if self.servers[server_id].running]
         expected = self.invariants.expected_answer(
             client, key, {server.id: server.store().get(key) for server in asked}
         )
-        timestamp = timestamp or self._issue(value)
+        timestamp = self._issue(value)
         accepted_by: list[int] = []
 
         def ask(server_id: int, operation: Operation) -> tuple[Any, Token]:
@@ -285,62 +301,40 @@ class Simulation(World):
         self._client(client).late = when % 4
 
     def _step_group(self, key: int, count: int) -> None:
-        """Run a batch, retry the commands that it left, and replace the clients that died in it."""
-        interleaving = Interleaving(self, key, count)
+        """Run and check a batch, and replace the clients that died in it."""
         servers = {client.id: self._running_servers(client) for client in self.clients.values()}
-        server_of = {client: running[0] for client, running in servers.items() if running}
-        batch = Batch(servers.__getitem__)
-        commands = []
-        for command in self._batch_commands([self.clients[client] for client in server_of], key, 2 + count % 6):
-            if batch.accepts(command.ids[0], command.name == "get"):
-                batch.add(command.ids[0], command.key, command.value or None)
-                commands.append(command)
-        timestamps = self._issue_all(commands)
-        calls = SimulatedBatchCalls(self, interleaving, server_of)
-        batch.start(calls, self.next_timestamp(), timestamps[0], server_of)
-        outcomes = batch.outcomes(batch.finish(calls))
-        undone = []
-        for command, outcome in zip(commands, outcomes, strict=True):
-            client = self.clients[command.ids[0]]
-            if isinstance(outcome, Retry):
-                undone.append((client, command, outcome.timestamp))
-            else:
-                server = server_of[client.id]
-                if command.name == "get":
-                    self._check_batched_get(client, servers, [earlier for earlier, _, _ in undone])
-                self.invariants.check_batch_command(client, server, command, outcome, calls.current[server])
-        for client, command, timestamp in undone:
-            interleaving.next()
-            if client in calls.lost:
-                self.ghost.fail(timestamp)
-            else:
-                self.invariants.check_isolation(self.servers[server_of[client.id]], timestamps)
-                self._operate(client, command.key, command.value or None, timestamp)
-        for server_id in batch.members:
-            if self.servers[server_id].running:
-                self.servers[server_id].peer.release_batch()
+        routes = {
+            client: Route(running[0], can_miss=len(running) > 1) for client, running in servers.items() if running
+        }
+        batch = Batch(routes.get)
+        commands = self._batch_commands([self.clients[client] for client in routes], key, 2 + count % 6)
+        for command in commands:
+            batch.add(command.ids[0], command.key, command.value or None)
+        sessions = {client: self.clients[client].session.versions(None) for client in routes}
+        server_of = {client: route.server for client, route in routes.items()}
+        calls = SimulatedBatchCalls(self, Interleaving(self, key, count), server_of)
+        first = self._issue_all(commands)
+        batch.start(calls, self.next_timestamp(), first, batch.routes() or {})
+        result = batch.finish(calls)
+        if isinstance(result, Committed):
+            for command, outcome in zip(commands, batch.outcomes(result), strict=True):
+                client = self.clients[command.ids[0]]
+                server, *alternatives = servers[client.id]
+                if isinstance(outcome, Unsatisfied) and alternatives:
+                    raise InvariantError(f"a batched get of {client.id} did not fail over to {alternatives}")
+                self.invariants.check_batch_command(client, server, command, outcome, calls.stores[server])
+        else:
+            for client_id, versions in sessions.items():
+                client = self.clients[client_id]
+                if client not in calls.lost and client.session.versions(None) != versions:
+                    raise InvariantError(f"a discarded batch has changed the session of {client_id}")
+        if paused := [server for server, peer in self.peers.items() if peer.batches.exchanges_paused]:
+            raise InvariantError(f"servers {paused} are still prepared after the batch")
         for client in calls.lost:
             self._replace(client)
 
     def _running_servers(self, client: SimulatedClient) -> list[int]:
         return [server for server in client.connections if self.servers[server].running]
-
-    def _check_batched_get(
-        self, reader: SimulatedClient, servers: dict[int, list[int]], retrying: list[SimulatedClient]
-    ) -> None:
-        """Check that a batched get did not overtake an earlier command that is retried on the same server.
-
-        *retrying* lists the clients with earlier commands to retry. *servers* has each client's running servers at the
-        start of the batch.
-        """
-        server, *alternatives = servers[reader.id]
-        if alternatives:
-            raise InvariantError(f"a get of {reader.id} was batched, so it could not fail over to {alternatives}")
-        for client in retrying:
-            if self._running_servers(client)[:1] == [server]:
-                raise InvariantError(
-                    f"a get of {reader.id} ran before an earlier command of {client.id} that fails over"
-                )
 
     def _batch_commands(self, clients: list[SimulatedClient], first_key: int, count: int) -> list[Command]:
         """Generate *count* puts and gets, by these clients in turn."""

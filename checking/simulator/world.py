@@ -111,7 +111,9 @@ class World(SimulatedCluster):
         incarnation = self.next_timestamp()
         peer = Peer(Replica(server.id, incarnation), GOSSIP_INTERVAL, BATCH_LIMIT)
         background = Background()
-        log = Storage(server.folder, incarnation, start_executor=lambda: background, progress=background)
+        log = Storage(
+            server.folder, incarnation, persistent=True, start_executor=lambda: background, progress=background
+        )
         recovery = log.recover()
         if recovery.corruptions and server.id not in self.corrupted:
             raise InvariantError(f"server {server.id} reports corruption in intact files: {recovery.corruptions}")
@@ -120,6 +122,7 @@ class World(SimulatedCluster):
         log.start(peer.model)
         server.peer, server.disk, server.crash_point = peer, FaultyDisk(server, log, background, self.ghost), None
         server.freeze, server.fsync_fails, server.asked = None, False, {}
+        server.failing_calls, server.stray_put, server.unsynced = (), None, {}
         for server_id, shape in self._shapes_of(server.id):
             peer.shape(server_id, shape)
         for other in self.links:
