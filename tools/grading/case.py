@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import Any
 
+from formats.commands import Command
 from tools.grading.allowed import Allowed
-from tools.grading.settings import (
-    CaseSettings,
-)
+from tools.grading.settings import CaseSettings
 
 Line = tuple[bytes, bytes]
 """A key and a printed line about it. The key is empty if the program left it out."""
@@ -41,18 +40,13 @@ def _bytes(text: str | None) -> bytes | None:
     return None if text is None else from_text(text)
 
 
-class CaseCommand(NamedTuple):
-    """A parsed command that, unlike `control.grammar.Command`, is available on Gradescope."""
-
-    name: str
-    ids: tuple[int, ...] = ()
-    key: bytes = b""
-    value: bytes = b""
+class CaseCommand(Command):
+    """A command with the former name of `Command.line`."""
 
     @property
     def text(self) -> bytes:
         """The command as a script line."""
-        return b" ".join(filter(None, [self.name.encode(), *(b"%d" % node for node in self.ids), self.key, self.value]))
+        return self.line
 
 
 @dataclass(frozen=True)

@@ -19,7 +19,7 @@ from tools.grading.sandbox import Limits
 from tools.grading.settings import SubmissionSettings
 from tools.grading.workers import ROOT
 
-_MODULES = ("tools/grading/**/*.py", "formats/text.py", "formats/limits.py")
+_MODULES = ("tools/grading/**/*.py", "formats/commands.py", "formats/text.py", "formats/limits.py")
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """The timestamp of every entry, so that the same tests produce the same bytes."""
