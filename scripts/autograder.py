@@ -46,9 +46,10 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     try:
         suite = read_suite(options.tests)
     except SuiteError as error:
-        _print_errors(str(error).splitlines())
+        _report("error", str(error).splitlines())
         return 2
-    _print_errors(suite.problems)
+    _report("error", suite.problems)
+    _report("warning", suite.warnings)
     rules = suite.rules_of("", options.master)
     seconds = time_for_tests(options.total_time, map(suite.rules_of, ("", *suite.exceptions)))
     if seconds <= 0:
@@ -56,7 +57,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     cases, factor = fit_timeouts(suite.cases, seconds)
     if factor < 1:
         warning = f"timeouts were reduced to {factor:.0%}, so that all tests take at most {seconds:.0f} s"
-        print(f"warning: {warning}", file=sys.stderr)
+        _report("warning", [warning])
     explained = []
     for number, case in enumerate(cases, 1):
         show_progress(f"preparing test {number} of {len(cases)}")
@@ -67,16 +68,17 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         pack(options.output, explained, rules, suite.exceptions, _limits(options), requirements)
     except OSError as error:
         parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
-    print(f"{options.output}: {len(cases)} test{'s'[: len(cases) > 1]}, worth {total_points(cases):g} in all")
+    points = total_points(cases)
+    print(f"{options.output}: {len(cases)} test{'s' * (len(cases) != 1)}, {points:g} point{'s' * (points != 1)}")
     if suite.exceptions:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")
     return 2 if suite.problems else 0
 
 
-def _print_errors(messages: Sequence[str]) -> None:
+def _report(severity: str, messages: Sequence[str]) -> None:
     for message in messages:
-        print(f"error: {printable(message, 1000)}", file=sys.stderr)
+        print(f"{severity}: {printable(message, 1000)}", file=sys.stderr)
 
 
 def _limits(options: argparse.Namespace) -> Limits:

@@ -87,10 +87,12 @@ def _run(options: argparse.Namespace) -> int:
         return _fail(problem)
     options.python = options.python and choose_python(options.python)
     roster = read_roster(options.roster) if options.roster else None
-    gradebook = Gradebook(roster, options.column) if roster and options.gradebook else None
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
+    points = total_points(suite.cases)
+    gradebook = Gradebook(roster, points, options.column) if roster and options.gradebook else None
     _report("error", suite.problems)
+    _report("warning", suite.warnings)
     if not options.submissions and not options.master:
         return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
 
@@ -105,21 +107,22 @@ def _run(options: argparse.Namespace) -> int:
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
         results = _grade(options, suite.cases, sheet, workers)
 
-    problems, points = [*suite.problems, *ungraded], total_points(suite.cases)
+    problems = [*suite.problems, *ungraded]
+    if gradebook:
+        sheet.enter_into(gradebook)
     try:
         for form in FORMATS:
             if path := getattr(options, form):
                 write(form, path, results, suite.cases, problems)
         if gradebook:
-            gradebook.write(options.gradebook, sheet.scores(), points)
-            if gradebook.maximum not in (0, points) and _prints_text(options):
-                print(
-                    f"note: {options.gradebook} has the scores scaled from {points:g} to {gradebook.maximum:g} points"
-                )
+            gradebook.write(options.gradebook)
         if options.feedback:
             write_pages(options.feedback, results, show_progress)
     except OSError as error:
         return _fail(f"{error.filename or 'standard output'}: {error.strerror}")
+    if gradebook and gradebook.is_changed and _prints_text(options):
+        scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
+        print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is a new export.")
     _print_closing_notes(options, sheet, workers.sharing)
     if problems:
         return 2

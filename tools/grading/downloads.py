@@ -1,13 +1,7 @@
 """Turns the paths given to --submissions into named submissions, splitting Canvas and Moodle bulk downloads.
 
-| platform | entry of a download | defined in |
-|---|---|---|
-| Canvas | `NAME_[LATE_]USERID_FILEID_FILE` | canvas-lms, lib/content_zipper.rb |
-| Canvas, anonymous grading | `[LATE_]anon_ID_FILEID_FILE` | the same |
-| Canvas, text or URL | `NAME_[LATE_]USERID_text.html`, `…_link.html` | the same |
-| Moodle | `NAME_ID_assignsubmission_PLUGIN/`, or `…_PLUGIN_FILE` | moodle, mod/assign/classes/downloader.php |
-
-When a student uploads a file name for the second time, Canvas renames `master.py` to `master-1.py`.
+platforms.py parses the names of their entries. When a student uploads a file name for the second time, Canvas renames
+`master.py` to `master-1.py`.
 """
 
 from __future__ import annotations
@@ -21,19 +15,13 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
 
 from formats.text import listed
 from tools.grading import folders
 from tools.grading.archives import ArchiveError, Unpacker, is_archive, stem
 from tools.grading.locator import PROGRAMS
-from tools.grading.submissions import Account, Fault, Submission
-
-_CANVAS = re.compile(
-    r"(LATE_(?=anon_))?(?P<name>\w+?)_((LATE|late)_)?(?P<id>\d+|(?<=anon_)[A-Za-z0-9]{5})_"
-    r"((?P<file_id>\d{3,})_(?P<file>.+)|(text|link)\.html)"
-)
-_MOODLE = re.compile(r"(?P<name>.+?)(_(?P<id>\d+))?_assignsubmission_(?P<plugin>[a-z]+)(_(?P<file>.*))?")
+from tools.grading.platforms import Account, Upload, parse_upload
+from tools.grading.submissions import Fault, Submission
 
 _UPLOAD_NUMBER = re.compile(r"(?<=.)-(\d{1,2}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})(?=(\.[A-Za-z]\w*)*$)")
 _DATA_SUFFIXES = (".txt", ".json", ".csv", ".conf", ".cfg", ".ini", ".properties", ".yaml", ".yml", ".jar")
@@ -41,17 +29,6 @@ _DATA_SUFFIXES = (".txt", ".json", ".csv", ".conf", ".cfg", ".ini", ".properties
 
 _MAX_DOWNLOAD_BYTES = 16 << 30
 _MAX_DOWNLOAD_FILES = 1_000_000
-
-
-class _Upload(NamedTuple):
-    """What the name of an entry in a bulk download says."""
-
-    account: Account
-    file: str | None
-    """The file's own name, "" for a folder of files, or None for online text."""
-    file_id: int = 0
-    """Canvas only. Later uploads have larger ids."""
-    late: bool = False
 
 
 def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
@@ -87,8 +64,9 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
         if len(listed_as) == 1 and (label := listed_as.pop()):  # A listed path that is one submission keeps its name.
             name = names[label]
         else:
-            name = owner.name if namesakes[owner.name] == 1 else qualified
-        submission = Submission(name, aliases=(*aliases, owner.name, qualified, owner.id), account=owner)
+            name = owner.name if owner.name and namesakes[owner.name] == 1 else qualified
+        account = owner._replace(id_is_certain=not all(uploads[path].has_second_reading for path in entries))
+        submission = Submission(name, aliases=(*aliases, owner.name, qualified, owner.id), account=account)
         submissions.append(_assemble(submission, files, scratch))
     return submissions
 
@@ -110,19 +88,9 @@ def _file_names(path: Path) -> tuple[str, ...]:
     return str(path), path.name, stem(path.name) if os.path.isfile(path) else path.name
 
 
-def _parse(name: str) -> _Upload | None:
-    if match := _MOODLE.fullmatch(name):
-        file = (match["file"] or "") if match["plugin"] == "file" else None
-        return _Upload(Account(match["name"], match["id"] or ""), file)
-    if match := _CANVAS.fullmatch(name):
-        late = "LATE" in name[: match.start("id")].upper().split("_")
-        return _Upload(Account(match["name"], match["id"]), match["file"], int(match["file_id"] or 0), late)
-    return None
-
-
-def _parse_all(paths: Collection[Path]) -> dict[Path, _Upload]:
+def _parse_all(paths: Collection[Path]) -> dict[Path, Upload]:
     """Parse the names of uploads. A repeated file id, as in `hw_1_2025_ann` and `hw_1_2025_bob`, isn't from Canvas."""
-    uploads = {path: upload for path in paths if (upload := _parse(path.name))}
+    uploads = {path: upload for path in paths if (upload := parse_upload(path.name))}
     uses = Counter((upload.account, upload.file_id) for upload in uploads.values() if upload.file_id)
     return {path: upload for path, upload in uploads.items() if uses[upload.account, upload.file_id] <= 1}
 
@@ -159,7 +127,7 @@ def _zip_entries(path: Path) -> set[Path]:
     return entries
 
 
-def _assemble(submission: Submission, uploads: dict[Path, _Upload], scratch: Path) -> Submission:
+def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path) -> Submission:
     """Gather one student's uploads in a folder, under their original names."""
     if not uploads:
         doubt = "only online text or a link was handed in"

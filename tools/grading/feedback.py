@@ -16,6 +16,7 @@ from tools.grading.case import Case, from_text
 from tools.grading.explain import reference_timeline
 from tools.grading.marking import NOTHING, Difference, Mark
 from tools.grading.reporters import printable, summary
+from tools.grading.roster import normalise
 from tools.grading.scoring import SubmissionResult
 from tools.report.builder import PRINTED_BYTES
 from tools.report.svg import draw
@@ -62,9 +63,10 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
     written: set[str] = set()
     for number, result in enumerate(results, 1):
         progress(f"writing page {number} of {len(results)}")
-        name = result.name.replace("/", "-")
-        name = f"{name} ({number})" if name in written else name  # two students may share a name
-        written.add(name)
+        name = result.title.replace("/", "-")
+        while normalise(name) in written:  # The pages may be copied to a file system that ignores letter case.
+            name += f" ({number})"
+        written.add(normalise(name))
         title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
         (folder / f"{name}.html").write_text(_document(title, _submission(result, timeline)), "utf-8")
     progress("")
@@ -86,7 +88,9 @@ def _document(title: str, body: Iterable[str]) -> str:
 
 
 def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
-    yield from (f"<p>{_text(message)}</p>" for message in (*result.notes, result.problem) if message)
+    identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
+    messages = (identity or result.qualifier, *result.notes, result.problem)
+    yield from (f"<p>{_text(message)}</p>" for message in messages if message)
     if result.problem and result.built:
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"

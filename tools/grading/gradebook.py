@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 import csv
 import re
-from collections.abc import Iterator, Mapping
+from decimal import Decimal
 from pathlib import Path
 
 from formats.text import listed
@@ -16,52 +16,99 @@ _CANVAS_ASSIGNMENT = re.compile(r"(?P<title>.*) \((?P<id>\d+)\)")
 _EXEMPT = ("EX", "N/A")
 """Canvas's cells for a student who is excused from the assignment, or was not given it."""
 
+_MOODLE_NUMBER = re.compile(r"(?P<whole>[0-9]{1,9})(?:(?P<point>[.,])(?P<decimals>[0-9]{1,9}))?")
+"""Moodle writes as many decimals as the site chooses, and never groups digits: 100.000 is a hundred."""
+
+_CANVAS_NUMBER = re.compile(
+    r"(?P<whole>[0-9]{1,9})"
+    r"(?:(?P<thousands>(?P<separator>[.,'\s])[0-9]{3}(?=.))?(?!(?P=separator))(?P<point>[.,])(?P<decimals>[0-9]{1,2}))?"
+)
+"""Canvas writes two decimals, which a spreadsheet may drop, and may group digits. So 1.000 can't be read."""
+
 
 class Gradebook:
     """The grade column of an exported class list."""
 
-    def __init__(self, roster: Roster, assignment: str | None = None) -> None:
-        """Choose the column. *assignment* is the title or id of a Canvas assignment. Raises RosterError."""
+    def __init__(self, roster: Roster, points: float, assignment: str | None = None) -> None:
+        """Choose the column for scores out of *points*. Raises RosterError.
+
+        *assignment* is the title or id of a Canvas assignment.
+        """
         self._roster = roster
+        self._rows = [[*row] for row in roster.rows]
+        self._points = Decimal(str(points))
+        if roster.kind is RosterKind.PLAIN:
+            raise RosterError(f"{roster.path}: --gradebook needs a Canvas gradebook or a Moodle grading worksheet")
         if roster.kind is RosterKind.CANVAS:
             self._column = _canvas_column(roster, assignment)
-            rows = (row for row in roster.rows if "points possible" in map(normalise, row[:1]))
-            self._maximum = _cell(next(rows, []), self._column)
-        elif roster.kind is RosterKind.PLAIN:
-            raise RosterError(f"{roster.path}: --gradebook needs a Canvas gradebook or a Moodle grading worksheet")
-        elif "maximum grade" in roster.columns:
-            self._column, column = roster.columns.index("grade"), roster.columns.index("maximum grade")
-            self._maximum = next((_cell(roster.rows[student.row], column) for student in roster.students()), "")
+            source, syntax, cells = "Points Possible", _CANVAS_NUMBER, _canvas_maximums(roster, self._column)
         else:
-            raise RosterError(f"{roster.path}: it has no column Maximum grade; the assignment must be graded in points")
+            self._column, column = _moodle_column(roster, "Grade"), _moodle_column(roster, "Maximum grade")
+            source, syntax = "Maximum grade", _MOODLE_NUMBER
+            cells = {_cell(roster.rows[student.row], column) for student in roster.students()}
+        number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
+        self._decimal_point = (number and number["point"]) or "."
+        self.maximum = _value(number) if number else Decimal(0)
+        """The assignment's points on the platform, or 0 if they are unknown."""
+        self.problem = ""
+        """Why scores can't be scaled to the platform's points, if so. No grade may be entered then."""
+        if not self.maximum:
+            found = f"its {source} is {listed(map(repr, sorted(cells)))}" if any(cells) else f"it has no {source}"
+            self.problem = (
+                f"No grade was entered, because {roster.path} doesn't say clearly what the assignment is worth: "
+                f"{found}. Give the assignment its points, and use a new export without editing it."
+            )
+        elif not points:
+            self.problem = "No grade was entered, because the tests are worth 0 points."
 
     @property
-    def maximum(self) -> float:
-        """Return the assignment's points on the platform, or 0 if the file doesn't say."""
-        number = re.fullmatch(r"(\d[\d.,\s]*?)(?:[.,](\d{1,2}|\d{4,}))?", self._maximum)
-        return float(re.sub(r"\D", "", number[1]) + "." + (number[2] or "0")) if number else 0.0
+    def is_changed(self) -> bool:
+        """Whether any cell differs from the export."""
+        return self._rows != self._roster.rows
 
-    def write(self, path: Path, scores: Mapping[Student, float | None], points: float) -> None:
-        """Write the class list in UTF-8, with the *scores* scaled from *points* to `maximum`. Raises OSError.
+    def enter(self, student: Student, score: float) -> str:
+        """Enter a score, scaled to `maximum`. Return why the cell was left unchanged, or "" if it wasn't."""
+        row = self._rows[student.row]
+        if (old := _cell(row, self._column)).upper() in _EXEMPT:
+            return f"it was graded, but the cell is {old}"
+        grade = round(Decimal(str(score)) * self.maximum / self._points, 2)
+        row += [""] * (self._column + 1 - len(row))
+        row[self._column] = str(min(grade, self.maximum)).replace(".", self._decimal_point)
+        return ""
 
-        A score of None means that nothing was handed in: an empty cell gets 0, and an existing grade stays.
-        """
+    def enter_missing(self, student: Student) -> str:
+        """Enter 0 for a student who handed in nothing. Return why the cell was left unchanged, or "" if it wasn't."""
+        old = _cell(self._rows[student.row], self._column)
+        return f"nothing was handed in, but the cell is {old}" if old else self.enter(student, 0)
+
+    def write(self, path: Path) -> None:
+        """Write the class list in UTF-8, with the grades that were entered. Raises OSError."""
         roster = self._roster
         encoding = "utf-8-sig" if roster.raw.startswith(codecs.BOM_UTF8) else "utf-8"
         line_end = "\r\n" if b"\r\n" in roster.raw else "\n"
         with path.open("w", encoding=encoding, newline="") as file:
-            csv.writer(file, delimiter=roster.delimiter, lineterminator=line_end).writerows(self._fill(scores, points))
+            csv.writer(file, delimiter=roster.delimiter, lineterminator=line_end).writerows(self._rows)
 
-    def _fill(self, scores: Mapping[Student, float | None], points: float) -> Iterator[list[str]]:
-        by_row = {student.row: score for student, score in scores.items()}
-        scale = self.maximum / points if self.maximum and points else 1.0
-        separator = "," if re.search(r",(\d{1,2}|\d{4,})$", self._maximum) else "."
-        for number, row in enumerate(self._roster.rows):
-            old = _cell(row, self._column)
-            if number in by_row and old not in _EXEMPT and (by_row[number] is not None or not old):
-                row = row + [""] * (self._column + 1 - len(row))
-                row[self._column] = f"{(by_row[number] or 0) * scale:.2f}".replace(".", separator)
-            yield row
+
+def _value(number: re.Match[str]) -> Decimal:
+    thousands = number.groupdict().get("thousands") or ""
+    return Decimal(f"{number['whole']}{thousands[1:]}.{number['decimals'] or 0}")
+
+
+def _moodle_column(roster: Roster, title: str) -> int:
+    count = roster.columns.count(normalise(title))
+    if count == 0:
+        raise RosterError(f"{roster.path}: it has no column {title}; the assignment must be graded in points")
+    if count > 1:
+        raise RosterError(f"{roster.path}: it has {count} columns named {title}; keep only one")
+    return roster.columns.index(normalise(title))
+
+
+def _canvas_maximums(roster: Roster, column: int) -> set[str]:
+    """Return the cells that state an assignment's points. An unedited export has exactly one."""
+    students = {student.row for student in roster.students()}
+    others = (row for number, row in enumerate(roster.rows) if number not in students)
+    return {_cell(row, column) for row in others if "points possible" in map(normalise, row)}
 
 
 def _canvas_column(roster: Roster, assignment: str | None) -> int:

@@ -2,51 +2,66 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from formats.text import listed
 from tools.grading.crashes import blames_environment
-from tools.grading.roster import Roster, RosterKind, Student
+from tools.grading.gradebook import Gradebook
+from tools.grading.owners import NO_SUBMISSION, Match, match_students
+from tools.grading.platforms import Platform
+from tools.grading.roster import Roster, RosterKind, Student, normalise
 from tools.grading.scoring import SubmissionResult
 from tools.grading.submissions import Fault, Submission
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
+_ANONYMOUS = (
+    "The download comes from Canvas's anonymous grading, which hides whose work each file is, so it can't fill a "
+    "gradebook. Enter the marks in SpeedGrader, or download the submissions again once the names are shown."
+)
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Row:
     name: str
     submission: int
     """An index into `Marksheet.submissions`."""
     student: Student | None = None
+    why_unchanged: str = ""
+    """Why the student's gradebook cell was not filled in."""
 
 
 class Marksheet:
-    """One row per student of the class list, followed by one per submission that matches no student."""
+    """One row per student of the class list, followed by one per submission that is not certainly a student's."""
 
     def __init__(self, submissions: Sequence[Submission], roster: Roster | None = None) -> None:
         self.submissions: list[Submission] = []
         """What to grade, in row order. A team's submission appears once, and a missing one has a placeholder."""
         self.unmatched: list[str] = []
+        """The names of the submissions that match no row, or none with certainty."""
         self._rows: list[_Row] = []
         self._results: list[SubmissionResult] = []
+        platforms = {submission.account.platform for submission in submissions if submission.account}
+        is_canvas = roster is not None and roster.kind is RosterKind.CANVAS
+        self._may_hide_members = is_canvas and Platform.CANVAS in platforms
+        self._is_anonymous = is_canvas and platforms == {Platform.ANONYMOUS_CANVAS}
+        self._class_problem = _ANONYMOUS if self._is_anonymous else ""  # why no cell at all can be filled in
         positions: dict[int, int] = {}
-        from_canvas = bool(roster and roster.kind is RosterKind.CANVAS and any(each.account for each in submissions))
-        for student, indexes in roster.match(submissions).items() if roster else ():
-            if len(indexes) != 1:
-                position = self._add(_placeholder(student, [submissions[index].name for index in indexes], from_canvas))
-            elif indexes[0] in positions:
-                position = positions[indexes[0]]
+        for student, match in match_students(roster, submissions).items() if roster else ():
+            if match.submission is None:
+                position = self._add(self._placeholder(student, match))
+            elif match.submission in positions:
+                position = positions[match.submission]
             else:
-                position = positions[indexes[0]] = self._add(submissions[indexes[0]])
+                position = positions[match.submission] = self._add(submissions[match.submission])
             self._rows.append(_Row(student.name, position, student))
         for index, submission in enumerate(submissions):
             if index in positions:
                 continue
-            if roster:
+            if roster and not self._is_anonymous:
                 self.unmatched.append(submission.name)
             self._rows.append(_Row(submission.name, self._add(submission)))
+        self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
 
     def fill(self, results: Iterable[SubmissionResult]) -> Iterator[SubmissionResult]:
         """Take the results of `submissions` in order, and yield that of each row as soon as it is known."""
@@ -54,13 +69,33 @@ class Marksheet:
         for row in self._rows:
             if row.submission == len(self._results):
                 self._results.append(next(remaining))
-            yield replace(self._results[row.submission], name=row.name)
+            yield self._result_of(row)
+
+    def enter_into(self, gradebook: Gradebook) -> None:
+        """Enter each certain mark of the filled rows. `attention` then lists the other students."""
+        self._class_problem = self._class_problem or gradebook.problem
+        if self._class_problem:
+            return
+        for row in self._rows:
+            submission = self.submissions[row.submission]
+            if row.student is None:
+                continue
+            if not submission.problem:
+                row.why_unchanged = gradebook.enter(row.student, self._results[row.submission].score)
+            elif submission.fault is not Fault.EMPTY or submission.doubts:
+                row.why_unchanged = submission.doubts[0] if submission.fault is Fault.EMPTY else submission.problem
+            elif self.unmatched:
+                row.why_unchanged = "no work was found, but a submission that matches no row may be this student's"
+            else:
+                row.why_unchanged = gradebook.enter_missing(row.student)
 
     def attention(self, guesses_only: bool = False) -> Iterator[str]:
-        """Yield a line for each filled row whose mark may not reflect the student's work.
+        """Yield a line for each filled row whose mark may not reflect the student's work, or was not entered.
 
         *guesses_only* leaves out errors and `unmatched` submissions, for a caller that has reported those.
         """
+        if self._class_problem:
+            yield self._class_problem
         for row in self._rows:
             submission, result = self.submissions[row.submission], self._results[row.submission]
             notes = (note for case in result.cases if not case.passed for note in case.shown.notes)
@@ -74,32 +109,53 @@ class Marksheet:
                 reasons.append(submission.problem)
             if not guesses_only and self.unmatched and not row.student:
                 reasons.append("it matches no row of the class list")
-            if any(reasons):
-                yield f"{row.name}: {'; '.join(filter(None, reasons))}"
-
-    def scores(self) -> dict[Student, float | None]:
-        """Return the students' scores, with None for an empty or missing submission.
-
-        Students who could not be graded are left out. So are those without a submission if an unmatched one, or that of
-        a Canvas group, may be theirs.
-        """
-        scores: dict[Student, float | None] = {}
-        for row in self._rows:
-            submission = self.submissions[row.submission]
-            if row.student and not submission.problem:
-                scores[row.student] = self._results[row.submission].score
-            elif row.student and submission.fault is Fault.EMPTY and not submission.doubts and not self.unmatched:
-                scores[row.student] = None
-        return scores
+            if row.student and result.cases and _is_unfinished(row.student):
+                reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
+            if any(reasons) or row.why_unchanged:
+                text = "; ".join(filter(None, dict.fromkeys([*reasons, row.why_unchanged])))
+                yield f"{self._result_of(row).title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
 
     def _add(self, submission: Submission) -> int:
         self.submissions.append(submission)
         return len(self.submissions) - 1
 
+    def _placeholder(self, student: Student, match: Match) -> Submission:
+        """Stand in for the submission of a student who has none for certain."""
+        if match.doubt:
+            return Submission(student.name, problem=match.doubt, fault=Fault.REVIEW)
+        if self._is_anonymous:
+            problem = "no submission can be matched, because the download is anonymous"
+            return Submission(student.name, problem=problem, fault=Fault.EMPTY)
+        if _may_have_work(student):
+            problem = f"no submission was found, but the status in Moodle is {' - '.join(student.status)!r}"
+            return Submission(student.name, problem=problem, fault=Fault.REVIEW)
+        doubts = (_CANVAS_GROUP,) if self._may_hide_members else ()
+        return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY, doubts=doubts)
 
-def _placeholder(student: Student, candidates: Sequence[str], from_canvas: bool) -> Submission:
-    if candidates:
-        problem = f"several submissions match this student: {listed(candidates)}"
-        return Submission(student.name, problem=problem, fault=Fault.REVIEW)
-    doubts = (_CANVAS_GROUP,) if from_canvas else ()
-    return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY, doubts=doubts)
+    def _result_of(self, row: _Row) -> SubmissionResult:
+        """Label the result of a row's submission with the row's student."""
+        student, result = row.student, self._results[row.submission]
+        if student is None:
+            account = self.submissions[row.submission].account
+            return replace(result, id=account.id if account else "")
+        login = next(iter(student.logins), "")
+        is_shared = self._name_counts[normalise(row.name)] > 1
+        qualifier = (login or student.id or student.submission or f"row {student.row + 1}") if is_shared else ""
+        notes = (*result.notes, *(_notes_of_status(student) if result.cases else ()))
+        return replace(result, name=row.name, id=student.id, login=login, qualifier=qualifier, notes=notes)
+
+
+def _may_have_work(student: Student) -> bool:
+    """Check whether Moodle says that a student has handed something in, or may still do so."""
+    has_extension = any(part.startswith("Extension granted") for part in student.status)
+    return has_extension or (bool(student.status) and student.status[0] != NO_SUBMISSION)
+
+
+def _is_unfinished(student: Student) -> bool:
+    return any(part.startswith(("Draft", "Reopened")) for part in student.status[:1])
+
+
+def _notes_of_status(student: Student) -> Iterator[str]:
+    if _is_unfinished(student):
+        yield f"Its status in Moodle is {student.status[0]!r}."
+    yield from (f"Moodle marked it as {part}." for part in student.status if part.endswith(" late"))

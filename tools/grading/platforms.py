@@ -42,7 +42,7 @@ class Account(NamedTuple):
 
     name: str
     id: str
-    platform: Platform = Platform.CANVAS
+    platform: Platform
     id_is_certain: bool = True
     """False if the id may be the end of a group's name instead, as in `team_1_104_9004_master.py`."""
 

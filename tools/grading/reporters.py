@@ -62,7 +62,7 @@ _MAX_DIFFERENCES = 5
 
 def text(result: SubmissionResult) -> Iterator[str]:
     """Yield the terminal report for one submission."""
-    yield f"{printable(result.name)}: {result.score:g} of {result.max_score:g} points"
+    yield f"{printable(result.title)}: {result.score:g} of {result.max_score:g} points"
     yield from (f"  {printable(message)}" for message in (*result.notes, result.problem) if message)
     if not result.cases:
         return
@@ -137,6 +137,8 @@ def to_dict(results: Sequence[SubmissionResult], problems: Sequence[str]) -> dic
 def _submission(result: SubmissionResult) -> dict[str, Any]:
     return {
         "name": result.name,
+        "id": result.id or None,
+        "login": result.login or None,
         "score": result.score,
         "max_score": result.max_score,
         "seconds": result.seconds,
@@ -316,7 +318,7 @@ def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
 
 
 def _head(result: SubmissionResult) -> Iterator[str]:
-    yield f"## {_escape_markdown(result.name)}: {result.score:g} of {result.max_score:g} points"
+    yield f"## {_escape_markdown(result.title)}: {result.score:g} of {result.max_score:g} points"
     yield ""
     for message in (*result.notes, result.problem):
         yield from (_escape_markdown(message), "") if message else ()

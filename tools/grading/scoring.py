@@ -67,6 +67,16 @@ class SubmissionResult:
     """The output of its build."""
     possible: float = 0.0
     """The maximum score, used if no test was run."""
+    id: str = ""
+    """The student's id on Canvas or Moodle, or in the class list."""
+    login: str = ""
+    qualifier: str = ""
+    """What sets this student apart from others with the same name. It is empty if the name is unique."""
+
+    @property
+    def title(self) -> str:
+        """The name, with its qualifier."""
+        return f"{self.name} ({self.qualifier})" if self.qualifier else self.name
 
     @property
     def score(self) -> float:

@@ -65,6 +65,8 @@ class Suite(NamedTuple):
     """The defaults for all submissions."""
     exceptions: Mapping[str, Mapping[str, Any]] = {}
     """Overrides of the rules, by submission name."""
+    warnings: tuple[str, ...] = ()
+    """Remarks about tests that may not do what their author intended."""
 
     def rules_of(self, submission: str, master: str | None = None) -> SubmissionSettings:
         """Return the rules for a submission. *master* is its command, unless it has one of its own."""
@@ -145,6 +147,7 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     given = read_settings(folder)
     only = [normalize_name(name) for name in only]
     cases: dict[str, Case] = {}
+    warnings: list[str] = []
     unknown = sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files})
     problems += [f"{folder}: there is no test {name!r}" for name in unknown]
     for path, outputs in files.items():
@@ -154,12 +157,21 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
         try:
             if name in cases:
                 raise SuiteError(f"{path}: another script has the same name")
-            cases[name] = read_case(path, outputs, given, overrides or {})
+            case = read_case(path, outputs, given, overrides or {})
         except SuiteError as error:
             problems.append(str(error))
+            continue
+        if case.commands or _has_invalid_lines(case):
+            cases[name] = case
+        else:
+            warnings.append(f"{path}: the script has no commands, so it was skipped")
     if not cases:
-        raise SuiteError("\n".join(problems) or f"{folder}: no test is left")
-    return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions)
+        raise SuiteError("\n".join(problems + warnings) or f"{folder}: no test is left")
+    return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions, tuple(warnings))
+
+
+def _has_invalid_lines(case: Case) -> bool:
+    return bool(_parse_script(case.script)[1])
 
 
 def read_settings(folder: Path) -> SettingsFile:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -40,21 +41,24 @@ Participant 12,Ann Lee,ann@example.com,No submission,{missing},"100,00",-,\r
 """
 
 
-def filled(tests: Path, template: str, download: dict[str, str], *options: str) -> str:
+def filled(tests: Path, template: str, download: dict[str, str], *options: str) -> tuple[str, str]:
+    """Grade a download, and return the filled gradebook and stdout."""
     folder = hand_in(tests.parent, {"in.csv": template.format(correct="", missing=""), "all.zip": zipped(download)})
     files = ["--submissions", folder / "all.zip", "--class", folder / "in.csv", "--gradebook", folder / "out.csv"]
-    assert "scaled from 1 to " in grade(tests, *files, *options).stdout
-    return (folder / "out.csv").read_bytes().decode()
+    stdout = grade(tests, *files, *options).stdout
+    return (folder / "out.csv").read_bytes().decode(), stdout
 
 
 def test_canvas_round_trip(tests: Path) -> None:
     uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
-    written = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
+    written, stdout = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
+    assert "scaled from 1 to 20 points" in stdout
+    assert "  Excused, Eve: it was graded, but the cell is EX (gradebook unchanged)\n" in stdout
     assert written == CANVAS.format(correct="20.00", missing="")
 
 
 def test_moodle_round_trip(tests: Path) -> None:
-    written = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
+    written, _ = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
     assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
 
 
@@ -65,17 +69,19 @@ def test_moodle_round_trip(tests: Path) -> None:
         (CANVAS, "Current Score", "choose one assignment"),
         ("Student,ID\n", None, "it has no assignment"),
         ("Identifier,Grade,Scale\n", None, "must be graded in points"),
+        ("Identifier,Grade,Grade,Maximum Grade\n", None, "2 columns named Grade"),
         ("submission,name\n", None, "needs a Canvas gradebook"),
     ],
-    ids=["several", "unknown", "none", "scale", "plain"],
+    ids=["several", "unknown", "none", "scale", "twice", "plain"],
 )
 def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
     with pytest.raises(RosterError, match=message):
-        Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), column)
+        Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), 1, column)
 
 
 def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
-    written = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": CORRECT})
+    written, stdout = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": CORRECT})
+    assert "  Ann Lee: no work was found, but a submission that matches no row may be" in stdout
     assert written == MOODLE.format(correct="", missing="")
 
 
@@ -89,3 +95,81 @@ def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str
     assert ("\n  Lee, Ann: " in done.stderr) == (not missing)
     written = (tmp_path / "out.csv").read_text()
     assert f"alee,A,,{missing},\n" in written and "gus,A,,12.00,\n" in written
+
+
+@pytest.mark.parametrize(
+    ("platform", "maximum", "half"),
+    [
+        ("Moodle", "100.000", "50.00"),
+        ("Moodle", "100,00000", "50,00"),
+        ("Moodle", "15", "7.50"),
+        ("Moodle", "1,000.00", None),
+        ("Moodle", "", None),
+        ("Canvas", "1,000.00", "500.00"),
+        ("Canvas", "1.000,00", "500,00"),
+        ("Canvas", "1\u202f000,00", "500,00"),
+        ("Canvas", "2.5", "1.25"),
+        ("Canvas", "1.000", None),
+        ("Canvas", "1.000.00", None),
+        ("Canvas", "0.00", None),
+        ("Canvas", "-5.00", None),
+    ],
+)
+def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) -> None:
+    templates = {
+        "Moodle": "Identifier;Grade;Maximum Grade\nParticipant 1;{grade};{maximum}\n",
+        "Canvas": "Student;ID;Store (7)\nPoints Possible;;{maximum}\nAnn;1;{grade}\n",
+    }
+    path = hand_in(tmp_path, {"in.csv": templates[platform].format(grade="", maximum=maximum)}) / "in.csv"
+    roster = read_roster(path)
+    gradebook = Gradebook(roster, 8)
+    assert bool(gradebook.problem) == (half is None)
+    if half:
+        gradebook.enter(*roster.students(), 4)
+        gradebook.write(path)
+        assert path.read_text() == templates[platform].format(grade=half, maximum=maximum)
+
+
+@pytest.mark.parametrize(
+    ("export", "file", "reason"),
+    [
+        ("Student,ID,Store (7)\nJo,104,\n", "jo_104_900_master.py", "it has no Points Possible"),
+        ("Student,ID,Store (7)\nPoints Possible,,5\nJo,104,\n", "anon_aB3dE_900_master.py", "anonymous grading"),
+    ],
+)
+def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) -> None:
+    written, stdout = filled(tests, export, {file: CORRECT})
+    (line,) = stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert written == export and reason in line
+
+
+def test_moodle_status(tests: Path) -> None:
+    statuses = {
+        "Late": "Submitted for grading - 2 hours late",
+        "Draft": "Draft (not submitted)",
+        "Lost": "Submitted for grading",
+        "Reopened": "Reopened",
+        "Extended": "No submission - Extension granted until: 1 May",
+        "Absent": "No submission - Assignment is overdue by: 2 days",
+    }
+    rows = (f"Participant {number},{name},{status},10,\n" for number, (name, status) in enumerate(statuses.items()))
+    download = {f"{name}_assignsubmission_file/master.py": CORRECT for name in ("Late_0", "Draft_1")}
+    written, stdout = filled(tests, "Identifier,Full name,Status,Maximum Grade,Grade\n" + "".join(rows), download)
+    assert [row.split(",")[-1] for row in written.splitlines()[1:]] == ["10.00", "10.00", "", "", "", "0.00"]
+    results, _, attention = stdout.partition("Needs your attention:\n")
+    assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
+    assert [line.split()[0] for line in attention.splitlines()] == ["Draft:", "Lost:", "Reopened:", "Extended:"]
+
+
+def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
+    export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
+    download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "pass"}
+    filled(tests, export, download, "--feedback", str(tmp_path / "pages"), "--json", str(tmp_path / "marks.json"))
+    pages = {path.stem: path.read_text() for path in (tmp_path / "pages").iterdir()}
+    assert pages.keys() == {"Lee, Ann (al1)", "Lee, Ann (102)", "Jo"}
+    assert "1 of 1 points</h1>\n<p>ID: 101, Login: al1</p>" in pages["Lee, Ann (al1)"]
+    results = json.loads((tmp_path / "marks.json").read_text())["submissions"]
+    assert [(one["name"], one["id"], one["login"], one["score"]) for one in results[:2]] == [
+        ("Lee, Ann", "101", "al1", 1),
+        ("Lee, Ann", "102", None, 0),
+    ]

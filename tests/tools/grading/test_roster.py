@@ -14,8 +14,10 @@ from support.grades import (
     zipped,
 )
 
+from tools.grading.downloads import find_submissions
+from tools.grading.owners import match_students
 from tools.grading.roster import RosterError, read_roster
-from tools.grading.submissions import Account, Submission
+from tools.grading.submissions import Submission
 
 
 @pytest.fixture
@@ -53,27 +55,46 @@ def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
     assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout
 
 
-def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> list[tuple[str, list[int]]]:
+def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> list[tuple[str, int | str | None]]:
+    """List each student with the index of their submission, "?" if that is uncertain, or None if there is none."""
     roster = read_roster(hand_in(tmp_path, {"class.csv": content}) / "class.csv")
-    return [(student.name, indexes) for student, indexes in roster.match(submissions).items()]
+    found = match_students(roster, submissions).items()
+    return [(student.name, "?" if match.doubt else match.submission) for student, match in found]
+
+
+def owners(tmp_path: Path, content: str, *files: str) -> list[int | str | None]:
+    """Match files by their names, as `matches` does, and leave out the students' names."""
+    folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
+    submissions = find_submissions([folder / file for file in files], tmp_path)
+    return [owner for _, owner in matches(tmp_path, content, *submissions)]
 
 
 @pytest.mark.parametrize(
-    ("cell", "indexes"),
+    ("cell", "owner"),
     [
-        ("ann.zip", [0]),
-        ("Ann", [0]),
-        ("ann ", [0]),
-        ("ANN.tar.gz", [0]),
-        ("ann.lee", []),
-        ("Bob", [2]),
-        ("BOB", [1, 2]),
-        ("zoë", [3]),
+        ("ann.zip", 0),
+        ("Ann", 0),
+        ("ann ", 0),
+        ("ANN.tar.gz", 0),
+        ("ann.lee", None),
+        ("Bob", 2),
+        ("BOB", "?"),
+        ("zoë", 3),
     ],
 )
-def test_loose_matching(tmp_path: Path, cell: str, indexes: list[int]) -> None:
+def test_loose_matching(tmp_path: Path, cell: str, owner: int | str | None) -> None:
     submissions = map(Submission, ("ann", "bob", "Bob", "zoe\u0308"))
-    assert matches(tmp_path, f"submission,name\n{cell},X\n", *submissions) == [("X", indexes)]
+    assert matches(tmp_path, f"submission,name\n{cell},X\n", *submissions) == [("X", owner)]
+
+
+@pytest.mark.parametrize(
+    ("cells", "expected"),
+    [("ANN ANN", [0, 0]), ("ann ann.py", [0, 0]), ("ann Ann", [0, "?"]), ("Ann ANN", ["?", "?"])],
+)
+def test_loose_match_is_one_to_one(tmp_path: Path, cells: str, expected: list[int | str]) -> None:
+    assert (
+        owners(tmp_path, "submission,name\n" + "".join(f"{cell},X\n" for cell in cells.split()), "ann.py") == expected
+    )
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
@@ -81,19 +102,60 @@ def test_loose_matching(tmp_path: Path, cell: str, indexes: list[int]) -> None:
 def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> None:
     text = "Distributed systems, spring\r\n\r\nid| Name |SUBMISSION\r\n||\r\n1|Zoë Š|zoe\r\n\r\n2|Eve\r\n"
     content = text.replace("|", delimiter).encode(encoding)
-    assert matches(tmp_path, content, Submission("zoe")) == [("Zoë Š", [0]), ("Eve", [])]
+    assert matches(tmp_path, content, Submission("zoe")) == [("Zoë Š", 0), ("Eve", None)]
 
 
-def test_canvas_namesakes_and_logins(tmp_path: Path) -> None:
-    content = "LastName,FirstName,ID,SIS Login ID\nLee,Ann,1,al1\nLee,Ann,2,al2\nDoe,Jo,3,jd@example.com\n"
-    submissions = Submission("leeann", account=Account("leeann", "2")), Submission("JD")
-    assert matches(tmp_path, content, *submissions) == [("Lee, Ann", []), ("Lee, Ann", [0]), ("Doe, Jo", [1])]
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        ("leeann_102_900_a.py", [None, 0, None]),
+        ("team_one_102_900_a.py", [None, 0, None]),
+        ("leeann_102_900_2025_a.py", [None, 0, None]),
+        ("शर्माराम_103_900_a.py", [None, None, 0]),
+        ("JD.py", [None, None, 0]),
+        ("jd@example.com.py", [None, None, 0]),
+        ("शर्मा, राम.py", [None, None, 0]),
+        ("Lee, Ann.py", ["?", "?", None]),
+        ("leeann_103_900_a.py", [None, None, "?"]),  # The name contradicts the id.
+        ("team_101_102_900_a.py", ["?", None, None]),  # The group may be called team_101.
+        ("102.py", ["?", "?", None]),  # One student's SIS id is another's Canvas id.
+        ("101.py", [None, None, None]),
+        ("Ann Lee_101_assignsubmission_file_a.py", [None, None, None]),
+        ("anon_10001_900_a.py", [None, None, None]),
+    ],
+)
+def test_canvas_owner(tmp_path: Path, file: str, expected: list[int | str | None]) -> None:
+    rows = "Lee,Ann,101,102,al1\nLee,Ann,102,,al2\nशर्मा,राम,103,,jd@example.com\nDoe,Jo,10001,,doe\n"
+    assert owners(tmp_path, "LastName,FirstName,ID,SIS User ID,SIS Login ID\n" + rows, file) == [*expected, None]
 
 
-def test_moodle_team_id_is_not_a_participant(tmp_path: Path) -> None:
-    content = "Identifier,Full name,Group,Grade\nParticipant 1,A,T_1,\nParticipant 2,B,T_1,\nParticipant 3,C,T_2,\n"
-    team = Submission("T 1", account=Account("T 1", "3"))
-    assert matches(tmp_path, content, team) == [("A", [0]), ("B", [0]), ("C", [])]
+@pytest.mark.parametrize(
+    ("teams", "folder", "expected"),
+    [
+        (["T_1", "T_1", "T_2"], "T 1_3", [0, 0, None]),
+        (["Ann & Bob", "Ann & Bob", "Red"], "Ann amp; Bob_3", [0, 0, None]),
+        (["Lab 1-11", "Lab 11-1", "C#"], "Lab 1-11_3", [0, None, None]),
+        (["C++", "C#", "c#"], "C#_1", [None, 0, None]),
+        (["a > b", "I <3 KVS", "a < b"], "a gt; b_9", [0, None, None]),
+        (["a > b", "I <3 KVS", "a < b"], "I _9", [None, 0, None]),
+        (["T_1", "T 1", "T1"], "T 1_9", ["?", "?", None]),
+        (["Red", "Red", "Blue"], "Green_3", [None, None, None]),
+        (["Red", "Red", "Blue"], "Blue-Cy ONeil_3", [None, None, 0]),
+        (["Default group", "Red", "Red"], "Default group", [0, None, None]),
+        (["", "", ""], "Green_3", [None, None, None]),
+        (["", "", ""], "Participant_3", [None, None, 0]),
+        (["", "", ""], "Doe, Zoe_1", [0, None, None]),
+    ],
+)
+def test_moodle_owner(tmp_path: Path, teams: list[str], folder: str, expected: list[int | str | None]) -> None:
+    rows = "Participant 1,Zoë Doe,{},\nParticipant 2,Bob Roy,{},\nParticipant 3,Cy O'Neil,{},\n".format(*teams)
+    file = f"{folder}_assignsubmission_file_master.py"
+    assert owners(tmp_path, "Identifier,Full name,Group,Grade\n" + rows, file) == expected
+
+
+def test_long_cell(tmp_path: Path) -> None:
+    content = "Identifier,Full name,Grade,Online text\nParticipant 1,Ann,," + "x" * 200_000
+    assert owners(tmp_path, content, "Ann.py") == [0]
 
 
 @pytest.mark.parametrize(
@@ -101,10 +163,10 @@ def test_moodle_team_id_is_not_a_participant(tmp_path: Path) -> None:
     [
         ("login,student\nann,Ann\n", "needs columns named submission and name"),
         (zipped({"xl/workbook.xml": ""}), "export the class list as CSV"),
-        ("submission,name\n" + "x" * 200_000, "not valid CSV"),
+        ('submission,name\nann,"Ann\nbob,Bob\n', "a quotation mark in row 2 is never closed"),
         ("submission,name\n" + "a,b\n" * 100_000, "more than 100,000 lines"),
     ],
-    ids=["columns", "xlsx", "long cell", "many rows"],
+    ids=["columns", "xlsx", "open quote", "many rows"],
 )
 def test_unusable_list(tmp_path: Path, content: str | bytes, message: str) -> None:
     with pytest.raises(RosterError, match=message):

@@ -1,0 +1,178 @@
+"""Decides whose work each submission is, without guessing.
+
+Each submission is looked up in the class list, and the first rule that finds any rows decides:
+
+| class list | submission | rules |
+|---|---|---|
+| plain | any | the column submission: exactly, and then without letter case and archive suffix |
+| Canvas | from a Canvas download | the user id |
+| Moodle | from a Moodle download | the group's name as Moodle writes it; the participant number with the name |
+| Canvas, Moodle | from elsewhere | the group's name, a login, an email address or a name |
+
+A match is certain only if it is one-to-one: the rows that a submission finds are one student or one team, and they are
+found by no other submission.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple, TypeVar
+
+from formats.text import listed
+from tools.grading.archives import stem
+from tools.grading.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_name
+from tools.grading.roster import Roster, RosterKind, Student, normalise
+from tools.grading.submissions import Submission
+
+T = TypeVar("T")
+
+NO_SUBMISSION = "No submission"
+"""Moodle's status for a student who has handed in nothing."""
+
+_SUFFIXES = (".zip", ".tar", ".tgz", ".gz", ".bz2", ".xz", ".py", ".sh")
+"""Suffixes that a cell may add to a submission's name. Others may be part of a login, as in `ann.lee`."""
+
+
+class Match(NamedTuple):
+    """The result of matching one student. Both fields are empty if no submission may be the student's."""
+
+    submission: int | None = None
+    """The index of the submission that is certainly the student's."""
+    doubt: str = ""
+    """Why no submission is certain, although some may be the student's."""
+
+
+class _Claim(NamedTuple):
+    """A reason to think that a submission is a student's."""
+
+    student: Student
+    owner: str | int
+    """The name of the team or cell through which the student claims it, or else the student's row."""
+    doubt: str = ""
+
+
+def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[Student, Match]:
+    """Match every student of a class list, in its order."""
+    students = [*roster.students()]
+    if roster.kind is RosterKind.PLAIN:
+        claims = _claims_by_cell(students, submissions)
+    else:
+        claims = [*map(_Directory(roster.kind, students).claims, submissions)]
+    candidates: dict[Student, dict[int, str]] = {student: {} for student in students}
+    for index, rivals in enumerate(claims):
+        is_disputed = len({claim.owner for claim in rivals}) > 1
+        dispute = f"the submission {submissions[index].name} matches several rows of the class list"
+        for claim in rivals:
+            candidates[claim.student][index] = dispute if is_disputed else claim.doubt
+    return {student: _decide(doubts, submissions) for student, doubts in candidates.items()}
+
+
+def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
+    """Match one student. *doubts* has an entry, which may be empty, for each submission that the student claims."""
+    if len(doubts) > 1:
+        return Match(doubt=f"several submissions match this student: {listed(submissions[i].name for i in doubts)}")
+    return next((Match(doubt=doubt) if doubt else Match(index) for index, doubt in doubts.items()), Match())
+
+
+def _claims_by_cell(students: Sequence[Student], submissions: Sequence[Submission]) -> list[list[_Claim]]:
+    """List the claims of a plain class list for each submission. Students who name it exactly are its team."""
+    indexes = range(len(submissions))
+    by_name = _index(indexes, lambda index: [submissions[index].name])
+    by_alias = _index(indexes, lambda index: submissions[index].aliases)
+    loosely = _index(indexes, lambda index: map(normalise, (submissions[index].name, *submissions[index].aliases)))
+    exact: list[list[_Claim]] = [[] for _ in submissions]
+    loose: list[list[_Claim]] = [[] for _ in submissions]
+    for student in students:
+        cell = student.submission.rstrip("/")
+        if found := by_name[cell] or by_alias[cell]:
+            for index in found:
+                exact[index].append(_Claim(student, ""))
+            continue
+        key = normalise(cell)
+        for index in loosely[key] or loosely[stem(key) if key.endswith(_SUFFIXES) else key]:
+            loose[index].append(_Claim(student, cell))
+    for index, submission in enumerate(submissions):
+        if exact[index]:
+            doubt = f"the submission {submission.name} is spelled differently here, and matches another row exactly"
+            loose[index] = [claim._replace(owner="", doubt=doubt) for claim in loose[index]]
+    return [first + second for first, second in zip(exact, loose, strict=True)]
+
+
+class _Directory:
+    """The students of a Canvas or Moodle export, indexed by everything that a submission may be named after."""
+
+    def __init__(self, kind: RosterKind, students: Sequence[Student]) -> None:
+        self._kind = kind
+        self._by_id = _index(students, lambda student: [student.id])
+        self._by_key = _index(students, _keys)
+        self._by_team = _index(students, lambda student: [normalise(student.team)])
+        self._by_folder = _index(students, lambda student: [_composed(moodle_team_name(student.team))])
+        self._by_canvas_name = _index(students, lambda student: [_composed(canvas_name(student.name))])
+
+    def claims(self, submission: Submission) -> list[_Claim]:
+        """List the students whose work a submission may be."""
+        account = submission.account
+        if account is None:
+            return self._named(normalise(submission.name))
+        if (self._kind, account.platform) == (RosterKind.CANVAS, Platform.CANVAS):
+            return self._on_canvas(account)
+        if (self._kind, account.platform) == (RosterKind.MOODLE, Platform.MOODLE):
+            return self._on_moodle(account)
+        return []
+
+    def _named(self, name: str) -> list[_Claim]:
+        members, others = self._by_team[name], self._by_key[name]
+        if members or others:  # A bare number is never taken for a platform's id, but it could be one.
+            others = others + self._by_id[name]
+        claims = [_Claim(student, student.team) for student in members]
+        return claims + [_Claim(student, student.row) for student in others if student not in members]
+
+    def _on_canvas(self, account: Account) -> list[_Claim]:
+        """Match by id. The name may be a group's, so it can only confirm or contradict the id."""
+        students, named = self._by_id[account.id], self._by_canvas_name[_composed(account.name)]
+        if any(student in named for student in students) or (account.id_is_certain and not named):
+            return [_Claim(student, student.row) for student in students]
+        doubt = f"the upload {account.name}_{account.id} has this student's id, but another name"
+        return [_Claim(student, student.row, doubt) for student in students]
+
+    def _on_moodle(self, account: Account) -> list[_Claim]:
+        if members := self._by_folder[_composed(account.name)]:
+            doubt = f"the download has a folder for the group {account.name}, but the worksheet says {NO_SUBMISSION!r}"
+            return [_Claim(one, one.team, doubt if NO_SUBMISSION in one.status else "") for one in members]
+        return [_Claim(one, one.row) for one in self._by_id[account.id] if _is_participant(one, account.name)]
+
+
+def _is_participant(student: Student, folder: str) -> bool:
+    """Check that a Moodle folder with a student's number is the student's, not a group's with the same number."""
+    if not student.team and student.name == f"Participant {student.id}":  # The worksheet has no names, nor groups.
+        return True
+    names = [student.name, "Participant"]  # The second is for anonymous submissions.
+    names += [f"{student.team}-{name}" for name in names if student.team]  # Older releases give each member a copy.
+    return _words(folder) in (_words(moodle_name(name)) for name in names)
+
+
+def _words(name: str) -> list[str]:
+    """Reduce a name to what doesn't depend on a site's name format or on the program that unpacked it."""
+    letters = (c for c in unicodedata.normalize("NFKD", name.casefold()) if not unicodedata.combining(c))
+    return sorted("".join(letters).replace(",", " ").split())
+
+
+def _keys(student: Student) -> Iterable[str]:
+    """Return the names that a submission from outside a download may have."""
+    users = (login.partition("@")[0] for login in student.logins)
+    return map(normalise, (*student.logins, *users, student.name, canvas_name(student.name)))
+
+
+def _composed(name: str) -> str:
+    """Undo what unpacking on macOS, or saving a CSV file, may have done to a name."""
+    return unicodedata.normalize("NFC", name).strip()
+
+
+def _index(items: Iterable[T], keys: Callable[[T], Iterable[str]]) -> defaultdict[str, list[T]]:
+    index = defaultdict(list)
+    for item in items:
+        for key in {*keys(item)} - {""}:
+            index[key].append(item)
+    return index
