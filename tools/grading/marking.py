@@ -19,6 +19,7 @@ from tools.grading.output import ParsedOutput, with_keys
 from tools.grading.patterns import as_setting, candidate_patterns
 from tools.grading.readings import check_output
 from tools.grading.sandbox import RunResult
+from tools.grading.verdict import check_run
 
 NOTHING = "(nothing)"
 """How an answer without lines is shown."""
@@ -88,21 +89,10 @@ def mark(case: Case, run: RunResult) -> Mark:
 
 def check_guarantees(case: Case, run: RunResult) -> Mark:
     """Mark a run by the guarantees alone. It passes or fails as a whole."""
-    crash = crash_of(case, run)
-    ending = notes_of_ending(run, crash)
-    output = ParsedOutput(case, run.stdout)
-    verdict = check_output(case, output)
+    verdict = check_run(case, run)
     violations = verdict.violations
-    aborted = run.status != 0 and verdict.truncated and not output.noise
-    if crash or aborted or run.ending != "ended":
-        if run.ending == "ended" and not crash:
-            ending.insert(0, f"It exited with status {run.status}.")
-        failure = RunViolation(
-            Kind.HANG if run.ending == "time" else Kind.CRASH, 0, " ".join(ending + notes_of_stderr(run))
-        )
-        violations = [failure, *(violation for violation in violations if violation.kind is not Kind.FORMAT)]
     if not violations:
-        return Mark(True, 1, 1, notes=tuple(ending))
+        return Mark(True, 1, 1, notes=tuple(verdict.notes))
     reasons: dict[int, list[str]] = {}
     for violation in violations:
         reasons.setdefault(violation.line, []).append(violation.message)
