@@ -6,13 +6,11 @@ from pathlib import Path
 
 import pytest
 from support.elsewhere import environment
-from support.transcripts import Backend, Transcript
+from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output
 
 from tools.dev.driver import ROOT, MasterProcess
 
 pytestmark = pytest.mark.long
-
-TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"))
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +29,6 @@ class OtherSystem(Backend):
         return MasterProcess(*options, begin=(str(self._python), str(ROOT / "master.py")))
 
 
-@pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", TRANSCRIPTS + COMMAND_FILES, ids=lambda path: path.stem)
 def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
-    lines = path.read_bytes().split(b"\n")
-    assert Transcript(lines, OtherSystem(tmp_path / "data", python)).run() == lines
+    assert_expected_output(path, OtherSystem(tmp_path / "data", python))

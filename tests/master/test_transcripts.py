@@ -28,9 +28,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from support.transcripts import Backend, Transcript
-
-TRANSCRIPTS = sorted((Path(__file__).parent.parent / "transcripts").glob("*.txt"))
+from support.transcripts import TRANSCRIPTS, Backend, Transcript
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)

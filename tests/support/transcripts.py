@@ -7,7 +7,10 @@ import shutil
 import signal
 from pathlib import Path
 
-from tools.dev.driver import MasterProcess, wait_until
+from tools.dev.driver import ROOT, MasterProcess, wait_until
+
+TRANSCRIPTS = sorted((ROOT / "tests" / "transcripts").glob("*.txt"))
+COMMAND_FILES = sorted((ROOT / "tests" / "commands").glob("*.txt"))
 
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
 
@@ -34,6 +37,17 @@ class Backend:
     def find(self, name: str) -> Path:
         """Return the path of a file in the data directory."""
         return self.directory / name
+
+
+def assert_expected_output(path: Path, backend: Backend) -> None:
+    """Run one of `TRANSCRIPTS` or `COMMAND_FILES`, and compare what it prints."""
+    lines = path.read_bytes().split(b"\n")
+    actual = Transcript(lines, backend).run()
+    if path in COMMAND_FILES:
+        expected = path.with_suffix(".out").read_bytes().split(b"\n")[:-1]
+        assert list(filter(is_printed, actual)) == [b"> " + line for line in expected]
+    else:
+        assert actual == lines
 
 
 class Transcript:

@@ -1,4 +1,4 @@
-"""Runs the transcripts of tests/transcripts/ on several hosts, where they must print the same bytes.
+"""Runs tests/transcripts/ and tests/commands/ on several hosts, where they must print the same bytes.
 
 By default one transcript of each family (the first word of its name) runs over ssh. With --hosts, all of them run with
 both ssh and Dask.
@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from support.hosts import parametrize_backends
-from support.transcripts import Backend, Transcript
+from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output
 
 from tools.dev.driver import MasterProcess
 from tools.dev.lab_cluster import LabCluster, LabMasterProcess
@@ -21,9 +21,9 @@ from tools.dev.lab_cluster import LabCluster, LabMasterProcess
 pytestmark = pytest.mark.long
 
 
-TRANSCRIPTS = sorted((Path(__file__).parents[2] / "transcripts").glob("*.txt"))
+SCRIPTS = TRANSCRIPTS + COMMAND_FILES
 
-FEW = {path.stem.partition("-")[0]: path for path in reversed(TRANSCRIPTS)}.values()
+FEW = {path.stem.partition("-")[0]: path for path in reversed(SCRIPTS)}.values()
 """The first transcript of each family."""
 
 NUMBERS = count(1)
@@ -60,11 +60,10 @@ def backend(cluster: LabCluster) -> Iterator[ClusterBackend]:
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    paths = TRANSCRIPTS if metafunc.config.getoption("--hosts") else sorted(FEW)
+    paths = SCRIPTS if metafunc.config.getoption("--hosts") else sorted(FEW)
     metafunc.parametrize("path", paths, ids=[path.stem for path in paths])
     parametrize_backends(metafunc)
 
 
 def test_transcript_on_several_hosts(path: Path, backend: ClusterBackend) -> None:
-    lines = path.read_bytes().split(b"\n")
-    assert Transcript(lines, backend).run() == lines
+    assert_expected_output(path, backend)
