@@ -308,7 +308,8 @@ class Cluster:
         """Return where a client's sub-batch goes, or None if its commands must run alone."""
         client = self._members.clients.get(client_id)
         servers = list(self._running_servers(client)) if client is not None and client.running else []
-        if client is None or not servers or any(map(self._supervisor.is_postponed, (client, servers[0]))):
+        is_postponed = self._supervisor.is_postponed
+        if client is None or not servers or is_postponed(client) or is_postponed(servers[0]):
             return None
         shapes = self._members.shapes
         if shapes is not None and shapes.has_shape(client_id, client.connections):

@@ -327,7 +327,7 @@ class Batch:
         return sorted(misses)
 
     def _discard(self, calls: Calls, losses: Mapping[int, str], answered: Collection[int]) -> None:
-        """Remove the batch from all servers, of which *losses* have failed, and from the clients that have *answered*."""
+        """Remove the batch from all servers, including the failed ones, and from the clients that *answered*."""
         for server, loss in losses.items():
             calls.kill_server(server, loss)
         unconfirmed = calls.discard([server for server in self._members if server not in losses], self._batch_id)
