@@ -38,5 +38,5 @@ def process_index(timeline: RunTimeline, name: str) -> int:
 
 
 def operation_at(timeline: RunTimeline, line: int) -> TimelineOperation:
-    (found,) = [op for op in timeline.operations if op.where.endswith(f"line {line}")]
+    (found,) = [op for op in timeline.operations if op.line == line]
     return found

@@ -184,7 +184,7 @@ def _answer(lesson: LessonRun, commands: NumberedLines, *paragraphs: str) -> Ite
         yield f"**What will line{'s' * (len(printing) > 1)} {listed(list(printing))} print?**"
         blocks.insert(0, _transcript(printing.values()))
     for operation in lesson.timeline.operations if lesson.timeline else ():
-        if operation.outcome == "ERR_DEP" and operation.where.rpartition(" ")[2] in printing:
+        if operation.outcome == "ERR_DEP" and str(operation.line) in printing:
             blocks.append(f"Why does {operation.where} print `{operation.key}:ERR_DEP`?")
             blocks.append("\n".join(_paragraph(f"- {sentence}", "  ") for sentence in operation.why))
     if blocks:

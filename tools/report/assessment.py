@@ -68,8 +68,8 @@ def _match_lines(timeline: RunTimeline, entries: dict[int, dict[str, Any]]) -> d
     for line, entry in entries.items():
         session = entry["process"], entry["f"]
         if entry["type"] == "invoke":
-            command = _command_words(entry)
-            found = next((one for one in remaining if _words(one.text)[: len(command)] == command), None)
+            command = entry["f"], _ids(entry)
+            found = next((one for one in remaining if one.command and one.command[:2] == command), None)
             if found is None:
                 break
             matched[line] = found
@@ -79,20 +79,16 @@ def _match_lines(timeline: RunTimeline, entries: dict[int, dict[str, Any]]) -> d
     return matched
 
 
-def _command_words(entry: dict[str, Any]) -> list[str]:
-    """Return the command name and ids of a history entry."""
+def _ids(entry: dict[str, Any]) -> tuple[int, ...]:
+    """Return the ids in the command of a history entry."""
     value = entry["value"] if isinstance(entry["value"], list) else []
     ids = [entry["process"]] if entry["f"] in ("put", "get") else value
-    return [entry["f"], *(str(node_id) for node_id in ids if isinstance(node_id, int))]
-
-
-def _words(text: str) -> list[str]:
-    return [str(int(word)) if word.isdecimal() else word for word in text.split()]
+    return tuple(node_id for node_id in ids if isinstance(node_id, int))
 
 
 def _summarize(entry: dict[str, Any]) -> str:
     """Summarize a history entry for display."""
-    text = " ".join(_command_words(entry))
+    text = " ".join(map(str, (entry["f"], *_ids(entry))))
     if entry["f"] in ("put", "get"):
         text += "".join(f" {part}" for part in entry["value"] if part is not None)
     answer = entry.get("answer") or ("" if entry["type"] == "ok" else entry["type"])
@@ -111,7 +107,7 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
     check_line_count(source, str(script))
     source = clean(source)
     raw = source.split(b"\n")[:-1]
-    ran = {_number(line.where): line for line in timeline.lines if line.where}
+    ran = {line.line: line for line in timeline.lines if line.where}
     for number, line in ran.items():
         if not 0 < number <= len(raw) or line.text not in ("", shown(raw[number - 1].strip())):
             raise MismatchError(f"{script}: this is not the script of that run")
@@ -139,12 +135,8 @@ def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, Scr
             if words and last is not None and last.text.startswith("#") and raw[number - 2].lstrip(b"# \t"):
                 last.text += f" {shown(words)}"
             elif words:
-                merged.append(ScriptLine(following[0].event, f"line {number}", shown(b"# " + words), ""))
+                merged.append(ScriptLine(following[0].event, f"line {number}", number, shown(b"# " + words)))
     return [*merged, *following]
-
-
-def _number(where: str) -> int:
-    return int(where.rpartition(" ")[2])
 
 
 def _is_without_gossip(options: list[str]) -> bool:

@@ -24,15 +24,20 @@ import msgpack
 import router
 from control import grammar
 from control.explain import format_key, format_value
-from formats.messages import Command, Operation, Stored, Value, Write, outcome_from_wire
+from control.trace_events import TracedCommand, read_batch, read_command, read_problem
+from formats.commands import Command
+from formats.messages import Stored, Value, Write, outcome_from_wire
 from formats.text import shown
-from model import seen_after, unpack_delta
+from model import unpack_delta
 from rpc.tracing import TraceEvent, with_vector_clocks
+from tools.report.discards import hide_discarded
+from tools.report.executed import read_executed
 from tools.report.explanations import explain_operations
 from tools.report.narration import narrate
 from tools.report.timeline import (
     MASTER,
     Arrival,
+    Recovery,
     RunTimeline,
     ServerAnswer,
     Staleness,
@@ -46,15 +51,21 @@ from tools.report.timeline import (
     list_script,
     opening_event,
 )
-from vector_clock import Dot, Replica, Version, clock_of, dot_of, past_of
+from vector_clock import Dot, Replica, clock_of, dot_of
 
 PRINTED_BYTES = 20_000
 """How many bytes of a command's output are shown."""
 
+DISCARD_CAUSES = {
+    "failover": "a get had to fail over",
+    "aborted": "a server aborted it",
+    "failure": "a process failed",
+}
+
 
 def build_timeline(traces: Mapping[str, Iterable[TraceEvent]]) -> RunTimeline:
     """Build the timeline from the trace events of each process."""
-    return TimelineBuilder(traces).timeline
+    return TimelineBuilder(hide_discarded(traces)).timeline
 
 
 def _name_order(process: str) -> tuple[int, int]:
@@ -62,16 +73,12 @@ def _name_order(process: str) -> tuple[int, int]:
     return ("master", "client", "server").index(kind), int(node_id or 0)
 
 
-def _parse(line: bytes) -> tuple[Command | None, str]:
-    """Return the put or get in a traced line (None for other commands), and the line's text for display."""
-    if line.startswith((b"put ", b"get ")):
-        name, client, key, *value = line.split(b" ", 3)
-        return Command(name.decode(), (int(client),), key, *value), shown(line)
-    command = grammar.parse(line, for_programs=True) if line.startswith(b"{") else None
-    if command is None:
-        return None, shown(line)
+def _format_command(command: Command) -> str:
+    """Format a command for display, with quotes around a key or value that a script line cannot express."""
+    if grammar.format_command(command) == command.line:
+        return shown(command.line)
     text = f"{command.name} {command.ids[0]} {format_key(command.key)}"
-    return command, f"{text} {format_value(command.value)}" if command.name == "put" else text
+    return f"{text} {format_value(command.value)}" if command.name == "put" else text
 
 
 class TimelineBuilder:
@@ -85,7 +92,8 @@ class TimelineBuilder:
         self._issued: dict[int, int] = {}  # timestamp -> operation
         self._key_names: dict[bytes, str] = {}
         self._used_names: set[str] = set()  # the names in `_key_names`
-        self._commands: list[tuple[int, Command | None]] = []  # the current command or batch, with event indexes
+        self._commands: list[int] = []  # the events of the current command or batch
+        self._is_discarding = False  # whether the batch in flight is going to be discarded
         self._answers_due: dict[int, list[TimelineOperation]] = {}  # client -> operations that the master awaits
         self._dots: dict[tuple[int, int, int], int] = {}
         self._written: dict[int, int] = {}  # timestamp -> write; after a fail-over, the last copy
@@ -166,34 +174,49 @@ class TimelineBuilder:
         self._add(entry)
 
     def _on_command(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        command, entry.text = _parse(details["text"])
-        entry.where = details["where"]
-        event = self._add(entry)
-        self._commands = [(event, command)]
+        event = self._add_command(entry, read_command(details))
+        self._commands = [event]
         if self._joining:
             self._joining.clear()
             self._update_partitions(event)
 
     def _on_group(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        entry.kind = "command"
-        self._commands = []
-        for where, line in details["commands"]:
-            command, text = _parse(line)
-            self._commands.append((self._add_batched(entry, text=text, where=where), command))
-        self.timeline.events[self._commands[0][0]].clock = entry.clock
+        self._commands = [
+            self._add_command(TimelineEvent(entry.process, entry.time, "command", ()), traced)
+            for traced in read_batch(details)
+        ]
+        self.timeline.events[self._commands[0]].clock = entry.clock
+
+    def _add_command(self, entry: TimelineEvent, traced: TracedCommand) -> int:
+        entry.where, entry.line, entry.command = traced
+        entry.text = _format_command(traced.command)
+        return self._add(entry)
+
+    def _on_prepared(self, entry: TimelineEvent, _: dict[str, Any]) -> None:
+        if entry.process == self._process.get(MASTER):
+            self._is_discarding = True
+        self._add(entry)
+
+    def _on_discarded(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
+        self._is_discarding = False
+        entry.text = f"batch of {details['count']} discarded: {DISCARD_CAUSES[details['cause']]}"
+        self._add(entry)
 
     def _on_issued(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         self._add(entry)
-        for (event, command), timestamp in zip(self._commands, details["timestamps"], strict=False):
+        for event, timestamp in zip(self._commands, details["timestamps"], strict=False):
+            asked = self.timeline.events[event]
+            command = asked.command
             if command is None or (client := self._process.get(f"client {command.ids[0]}")) is None:
                 continue  # the client left no trace
-            asked, is_put = self.timeline.events[event], command.name == "put"
+            is_put = command.name == "put"
             record = TimelineOperation(
                 client=client,
                 put=is_put,
                 key=self._key(command.key),
                 value=format_value(command.value) if is_put else "",
                 where=asked.where,
+                line=asked.line,
                 timestamp=timestamp,
                 began=asked.time,
                 ended=asked.time,
@@ -208,10 +231,11 @@ class TimelineBuilder:
         entry.text = shown(details["text"].rstrip(b"\n"), PRINTED_BYTES, multiline=True)
         self._add(entry)
         if len(self._commands) == 1:
-            self.timeline.events[self._commands[0][0]].printed = entry.text
+            self.timeline.events[self._commands[0]].printed = entry.text
 
     def _on_error(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        entry.text = details["text"]
+        entry.problem = read_problem(details)
+        entry.text = entry.problem.text
         self._add(entry)
 
     _on_warning = _on_error
@@ -238,10 +262,13 @@ class TimelineBuilder:
         sent = self._event_index.get((sender, details["number"])) if sender is not None else None
         if sender is None or sent is None:
             return
-        self.timeline.messages.append(TimelineMessage(sent, received, sys.intern(details["name"]), answer))
-        if answer and details["name"] == "pull":
+        name = details["name"]
+        if self._is_discarding and name == "execute_group":
+            name += " (discarded)"
+        self.timeline.messages.append(TimelineMessage(sent, received, sys.intern(name), answer))
+        if answer and name == "pull":
             self._last_answer[entry.process, sender] = len(self.timeline.messages) - 1
-        if details["name"] in ("execute", "execute_group"):
+        if name in ("execute", "execute_group"):
             self._on_operation_message(len(self.timeline.messages) - 1, sender, entry)
 
     def _on_operation_message(self, message: int, sender: int, entry: TimelineEvent) -> None:
@@ -324,8 +351,9 @@ class TimelineBuilder:
     # -- servers -------------------------------------------------------------------------------------------
 
     def _on_started(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        writes, _ = unpack_delta(details["delta"], from_disk=True)
+        writes = unpack_delta(details["delta"], from_disk=True)[0]
         server = entry.process
+        entry.recovery = Recovery(server in self._incarnations, len(writes), len(details["damages"]))
         verb = "revived" if server in self._incarnations else "starts"
         entry.text = f"{verb} with {len(writes)} write{'s' * (len(writes) > 1)}" if writes else f"{verb} empty"
         if details["damages"]:
@@ -347,6 +375,7 @@ class TimelineBuilder:
 
     def _on_linked(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         neighbours = details.get("neighbours", [details.get("neighbour")])
+        entry.peers = tuple(neighbours)
         entry.text = f"link to {neighbours[0] if len(neighbours) == 1 else 'all others'}"
         event = self._add(entry)
         for other in [self._process[name] for name in map("server {}".format, neighbours) if name in self._process]:
@@ -357,6 +386,7 @@ class TimelineBuilder:
 
     def _on_unlinked(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         other = self._process.get(f"server {details['neighbour']}")
+        entry.peers = (details["neighbour"],)
         entry.text = f"cut from {details['neighbour']}"
         event = self._add(entry)
         if other is not None:
@@ -364,53 +394,35 @@ class TimelineBuilder:
             self._update_partitions(event)
 
     def _on_executed(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        operations: list[tuple[Operation, Any]] = []
-        for session, packed, answers in details["parts"]:
-            asked = [
-                Operation(key, value, timestamp, seen and Version(*seen), session or 0)
-                for key, value, timestamp, seen in msgpack.unpackb(packed, use_list=False)
-            ]
-            operations += zip(asked, msgpack.unpackb(answers, use_list=False), strict=True)
-        operations.sort(key=lambda entry: entry[0].timestamp)
         first = len(self.timeline.events)
-        batch_seen: dict[tuple[int, bytes], Version] = {}  # (session, key) -> version seen earlier in this batch
-        for operation, answer in operations:
-            number = self._issued.get(operation.timestamp)
+        for timestamp, raw_key, result in read_executed(details):
+            number = self._issued.get(timestamp)
             record = self.timeline.operations[number] if number is not None else None
-            key = self._key(operation.key)
+            key = self._key(raw_key)
             event = self._add_batched(entry, operation=number)
-            held = self._stores.setdefault(entry.process, {}).get(operation.key)
-            seen = batch_seen.get((operation.session, operation.key), operation.seen)
-            if operation.value is not None:
-                write = self._put(entry.process, event, operation, seen, answer)
-                batch_seen[operation.session, operation.key] = self._versions[write].version
+            held = self._stores.setdefault(entry.process, {}).get(raw_key)
+            if isinstance(result, Write):
+                write = self._put(entry.process, event, result)
                 kind = "stored"
-                self.timeline.events[event].text = f"{key} = {format_value(operation.value)}"
+                self.timeline.events[event].text = f"{key} = {format_value(result.value)}"
                 self.timeline.events[event].writes = [write]
                 if record is not None:
-                    record.write, record.value = write, format_value(operation.value)
+                    record.write, record.value = write, format_value(result.value)
                     self.timeline.writes[write].operation = number
-            elif isinstance(answer, str):
-                kind = answer
-                self.timeline.events[event].text = f"{key}: {answer}"
+            elif isinstance(result, str):
+                kind = result
+                self.timeline.events[event].text = f"{key}: {result}"
             else:
-                value, timestamp, (server, incarnation, counter), past = answer
-                version = Version(timestamp, server, incarnation, counter, past)
-                batch_seen[operation.session, operation.key] = seen_after(seen, version)
                 kind = "value"
-                self.timeline.events[event].text = f"{key}: {format_value(value)}"
+                self.timeline.events[event].text = f"{key}: {format_value(result)}"
             if record is not None:
                 record.asked.append(ServerAnswer(entry.process, event, kind, held))
         if len(self.timeline.events) > first:
             self.timeline.events[first].clock = entry.clock
 
-    def _put(
-        self, server: int, event: int, operation: Operation, seen: Version | None, dot: tuple[int, int, int]
-    ) -> int:
-        assert operation.value is not None
-        write = Write(operation.key, operation.value, operation.timestamp, *dot, past_of(seen, *dot))
+    def _put(self, server: int, event: int, write: Write) -> int:
         incarnations = self._incarnations.setdefault(server, [])
-        if write.incarnation not in incarnations:  # a put that fails over can start one without a restart
+        if write.incarnation not in incarnations:  # in old traces, a put that fails over can start one
             incarnations.append(write.incarnation)
         number = self._write_index(write)
         self._arrive(server, event, number, None, None)
@@ -418,7 +430,8 @@ class TimelineBuilder:
 
     def _on_learnt(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         source = self._process.get(f"server {details['neighbour']}")
-        writes, _ = unpack_delta(details["delta"], from_disk=True)
+        entry.peers = (details["neighbour"],)
+        writes = unpack_delta(details["delta"], from_disk=True)[0]
         numbers = [self._write_index(write) for write in writes]
         entry.writes = numbers
         if len(numbers) == 1:

@@ -7,8 +7,6 @@ from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any
 
-from control.explain import line_of
-from formats.text import capital
 from tools.report.timeline import RunTimeline, ScriptLine, StoreChange
 
 MAX_ALIGNED_LINES = 3_000
@@ -71,7 +69,7 @@ def _printed(line: ScriptLine) -> str:
 
 
 def _where(line: ScriptLine) -> str:
-    return capital(line_of(line.where)) or "A line"
+    return f"Line {line.line}" if line.line else "A line"
 
 
 class _StoreReplay:

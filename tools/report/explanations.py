@@ -5,11 +5,13 @@ For a get, this module only collects the facts. The sentences come from control/
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import assert_never
 
 from control.explain import DataLoss, Dependency, GetFacts, HeldWrite, Outage, explain, in_line
+from formats.causes import Cause
+from formats.commands import Command
 from formats.text import capital
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
 
@@ -24,10 +26,13 @@ def explain_operations(timeline: RunTimeline) -> None:
 class _Explainer:
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
-        self._server_count = sum(name.startswith("server") for name in timeline.processes)
         self._changes: dict[str, list[StoreChange]] = defaultdict(list)
         for change in timeline.changes:
             self._changes[change.key].append(change)
+        self._servers = {
+            self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
+        }
+        self._connections = _connections_at_failures(timeline)
 
     def explain(self, operation: TimelineOperation) -> list[str]:
         if operation.outcome == "unusable" and not operation.asked:
@@ -39,18 +44,18 @@ class _Explainer:
 
     def _explain_no_server(self, operation: TimelineOperation) -> str:
         """Quote the master's error for a client without a usable server, and add why each server was down."""
-        processes = self._timeline.processes
-        start, client = operation.event or 0, processes[operation.client]
-        errors = (
-            event.text.rpartition("put: " if operation.put else "get: ")[2]
-            for event in self._events_from(start)
-            if event.kind == "error" and operation.where in event.text and f"{client} " in event.text
-        )
-        text = next(errors, f"{client} had no running server")
-        for server in re.findall(r"server \d+", text):
-            if server in processes:
-                outage = self._outage(processes.index(server), start)
-                text += f"; it {outage}{in_line(outage.where)}"
+        start, client = operation.event or 0, self._id(operation.client)
+        cause = Cause("no_usable_server", client)
+        for number in range(start, len(self._timeline.events)):
+            if (problem := self._timeline.events[number].problem) and problem.cause == cause:
+                text, servers = problem.reason, self._connections.get(number, [])
+                break
+        else:
+            text, servers = f"client {client} had no running server", []
+        for server in servers:
+            if server in self._servers:
+                outage = self._outage(self._servers[server], start)
+                text += f"; {'it' if len(servers) == 1 else f'server {server}'} {outage}{in_line(outage.where)}"
         return f"{capital(text)}."
 
     def _explain_put(self, operation: TimelineOperation) -> list[str]:
@@ -60,7 +65,7 @@ class _Explainer:
         reached = {arrival.server for arrival in self._timeline.writes[operation.write].arrivals}
         return [
             f"{capital(servers)} stored it.",
-            f"In this run it reached {len(reached)} of {self._server_count} servers.",
+            f"In this run it reached {len(reached)} of {len(self._servers)} servers.",
         ]
 
     def _facts(self, get: TimelineOperation) -> GetFacts:
@@ -96,7 +101,8 @@ class _Explainer:
         for server in holders - running:
             facts.down[self._id(server)] = Outage() if server in found_dead else self._outage(server, event)
         for server, restart in restarts.items():
-            cause = "corrupted" if "corrupt" in timeline.events[restart].text else "lost"
+            recovery = timeline.events[restart].recovery
+            cause = "corrupted" if recovery and recovery.corruptions else "lost"
             command = self._command_before(restart)
             facts.lost[self._id(server)] = DataLoss(cause, command.where if command else "")
 
@@ -120,19 +126,19 @@ class _Explainer:
 
     def _found_dead(self, start: int) -> set[int]:
         """Return the servers that the get at event *start* found dead. The master reports them only afterwards."""
-        names: set[str] = set()
+        dead: set[int | None] = set()
         for event in self._events_from(start):
             if event.kind == "command":
                 break
-            if event.kind == "error":
-                names.update(re.findall(r"get: (server \d+) ", event.text))
-        return {process for process, name in enumerate(self._timeline.processes) if name in names}
+            if event.problem and event.problem.cause.kind == "died":
+                dead.add(event.problem.cause.node)
+        return {process for server, process in self._servers.items() if server in dead}
 
     def _outage(self, server: int, event: int) -> Outage:
         """Return why a server is down at *event*."""
         ends = [uptime.ended for uptime in self._timeline.uptimes if uptime.process == server]
         command = self._command_before(max((end for end in ends if end is not None and end <= event), default=0))
-        if command is not None and command.text == f"killServer {self._id(server)}":
+        if command is not None and command.command == Command("killServer", (self._id(server),)):
             return Outage(killed=True, where=command.where)
         return Outage()
 
@@ -147,3 +153,36 @@ class _Explainer:
     def _id(self, process: int) -> int:
         """Convert a process index to the id that the script uses."""
         return int(self._timeline.processes[process].partition(" ")[2])
+
+
+def _connections_at_failures(timeline: RunTimeline) -> dict[int, list[int]]:
+    """Return, for each error event that says that a client has no usable server, the ids of that client's servers."""
+    found: dict[int, list[int]] = {}
+    connected: set[frozenset[int]] = set()
+    pending: Command | None = None  # it takes effect unless an error follows
+    for number, event in enumerate(timeline.events):
+        if event.command is not None:
+            if pending is not None:
+                _apply(pending, connected)
+            pending = event.command
+        elif event.kind == "error" and event.problem is not None and event.problem.command_name:
+            kind, node = event.problem.cause
+            if kind != "died":
+                pending = None
+            elif f"client {node}" in timeline.processes:
+                connected = {ends for ends in connected if node not in ends}
+            if kind == "no_usable_server":
+                found[number] = sorted(end for ends in connected if node in ends for end in ends if end != node)
+    return found
+
+
+def _apply(command: Command, connected: set[frozenset[int]]) -> None:
+    match command.name:
+        case "joinClient" | "createConnection":
+            connected.add(frozenset(command.ids))
+        case "breakConnection":
+            connected.discard(frozenset(command.ids))
+        case "joinServer" | "killServer" | "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
+            pass
+        case _:
+            assert_never(command.name)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from typing import assert_never
 
-from control.explain import in_line, line_of
-from formats.text import capital, listed
+from control.explain import format_key, format_value, in_line
+from formats.commands import Command
+from formats.text import capital, listed, shown
 from tools.report.timeline import RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 
 MAX_LISTED_WRITES = 3
@@ -28,7 +30,8 @@ class _Narrator:
         self._asked = {
             asked.event: (operation, asked) for operation in timeline.operations for asked in operation.asked
         }
-        self._joined: set[str] = set()  # clients that have joined so far
+        self._joined: set[int] = set()  # clients that have joined so far
+        self._losses = {loss.event: loss for loss in timeline.losses}
 
     def describe(self, number: int, event: TimelineEvent) -> str:
         handler: Callable[[int, TimelineEvent], str] | None = getattr(self, f"_on_{event.kind}", None)
@@ -41,10 +44,10 @@ class _Narrator:
     def _capital(self, process: int) -> str:
         return self._name(process).capitalize()
 
-    def _name_of_id(self, node_id: str) -> str:
+    def _name_of_id(self, node_id: int) -> str:
         """Return the name of the process with this id."""
-        names = (f"server {int(node_id)}", f"client {int(node_id)}") if node_id.isdecimal() else ()
-        return next((name for name in names if name in self._timeline.processes), node_id)
+        names = (f"server {node_id}", f"client {node_id}")
+        return next((name for name in names if name in self._timeline.processes), str(node_id))
 
     def _pair(self, write: int) -> str:
         return f"{self._timeline.writes[write].key} = {self._timeline.writes[write].value}"
@@ -63,38 +66,40 @@ class _Narrator:
     # -- the master ----------------------------------------------------------------------------------------
 
     def _on_command(self, _: int, event: TimelineEvent) -> str:
-        where = capital(line_of(event.where)) or "The prompt"
-        name, *args = event.text.split(" ", 3)
-        if event.operation is not None:  # a quoted key may contain spaces
-            operation = self._timeline.operations[event.operation]
-            args[1:] = operation.key, operation.value
-        sentence = self._describe_command(name, args)
-        return f"{where} {sentence}." if sentence else f"{where}: {event.text}."
+        assert event.command is not None
+        return f"{f'Line {event.line}' if event.line else 'The prompt'} {self._describe_command(event.command)}."
 
-    def _describe_command(self, name: str, args: list[str]) -> str:
-        match name, args:
-            case "joinServer", [node_id, *_]:
-                return f"starts server {node_id}"
-            case "killServer", [node_id, *_]:
-                return f"kills server {node_id}"
-            case "joinClient", [client, server, *_]:
-                if client in self._joined:
-                    return f"gives client {client} a connection to server {server}"
-                self._joined.add(client)
-                return f"starts client {client}, with a connection to server {server}"
-            case "breakConnection", [one, other, *_]:
-                return f"breaks the connection between {self._name_of_id(one)} and {self._name_of_id(other)}"
-            case "createConnection", [one, other, *_]:
-                return f"connects {self._name_of_id(one)} and {self._name_of_id(other)}"
-            case "stabilize", []:
+    def _describe_command(self, command: Command) -> str:
+        ids = command.ids
+        match command.name:
+            case "joinServer":
+                return f"starts server {ids[0]}"
+            case "killServer":
+                return f"kills server {ids[0]}"
+            case "joinClient":
+                if ids[0] in self._joined:
+                    return f"gives client {ids[0]} a connection to server {ids[1]}"
+                self._joined.add(ids[0])
+                return f"starts client {ids[0]}, with a connection to server {ids[1]}"
+            case "breakConnection":
+                return f"breaks the connection between {listed(map(self._name_of_id, ids))}"
+            case "createConnection":
+                return f"connects {listed(map(self._name_of_id, ids))}"
+            case "shapeConnection":
+                return f"sets the delay and loss between {listed(map(self._name_of_id, ids))} to {shown(command.key)}"
+            case "stabilize":
                 return "replicates writes until the stores in each partition are identical"
-            case "printStore", [node_id, *_]:
-                return f"prints the store of server {node_id}"
-            case "put", [client, key, value]:
-                return f"tells client {client} to put {key} = {value}"
-            case "get", [client, key, *_]:
-                return f"tells client {client} to get {key}"
-        return ""
+            case "printStore":
+                return f"prints the store of server {ids[0]}"
+            case "put":
+                return f"tells client {ids[0]} to put {format_key(command.key)} = {format_value(command.value)}"
+            case "get":
+                return f"tells client {ids[0]} to get {format_key(command.key)}"
+            case _:
+                assert_never(command.name)
+
+    def _on_discarded(self, _: int, event: TimelineEvent) -> str:
+        return f"{capital(event.text)}. None of its commands took effect, and they run again."
 
     def _on_printed(self, _: int, event: TimelineEvent) -> str:
         return f"The master prints {event.text}." if event.text else ""
@@ -112,12 +117,11 @@ class _Narrator:
 
     # -- messages ------------------------------------------------------------------------------------------
 
-    def _on_lost(self, _: int, event: TimelineEvent) -> str:
-        name, direction, *peer = event.text.replace(":", "").split(" ")
-        here, there = self._name(event.process), " ".join(peer[1:-1])
-        if direction == "call":
-            return f"A call from {here} to {there} ({name}) is lost in transit."
-        return f"The reply from {there} to {here} ({name}) is lost in transit."
+    def _on_lost(self, number: int, _: TimelineEvent) -> str:
+        if (loss := self._losses.get(number)) is None:  # the other process left no trace
+            return ""
+        what = "The reply" if loss.answer else "A call"
+        return f"{what} from {self._name(loss.sender)} to {self._name(loss.receiver)} ({loss.name}) is lost in transit."
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -153,16 +157,18 @@ class _Narrator:
     # -- servers -------------------------------------------------------------------------------------------
 
     def _on_started(self, _: int, event: TimelineEvent) -> str:
-        how = event.text.replace("revived", "is revived").replace(" empty", " with an empty store")
-        return f"{self._capital(event.process)} {how}."
+        assert event.recovery is not None
+        is_revival, writes, corruptions = event.recovery
+        store = f"{writes} write{'s' * (writes > 1)}" if writes else "an empty store"
+        damage = f", after skipping {corruptions} corrupt record{'s' * (corruptions > 1)}" if corruptions else ""
+        return f"{self._capital(event.process)} {'is revived' if is_revival else 'starts'} with {store}{damage}."
 
     def _on_linked(self, _: int, event: TimelineEvent) -> str:
-        peers = event.text.removeprefix("link to ")
-        peers = "all other servers" if peers == "all others" else f"server {peers}"
+        peers = f"server {event.peers[0]}" if len(event.peers) == 1 else "all other servers"
         return f"{self._capital(event.process)} can now exchange writes with {peers}."
 
     def _on_unlinked(self, _: int, event: TimelineEvent) -> str:
-        return f"{self._capital(event.process)} no longer reaches server {event.text.rpartition(' ')[2]} directly."
+        return f"{self._capital(event.process)} no longer reaches server {event.peers[0]} directly."
 
     def _on_executed(self, number: int, event: TimelineEvent) -> str:
         server = self._capital(event.process)

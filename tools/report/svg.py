@@ -16,7 +16,7 @@ ARROW_END = 0.45
 """The height, in rows, of an event that is only the end of an arrow."""
 HEAD = 46
 LEFT = 78
-"""The x coordinate of the first lane. Time labels go to its left."""
+"""The x coordinate of the first lane. The axis labels go to its left."""
 TIME_LABEL_GAP = 44
 """The minimum distance between two time labels."""
 MASTER_COLUMN = 250
@@ -56,7 +56,7 @@ MARKS = {
     "other": (CIRCLE, FAINT, FAINT),
 }
 
-SHOWN = ("command", "error", "warning", "operated", "executed", "undone", "learnt", "started", "killed")
+SHOWN = ("command", "discarded", "error", "warning", "operated", "executed", "undone", "learnt", "started", "killed")
 """The kinds of events that have a mark."""
 LINKS = ("linked", "unlinked")
 """The kinds of events that have a mark only if links are shown."""
@@ -64,13 +64,17 @@ LINKS = ("linked", "unlinked")
 ERRORS = ("refused", "uncertain", "unusable", "undone", "lost")
 
 
-def draw(timeline: RunTimeline, *, links: bool = True, instead: Mapping[int, str] | None = None) -> str:
+def draw(
+    timeline: RunTimeline, *, links: bool = True, times: bool = True, instead: Mapping[int, str] | None = None
+) -> str:
     """Return the diagram as an SVG element.
 
-    With *links*, marks show where links are made and broken; partitions are coloured either way. *instead* maps event
-    indexes to replacement labels, which are drawn in red.
+    With *links*, marks show where links are made and broken; partitions are coloured either way. Without *times*, the
+    axis shows script lines. *instead* maps event indexes to replacement labels, which are drawn in red. It implies
+    script lines, which the explanation of a wrong answer cites.
     """
-    return _Drawing(timeline, SHOWN + LINKS if links else SHOWN, instead or {}).svg()
+    drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, instead or {})
+    return drawing.svg(times=times and instead is None)
 
 
 class _Drawing:
@@ -110,7 +114,7 @@ class _Drawing:
     def _has_mark(self, event: TimelineEvent) -> bool:
         return event.kind in self._shown
 
-    def svg(self) -> str:
+    def svg(self, *, times: bool) -> str:
         """Render all layers, from back to front."""
         size = f'width="{self._width:.0f}" height="{self._height:.0f}"'
         parts = [
@@ -120,7 +124,7 @@ class _Drawing:
             *self._partitions(),
             *self._lanes(),
             *self._stable(),
-            *self._times(),
+            *(self._times() if times else self._line_numbers()),
             *(self._arrow(message) for message in self._arrows),
             *(self._loss(loss) for loss in self._losses),
             *(self._mark(number) for number, event in enumerate(self._timeline.events) if self._has_mark(event)),
@@ -177,7 +181,12 @@ class _Drawing:
         for y, event in zip(self._y, self._timeline.events, strict=True):
             if y - last >= TIME_LABEL_GAP:
                 last = y
-                yield f'<text x="8" y="{y + 4:.1f}" fill="{FAINT}" font-size="11">{_duration(event.time)}</text>'
+                yield _axis_label(y, _duration(event.time))
+
+    def _line_numbers(self) -> Iterator[str]:
+        for y, event in zip(self._y, self._timeline.events, strict=True):
+            if event.line:
+                yield _axis_label(y, f"line {event.line}")
 
     # -- arrows and marks ------------------------------------------------------------------------------------
 
@@ -256,6 +265,10 @@ class _Drawing:
 
 def _line(x1: float, y1: float, x2: float, y2: float, colour: str, attributes: str) -> str:
     return f'<line x1="{x1:.1f}" y1="{y1:.1f}" x2="{x2:.1f}" y2="{y2:.1f}" stroke="{colour}" {attributes}/>'
+
+
+def _axis_label(y: float, text: str) -> str:
+    return f'<text x="8" y="{y + 4:.1f}" fill="{FAINT}" font-size="11">{text}</text>'
 
 
 def _duration(microseconds: float) -> str:

@@ -6,15 +6,24 @@ into `RunTimeline.processes`, not the ids that a script uses.
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field
 from itertools import chain, count
 from operator import itemgetter
 from typing import NamedTuple
 
+from control.trace_events import TracedProblem
+from formats.commands import Command
 from vector_clock import Version, clock_of, dot_of
 
 MASTER = "master"
+
+
+class Recovery(NamedTuple):
+    """What a server found on its disk when it started."""
+
+    is_revival: bool
+    writes: int
+    corruptions: int
 
 
 @dataclass(slots=True)
@@ -29,7 +38,17 @@ class TimelineEvent:
     clock: tuple[int, ...]
     """The entries of the process's tracing clock that changed, flattened: process, count, process, count, …"""
     text: str = ""
+    """The label in a diagram. Code reads the other fields, never this one."""
     where: str = ""
+    """The location of a command for display, such as "FILE: line 12"."""
+    line: int = 0
+    """The line number of a command."""
+    command: Command | None = None
+    problem: TracedProblem | None = None
+    """The error or warning."""
+    recovery: Recovery | None = None
+    peers: tuple[int, ...] = ()
+    """The ids of the other servers in a `linked`, `unlinked` or `learnt` event."""
     operation: int | None = None
     writes: list[int] = field(default_factory=list)
     printed: str = ""
@@ -129,6 +148,7 @@ class TimelineOperation:
     key: str
     value: str
     where: str
+    line: int
     timestamp: int
     began: float
     command: int | None
@@ -191,9 +211,11 @@ class ScriptLine:
     event: int
     """The command event, or the error event if the line could not be parsed."""
     where: str
+    line: int
     text: str
-    """The command; empty if the line could not be parsed."""
-    answer: str
+    """The command or comment; empty if the line could not be parsed."""
+    command: Command | None = None
+    answer: str = ""
     """What it printed."""
     error: str = ""
     """Its error message, without the location."""
@@ -240,9 +262,6 @@ class RunTimeline:
 
 # -- data derived from a complete timeline ---------------------------------------------------------------
 
-WHERE = re.compile(r"(?:.*?: )?line \d+(?=: )")
-"""Matches the location at the start of an error message."""
-
 
 def list_script(timeline: RunTimeline) -> list[ScriptLine]:
     """List the executed lines in order. A retried line appears once, with its last answer."""
@@ -250,19 +269,17 @@ def list_script(timeline: RunTimeline) -> list[ScriptLine]:
     positions: dict[str, int] = {}  # where -> position in `lines`
     for number, event in enumerate(timeline.events):
         if event.kind == "command":
-            line = ScriptLine(number, event.where, event.text, _answer(timeline, event))
+            line = ScriptLine(number, event.where, event.line, event.text, event.command, _answer(timeline, event))
             if event.where and event.where in positions:
                 lines[positions[event.where]].answer = line.answer
                 continue
-        elif event.kind in ("error", "warning"):
-            location = WHERE.match(event.text)
-            where = location[0] if location else ""
-            error = event.text[len(where) :].removeprefix(": ")
+        elif (problem := event.problem) is not None:
+            where, error = problem.where, ": ".join(filter(None, (problem.command_name, problem.reason)))
             known = positions.get(where) if where else len(lines) - 1 if lines else None
             if known is not None:
                 lines[known].error = "; ".join(filter(None, (lines[known].error, error)))
                 continue
-            line = ScriptLine(number, where, "", "", error)
+            line = ScriptLine(number, where, problem.line, "", error=error)
         else:
             continue
         if line.where:

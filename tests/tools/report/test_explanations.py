@@ -137,3 +137,11 @@ def test_lost_disk(other: bool, tmp_path: Path) -> None:
             else [lost, "No server has the write any more, so this client gets ERR_DEP until k is written again."]
         ),
     ]
+
+
+def test_each_dead_server_is_named(tmp_path: Path) -> None:
+    """Client 5 has left server 1, and its attempt to connect to server 3 failed."""
+    script = ONE_COPY + "breakConnection 1 5\ncreateConnection 2 5\njoinServer 3\n"
+    script += "killServer 3\ncreateConnection 5 3\nkillServer 0\nkillServer 1\nkillServer 2\nget 5 k\n"
+    (why,) = traced(script, tmp_path)[0].operations[-1].why
+    assert why.endswith("; server 0 had been killed in line 12; server 2 had been killed in line 14.")

@@ -49,6 +49,7 @@ export class Layout {
       case "operated":
       case "executed":
       case "undone":
+      case "discarded":
         return this.shown.operations;
       case "learnt":
         return this.shown.exchanges;

@@ -14,7 +14,7 @@ const MARKS = [
   ["learnt", "a server receives writes from another"],
   ["started", "a server starts, or is revived"],
   ["killed", "a server is dead"],
-  ["other", "a link is made or cut, or stabilize is done"],
+  ["other", "a link is made or cut, a batch is discarded, or stabilize is done"],
 ];
 
 const LINES = [
