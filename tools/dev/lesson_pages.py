@@ -72,7 +72,7 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     options = ["--no-pipeline", f"--history={history}", *([f"--trace={trace}"] if is_traced else [])]
 
     def without_paths(text: str) -> str:
-        return text.replace(str(stores), "DIR").replace(str(history), "the history")
+        return text.replace(str(stores), "DIR")
 
     output: dict[int, list[str]] = {}
     with Run(*options, gossip_interval=0, data_dir=stores, trace=False) as run:
@@ -85,8 +85,9 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     timeline = build_timeline(read_run(trace)) if is_traced else None
     for event in timeline.events if timeline else ():
         event.text = without_paths(event.text)
-    verdict = without_paths(format_verdict(history, *check_with_excerpt(history)))
-    return LessonRun(path.stem, script, output, timeline, verdict)
+    with history.open("rb") as file:
+        verdict = format_verdict("the history", *check_with_excerpt(file))
+    return LessonRun(path.stem, script, output, timeline, without_paths(verdict))
 
 
 def _printed(answer: Answer) -> Iterator[str]:

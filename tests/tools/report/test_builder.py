@@ -142,6 +142,29 @@ def test_duplicate_delivery(tmp_path: Path) -> None:
     assert sentences[-1].endswith("receives k = v from server 0, which it already has.")
 
 
+def test_discarded_batch_is_shown_once(tmp_path: Path) -> None:
+    """The get of k must fail over, so its batch is discarded, and the dot of the put is used again."""
+    script = tmp_path / "script"
+    script.write_text(
+        "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 5 1\nput 5 k v\n"
+        "breakConnection 5 0\ncreateConnection 5 0\nput 5 a 1\nget 5 k\nget 5 a\n"
+    )
+    timeline, printed, _ = traced("", tmp_path / "trace", str(script))
+    assert printed == ["k:v", "a:1"]
+    assert [event.text for event in timeline.events if event.kind == "discarded"] == [
+        "batch of 3 discarded: a get had to fail over"
+    ]
+    assert [event.line for event in timeline.events if event.command] == list(range(1, 11))
+    assert [(op.line, op.text, len(op.asked)) for op in timeline.operations] == [
+        (5, "put k v", 1),
+        (8, "put a 1", 1),
+        (9, "get k → v", 2),
+        (10, "get a → 1", 1),
+    ]
+    assert [write.timestamp for write in timeline.writes] == [op.timestamp for op in timeline.operations if op.put]
+    assert all(message.operations for message in timeline.messages if message.name in ("execute", "execute_group"))
+
+
 def test_external_kill(tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
