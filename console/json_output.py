@@ -20,6 +20,7 @@ from control.explain import SessionTracker
 from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import ScriptStep
+from formats.commands import data_field_names
 from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
 from formats.text import to_text
 
@@ -131,10 +132,8 @@ class JsonOutput(TrackedOutput):
             fields |= {"f": step.inspection.name, "ids": list(step.inspection.ids)}
         elif step.command is not None:
             fields |= {"f": step.command.name, "ids": list(step.command.ids)}
-            if step.command.name in ("put", "get"):
-                fields["key"] = to_text(step.command.key)
-            elif step.command.name == "shapeConnection":
-                fields["shape"] = to_text(step.command.key)
+            for name in data_field_names(step.command.name)[:1]:  # a put's value is not repeated
+                fields[name] = to_text(step.command.key)
         return fields
 
     def _add_timed(self, fields: dict[str, Any], now: int | None = None) -> None:

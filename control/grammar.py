@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from formats.causes import OTHER, Cause
-from formats.commands import CommandName, is_command_name
+from formats.commands import CommandName, data_field_names, is_command_name
 from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
@@ -253,9 +253,6 @@ def _similar(word: str, names: tuple[str, ...]) -> tuple[str, ...]:
 
 _JSON_START = re.compile(rb"(?:\xef\xbb\xbf)?[ \t]*\{")
 
-_JSON_FIELDS = {"put": ("key", "value"), "get": ("key",), "shapeConnection": ("shape",)}
-"""The fields that a command needs besides "f" and "ids". They have the same names in the output."""
-
 
 def is_json(line: bytes | bytearray) -> bool:
     """Check whether a line starts like a JSON object."""
@@ -272,7 +269,7 @@ def _parse_json(line: bytes) -> Command | Inspection:
     if not isinstance(fields.get("f"), str):
         raise CommandError('a JSON command needs the name of the command in "f"')
     name = _command_name(fields["f"].encode("utf-8", "replace"), _PROGRAM_COMMANDS)
-    required = _JSON_FIELDS.get(name, ())
+    required = data_field_names(name) if is_command_name(name) else ()
     for field in fields:
         if field not in ("f", "ids", *required):
             raise CommandError(f'{name}: unknown field "{printable(field)}"')
@@ -294,16 +291,17 @@ def _json_bytes(name: str, field: str, text: object) -> bytes:
 
 def format_command(command: Command) -> bytes:
     """Return a line that parses to exactly this command: a script line if possible, and a JSON object otherwise."""
-    if command.name not in ("put", "get") or _fits_on_line(command):
+    names = data_field_names(command.name)
+    if "key" not in names or _fits_on_line(command.key, command.value if "value" in names else command.key):
         return command.line
     fields: dict[str, object] = {"f": command.name, "ids": command.ids}
-    for field in _JSON_FIELDS[command.name]:
+    for field in names:
         fields[field] = to_text(getattr(command, field))
     return from_text(json.dumps(fields, ensure_ascii=False))
 
 
-def _fits_on_line(command: Command) -> bool:
-    last = command.value if command.name == "put" else command.key
-    if not last or not _LINE_KEY.fullmatch(command.key):
+def _fits_on_line(key: bytes, last: bytes) -> bool:
+    """Check whether a line would preserve a command's *key* and its *last* argument, which may be the key."""
+    if not last or not _LINE_KEY.fullmatch(key):
         return False
     return b"\n" not in last and last[0] not in SPACE_OR_TAB and last[-1] not in b" \t\r\x1a"

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
-from typing import Any
+from typing import Any, assert_never
 
 from control.grammar import UncertainPutError
 from control.settings import Arguments, StartupError
@@ -55,13 +55,13 @@ class History:
         """Record the start of these commands, in order, and flush."""
         now = time.monotonic_ns() - self._start
         for command in commands:
-            self._add("invoke", command, _invoked(command), now)
+            self._add("invoke", command, now)
             self.in_flight += 1
         self.flush()
 
     def complete(self, command: Command, outcome: Outcome) -> None:
         """Record that a command has succeeded, with this outcome. Does not flush."""
-        value, extra = _invoked(command), ""
+        value = extra = ""
         match outcome:
             case Stored(server, timestamp):
                 extra = f', "server": {server}, "timestamp": {timestamp}'
@@ -75,7 +75,7 @@ class History:
                 value = f"[{', '.join(_pair(key, read) for key, read, _ in entries)}]"
                 extra = f', "server": {server}, "timestamp": {[timestamp for _, _, timestamp in entries]}'
         self.in_flight -= 1
-        self._add("ok", command, value, time.monotonic_ns() - self._start, extra)
+        self._add("ok", command, time.monotonic_ns() - self._start, extra, value)
 
     def fail(self, command: Command, text: str, cause: Cause, uncertain: Exception | None) -> None:
         """Record that a command failed, and flush. *uncertain* is the error if it may still have taken effect."""
@@ -84,9 +84,7 @@ class History:
         if cause.node is not None:
             extra += f', "cause": "{cause.kind}", "node": {cause.node}'
         self.in_flight -= 1
-        self._add(
-            kind, command, _invoked(command), time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}'
-        )
+        self._add(kind, command, time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}')
         self.flush()
 
     def notice(self, event: str, ids: Iterable[int], text: str) -> None:
@@ -99,13 +97,14 @@ class History:
         self._index += 1
         self.flush()
 
-    def _add(self, kind: str, command: Command, value: str, now: int, extra: str = "") -> None:
-        process = command.ids[0] if command.name in ("put", "get") else MASTER
+    def _add(self, kind: str, command: Command, now: int, extra: str = "", result: str = "") -> None:
+        """Buffer a line. A *result* takes the place of the command's arguments in `value`."""
+        process, arguments = _describe(command)
         if command.name == "shapeConnection":
             extra += f', "shape": {_bytes(command.key)}'
         self._lines.append(
             f'{{"index": {self._index}, "type": "{kind}", "process": {process}, "f": "{command.name}", '
-            f'"value": {value}, "time": {now}{extra}}}\n'
+            f'"value": {result or arguments}, "time": {now}{extra}}}\n'
         )
         self._index += 1
 
@@ -149,13 +148,26 @@ def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], wa
         raise StartupError(f"{path}: {error.strerror}") from error
 
 
-def _invoked(command: Command) -> str:
-    """Format the `value` field of a command without its result."""
-    if command.name == "put":
-        return _pair(command.key, command.value)
-    if command.name == "get":
-        return f"[{_bytes(command.key)}, null]"
-    return f"{list(command.ids)}"
+def _describe(command: Command) -> tuple[int | str, str]:
+    """Format the fields `process` and `value` of a command without its result."""
+    match command.name:
+        case "put":
+            return command.ids[0], _pair(command.key, command.value)
+        case "get":
+            return command.ids[0], f"[{_bytes(command.key)}, null]"
+        case (
+            "joinServer"
+            | "killServer"
+            | "joinClient"
+            | "breakConnection"
+            | "createConnection"
+            | "shapeConnection"
+            | "stabilize"
+            | "printStore"
+        ):
+            return MASTER, f"{list(command.ids)}"
+        case _:
+            assert_never(command.name)
 
 
 def _pair(key: bytes, value: bytes) -> str:

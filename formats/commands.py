@@ -8,7 +8,7 @@ This module uses only the standard library, because the Gradescope autograder in
 
 from __future__ import annotations
 
-from typing import Literal, NamedTuple, TypeGuard, get_args
+from typing import Literal, NamedTuple, TypeGuard, assert_never, get_args
 
 CommandName = Literal[
     "joinServer",
@@ -29,6 +29,29 @@ COMMAND_NAMES: tuple[CommandName, ...] = get_args(CommandName)
 def is_command_name(name: object) -> TypeGuard[CommandName]:
     """Check whether a value, for example one read from a file, is the name of a command."""
     return name in COMMAND_NAMES
+
+
+def data_field_names(name: CommandName) -> tuple[str, ...]:
+    """Return the JSON names of the arguments that follow a command's ids."""
+    match name:
+        case "put":
+            return "key", "value"
+        case "get":
+            return ("key",)
+        case "shapeConnection":
+            return ("shape",)
+        case (
+            "joinServer"
+            | "killServer"
+            | "joinClient"
+            | "breakConnection"
+            | "createConnection"
+            | "stabilize"
+            | "printStore"
+        ):
+            return ()
+        case _:
+            assert_never(name)
 
 
 class Command(NamedTuple):

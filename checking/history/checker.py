@@ -9,13 +9,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import deque
 from hashlib import blake2b
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, assert_never
 
 from checking.history.membership import InvalidHistoryError, RecordedMembership
 from checking.history.propagation import ContradictionError, KeyLog, UndecidedError
 from checking.history.reasons import verify_key
 from checking.history.timeline import TICKS_PER_LINE, Timeline
 from formats.causes import read_cause
+from formats.commands import CommandName
 from formats.text import from_text, printable
 
 MAX_SHOWN = 40
@@ -148,17 +149,34 @@ class Checker:
             self._indeterminate(line, began, process, entry)
         elif kind == "fail":
             self._members.failed(line, f, entry["error"], read_cause(entry, entry["error"]))
-        elif f == "get":
-            self._get(line, began, process, entry)
-        elif f == "put":
-            self._put(line, began, process, entry)
-        elif f == "printStore":
-            self._print_store(line, began, asked[0], entry)
-        elif f == "stabilize":
-            self._stabilize(TICKS_PER_LINE * line)
         else:
-            self._members.change(line, f, asked)
+            self._succeeded(line, began, asked, entry)
         self.timeline.close_dead_links(TICKS_PER_LINE * line)
+
+    def _succeeded(self, line: int, began: int, asked: list[Any], entry: dict[str, Any]) -> None:
+        """Check an `ok` line. *asked* is the value in its invoke line, *began*."""
+        f: CommandName = entry["f"]
+        match f:
+            case "get":
+                self._get(line, began, entry["process"], entry)
+            case "put":
+                self._put(line, began, entry["process"], entry)
+            case "printStore":
+                self._print_store(line, began, asked[0], entry)
+            case "stabilize":
+                self._stabilize(TICKS_PER_LINE * line)
+            case "joinServer":
+                self._members.join_server(line, *asked)
+            case "killServer":
+                self._members.kill_server(line, *asked)
+            case "joinClient":
+                self._members.join_client(line, *asked)
+            case "breakConnection" | "createConnection":
+                self._members.change_connection(line, f == "createConnection", *asked)
+            case "shapeConnection":
+                pass  # delay and loss don't affect which answers are allowed
+            case _:
+                assert_never(f)
 
     def finish(self) -> None:
         """Verify the remaining keys after the last line."""

@@ -41,27 +41,22 @@ class RecordedMembership:
         self._kinds: dict[int, tuple[str, int]] = {}  # id -> "server" or "client", and the line that made it one
         self._last_events: dict[int, tuple[int, str]] = {}  # id -> line and description
 
-    def change(self, line: int, f: str, ids: list[int]) -> None:
-        """Check and apply a successful join, kill or connection command."""
-        if f == "joinServer":
-            self._join_server(line, ids[0])
-        elif f == "killServer":
-            self.require_running(line, ids[0])
-            self.timeline.stop(ids[0], TICKS_PER_LINE * line)
-            self._last_events[ids[0]] = line, "was killed"
-        elif f == "joinClient":
-            self._join_client(line, *ids)
-        elif f != "shapeConnection":  # delay and loss don't affect which answers are allowed
-            self._change_connection(line, f == "createConnection", *ids)
-
-    def _join_server(self, line: int, node_id: int) -> None:
+    def join_server(self, line: int, node_id: int) -> None:
+        """Check and apply a successful joinServer."""
         self._require_kind(line, node_id, "server")
         if node_id in self.timeline.running:
             raise InvalidHistoryError(f"line {line}: server {node_id} was started, but it was already running", line)
         self.timeline.start(node_id, TICKS_PER_LINE * line)
         self._last_events[node_id] = line, "was started"
 
-    def _join_client(self, line: int, node_id: int, server: int) -> None:
+    def kill_server(self, line: int, node_id: int) -> None:
+        """Check and apply a successful killServer."""
+        self.require_running(line, node_id)
+        self.timeline.stop(node_id, TICKS_PER_LINE * line)
+        self._last_events[node_id] = line, "was killed"
+
+    def join_client(self, line: int, node_id: int, server: int) -> None:
+        """Check and apply a successful joinClient."""
         self._require_kind(line, node_id, "client")
         self.require_running(line, server)
         if node_id not in self.clients:
@@ -70,7 +65,8 @@ class RecordedMembership:
             self._last_events[node_id] = line, "was started"
         self.clients[node_id].connections.setdefault(server, line)
 
-    def _change_connection(self, line: int, make: bool, one: int, other: int) -> None:
+    def change_connection(self, line: int, make: bool, one: int, other: int) -> None:
+        """Check and apply a successful createConnection (*make*) or breakConnection."""
         for node_id in (one, other):
             if node_id not in self._kinds:
                 raise InvalidHistoryError(f"line {line}: {node_id} is neither a server nor a client", line)

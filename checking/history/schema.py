@@ -3,31 +3,33 @@
 from __future__ import annotations
 
 import json
-from typing import Any
+from typing import Any, Literal, assert_never, get_args
 
 from checking.history.checker import show
 from checking.history.timeline import FOREVER
 from formats.causes import read_cause
-
-ID_COUNTS = {
-    "joinServer": 1,
-    "killServer": 1,
-    "joinClient": 2,
-    "breakConnection": 2,
-    "createConnection": 2,
-    "shapeConnection": 2,
-    "stabilize": 0,
-    "printStore": 1,
-    "died": 1,
-    "warning": 0,
-}
-"""The number of ids in the `value` of each command or event. Puts and gets have a key and a value instead."""
+from formats.commands import COMMAND_NAMES, CommandName
 
 KINDS = frozenset(("invoke", "ok", "fail", "info"))
 
-OPERATIONS = frozenset(("put", "get"))
+EventName = Literal["died", "warning"]
 
-NAMES = OPERATIONS | ID_COUNTS.keys()
+NAMES = frozenset((*COMMAND_NAMES, *get_args(EventName)))
+
+
+def _id_count(f: CommandName | EventName) -> int | None:
+    """Return the number of ids in the `value` of a line, or None if that holds a client's key and value instead."""
+    match f:
+        case "put" | "get":
+            return None
+        case "stabilize" | "warning":
+            return 0
+        case "joinServer" | "killServer" | "printStore" | "died":
+            return 1
+        case "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
+            return 2
+        case _:
+            assert_never(f)
 
 
 def find_defect(entry: Any) -> str:
@@ -44,9 +46,9 @@ def find_defect(entry: Any) -> str:
         return "its value is not a list"
     if f == "printStore" and kind == "ok":
         return _check_store(value, entry)
-    if f in OPERATIONS:
+    if (count := _id_count(f)) is None:
         return _check_operation(kind, f, value, entry)
-    if len(value) != ID_COUNTS[f] or any(type(node_id) is not int for node_id in value):
+    if len(value) != count or any(type(node_id) is not int for node_id in value):
         return f"{f} cannot have the value {_short(value)}"
     return ""
 
@@ -65,9 +67,9 @@ def _check_index_and_time(entry: dict[str, Any]) -> str:
     return ""
 
 
-def _check_origin(kind: str, f: str, entry: dict[str, Any]) -> str:
+def _check_origin(kind: str, f: CommandName | EventName, entry: dict[str, Any]) -> str:
     process = entry.get("process")
-    if type(process) is not int if f in OPERATIONS else process != "master":
+    if type(process) is not int if _id_count(f) is None else process != "master":
         return f"{f} cannot have the process {_short(process)}"
     if f in ("died", "warning") and kind != "info":
         return f"{f} must have the type info, not {kind}"

@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Projection, ScheduledExchange
-from checking.outcomes.plan import Death, Get, Plan, Print, Put, Stabilize, Step, make_plan, possible_deaths
+from checking.outcomes.plan import Death, Get, Plan, PlanStep, Print, Put, Stabilize, make_plan, possible_deaths
 from checking.outcomes.schedules import shortest
 from checking.outcomes.search import (
     FEW_STEPS,
@@ -49,6 +49,7 @@ class LineAnswers(NamedTuple):
     """Each key with its possible answers: values, ERR_KEY, ERR_DEP, or None if a printStore can omit the key."""
     is_complete: bool
     """False if the search ran out of steps, so that there may be other answers."""
+    is_get: bool
 
     @property
     def depends(self) -> bool:
@@ -278,11 +279,17 @@ class _Scenario:
                     )
                     keys.append((key, tuple(shown)))
                 found.append(
-                    LineAnswers(step.line, self.plan.texts[step.line], tuple(keys), step.line not in self._undecided)
+                    LineAnswers(
+                        step.line,
+                        self.plan.texts[step.line],
+                        tuple(keys),
+                        step.line not in self._undecided,
+                        isinstance(step, Get),
+                    )
                 )
         return found
 
-    def _answer_text(self, step: Step, version: int) -> bytes | None:
+    def _answer_text(self, step: PlanStep, version: int) -> bytes | None:
         if version > 0:
             return self.plan.puts[version - 1].value
         if isinstance(step, Print):
@@ -291,7 +298,7 @@ class _Scenario:
 
     # -- whole outputs -------------------------------------------------------------------------------------
 
-    def open_keys(self, step: Step) -> list[bytes]:
+    def open_keys(self, step: PlanStep) -> list[bytes]:
         """Return the keys for which a step may have several answers."""
         if not isinstance(step, Get | Print):
             return []

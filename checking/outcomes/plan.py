@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import errno
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
-from typing import Literal, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Literal, NamedTuple, assert_never
 
 from control import membership
 from control.grammar import Command, CommandError
@@ -46,7 +46,7 @@ class Put(NamedTuple):
     number: int
 
 
-class Ask(NamedTuple):
+class PlannedRequest(NamedTuple):
     """A client asks a server for a value, unless an earlier server has answered."""
 
     time: int
@@ -59,7 +59,7 @@ class Get(NamedTuple):
     line: int
     client: int
     key: bytes
-    asks: tuple[Ask, ...]
+    asks: tuple[PlannedRequest, ...]
 
 
 class Print(NamedTuple):
@@ -78,7 +78,7 @@ class Stabilize(NamedTuple):
     components: tuple[frozenset[int], ...]
 
 
-Step = Put | Get | Print | Stabilize
+PlanStep = Put | Get | Print | Stabilize
 
 
 ChangeKind = Literal["start", "kill", "link", "unlink", "connect", "disconnect"]
@@ -107,7 +107,7 @@ class Interval(NamedTuple):
 class Plan(NamedTuple):
     """Everything that a script does."""
 
-    steps: list[Step]
+    steps: list[PlanStep]
     changes: list[Change]
     puts: list[Put]
     """In script order: put number n is at index n - 1."""
@@ -182,24 +182,12 @@ class _Planner:
         self._bytes_put = 0
 
     def plan(self, script: bytes) -> Plan:
-        handlers: dict[str, Callable[[Command], None]] = {
-            "joinServer": self._join_server,
-            "killServer": lambda command: self._kill(self._members.running_server(command.ids[0]).id),
-            "joinClient": self._join_client,
-            "breakConnection": self._break_connection,
-            "createConnection": self._create_connection,
-            "shapeConnection": self._shape_connection,
-            "stabilize": self._stabilize,
-            "printStore": self._print_store,
-            "put": self._put,
-            "get": self._get,
-        }
         with tempfile.TemporaryFile() as file:
             file.write(script)
             file.seek(0)
             lines = Script(file.fileno(), "line")
             while (step := lines.next()) is not None:
-                self._line = int(step.where.rpartition(" ")[2])
+                self._line = step.number
                 for death in self._deaths:
                     if death.line == self._line:
                         self._kill(death.server)
@@ -207,7 +195,7 @@ class _Planner:
                     if step.command is None:
                         raise CommandError(step.error)
                     self._plan.texts[self._line] = step.command.line
-                    handlers[step.command.name](step.command)
+                    self._add(step.command)
                 except CommandError as error:
                     prefix = f"{step.command.name}: " if step.command else ""
                     self._plan.errors[self._line] = f"{prefix}{error}"
@@ -221,6 +209,31 @@ class _Planner:
             intervals[:] = [Interval(start, end or self._time) for start, end in intervals]
         barriers = list(filter(self._is_barrier, self._plan.stabilizes))
         return self._plan._replace(bytes_put=self._bytes_put, critical=list(self._critical), barriers=barriers)
+
+    def _add(self, command: Command) -> None:
+        match command.name:
+            case "joinServer":
+                self._join_server(command)
+            case "killServer":
+                self._kill(self._members.running_server(command.ids[0]).id)
+            case "joinClient":
+                self._join_client(command)
+            case "breakConnection":
+                self._break_connection(command)
+            case "createConnection":
+                self._create_connection(command)
+            case "shapeConnection":
+                self._shape_connection(command)
+            case "stabilize":
+                self._stabilize(command)
+            case "printStore":
+                self._print_store(command)
+            case "put":
+                self._put(command)
+            case "get":
+                self._get(command)
+            case _:
+                assert_never(command.name)
 
     def _is_barrier(self, step: Stabilize) -> bool:
         return len(step.components) == 1 and all(
@@ -375,5 +388,5 @@ class _Planner:
         usable = self._usable(client)
         for server in usable:
             self._depends_on(server)
-        asks = tuple(Ask(self._tick(), server) for server in usable)
+        asks = tuple(PlannedRequest(self._tick(), server) for server in usable)
         self._plan.steps.append(Get(self._line, client, command.key, asks))

@@ -70,7 +70,7 @@ def answers_text(answers: LineAnswers) -> str:
     """Format possible answers: `red | ERR_DEP` for a get, `colour: red | blue; size: 7 | 8` for a printStore."""
     more = "" if answers.is_complete else " | maybe others"
     several = [(key, values) for key, values in answers.keys if len(values) > 1 or not answers.is_complete]
-    if answers.command.startswith(b"get"):
+    if answers.is_get:
         return f"{' | '.join(_value(v) for _, vs in several for v in vs)}{more}"
     parts = [f"{_short(key)}: {' | '.join(map(_value, values))}{more}" for key, values in several]
     return "; ".join(parts)

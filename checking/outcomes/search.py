@@ -38,7 +38,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, PathFinder, Projection, normalize_times
-from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize, Step
+from checking.outcomes.plan import Get, Plan, PlanStep, Print, Put, Stabilize
 
 BEHIND = -1
 """The answer ERR_DEP. Other answers are the number of a put, or 0 for ERR_KEY."""
@@ -136,7 +136,7 @@ class OutcomeSearch:
 
     # -- steps without output ----------------------------------------------------------------------------
 
-    def advance(self, state: SearchState, step: Step) -> SearchState:
+    def advance(self, state: SearchState, step: PlanStep) -> SearchState:
         """Return the state after a put or a stabilize."""
         if isinstance(step, Put) and (step.client, step.key) in self._sessions:
             return state.sees(step.client, step.key, step.number)
@@ -240,7 +240,7 @@ class OutcomeSearch:
         return state._replace(limits=(*state.limits, limit))
 
 
-def live_puts(plan: Plan, keys_read: Callable[[Step], Collection[bytes]]) -> list[Put]:
+def live_puts(plan: Plan, keys_read: Callable[[PlanStep], Collection[bytes]]) -> list[Put]:
     """Return the puts whose key is read by a later step. *keys_read* gives the keys that a step reads."""
     asked: set[bytes] = set()
     puts: list[Put] = []
