@@ -104,7 +104,7 @@ PAGES = {
             "client 5 is not running",
             "client 5 has no connection",
             "client 5 has only server 0, which is not running",
-            "uncertain: the server was lost before it answered; the value may stand later",
+            "uncertain: the server was lost before it answered; the value may still appear later",
         ),
         see_also=("get", "guarantees"),
         details="The key is one word; the value may contain spaces. It prints nothing.",

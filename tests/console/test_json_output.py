@@ -223,7 +223,7 @@ def test_deaths_and_uncertain_put() -> None:
         "ids": [0],
         "error": "server 0 made no progress for 3 s, and was killed",
     }
-    why = "uncertain: the server was lost before it answered; the value may stand later"
+    why = "uncertain: the server was lost before it answered; the value may still appear later"
     assert (put["type"], put["error"], put["key"]) == ("uncertain", why, "a")
     assert type(put["timestamp"]) is int
     master.driver.signal("client 6", signal.SIGKILL)

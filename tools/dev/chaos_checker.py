@@ -12,11 +12,11 @@ NOTICES = re.compile(
 
 FAILURES = re.compile(
     r"(put|get): ("
-    r"client \d+ is not running(?P<cut>; uncertain: the value may stand later)?|"
+    r"client \d+ is not running(?P<cut>; uncertain: the value may still appear later)?|"
     r"client \d+ has no connection|"
     r"client \d+ has only server \d+, which is not running|"
     r"none of the servers of client \d+ is running: .*|"
-    r"(?P<uncertain>uncertain: the server was lost before it answered; the value may stand later))"
+    r"(?P<uncertain>uncertain: the server was lost before it answered; the value may still appear later))"
 )
 """The reasons for which a put or get may fail."""
 

@@ -134,7 +134,7 @@ def test_detects_falsified_store(recorded: Recorded, stores: dict[int, list[byte
 
 def test_uncertain_put_may_win_or_be_lost(recorded: Recorded) -> None:
     output, numbers, _ = recorded
-    error = "put: uncertain: the server was lost before it answered; the value may stand later"
+    error = "put: uncertain: the server was lost before it answered; the value may still appear later"
     unsure = output._replace(
         stdout=output.stdout.replace(b"b:v5\n", b"b:v2\n"),
         errors=[*output.errors, error],
