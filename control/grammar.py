@@ -13,11 +13,11 @@ from functools import lru_cache
 from typing import Literal, NamedTuple
 
 from formats.causes import OTHER, Cause
+from formats.commands import Command as Command
 from formats.commands import CommandName, data_field_names, is_command_name
 from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
-from formats.messages import Command as Command
 from formats.text import WHITESPACE_PATTERN, from_text, may_have_invisible, printable, to_text
 from protocol.shaping import Shape
 

@@ -81,8 +81,8 @@ class History:
         """Record that a command failed, and flush. *uncertain* is the error if it may still have taken effect."""
         kind = "fail" if uncertain is None else "info"
         extra = f', "timestamp": {uncertain.timestamp}' if isinstance(uncertain, UncertainPutError) else ""
-        if cause.node is not None:
-            extra += f', "cause": "{cause.kind}", "node": {cause.node}'
+        if uncertain is None:
+            extra += "".join(f', "{name}": {json.dumps(field)}' for name, field in cause.to_fields().items())
         self.in_flight -= 1
         self._add(kind, command, time.monotonic_ns() - self._start, f'{extra}, "error": {quoted(text)}')
         self.flush()

@@ -11,10 +11,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from control import grammar
-from control.grammar import Command
 from control.script_reader import ScriptStep
 from formats.causes import Cause, read_cause
-from formats.commands import is_command_name
+from formats.commands import Command, is_command_name
 from rpc import tracing
 
 
@@ -62,9 +61,7 @@ def record_batch(steps: Iterable[ScriptStep]) -> None:
 
 def record_problem(kind: Literal["error", "warning"], problem: TracedProblem) -> None:
     """Record an error or a warning."""
-    fields = problem._asdict()
-    del fields["cause"]
-    tracing.event(kind, **fields, **(problem.cause.to_fields() if problem.cause.node is not None else {}))
+    tracing.event(kind, **problem._asdict() | problem.cause.to_fields())
 
 
 # -- reading -----------------------------------------------------------------------------------------------

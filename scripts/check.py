@@ -16,7 +16,7 @@ import io
 import json
 from collections.abc import Sequence
 
-from checking.history.verdict import check_with_excerpt, format_verdict
+from checking.history.verdict import check_stream, format_verdict
 from scripts.shared import make_parser, run_main
 
 
@@ -37,7 +37,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     source = "standard input" if options.history == "-" else options.history
     try:
         with sys.stdin.buffer if options.history == "-" else open(options.history, "rb") as file:
-            verdict, excerpt = check_with_excerpt(file)
+            verdict, excerpt = check_stream(file)
     except OSError as error:
         parser.exit(2, f"error: {source}: {error.strerror}\n")
     try:

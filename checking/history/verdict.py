@@ -40,12 +40,17 @@ class Verdict(NamedTuple):
 
 def check(path: Path) -> Verdict:
     """Check a history file. Raises OSError."""
+    return check_with_excerpt(path)[0]
+
+
+def check_with_excerpt(path: Path) -> tuple[Verdict, Excerpt]:
+    """Check a history file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
     with path.open("rb") as file:
-        return check_with_excerpt(file)[0]
+        return check_stream(file)
 
 
-def check_with_excerpt(file: BinaryIO) -> tuple[Verdict, Excerpt]:
-    """Check the rest of an open file or pipe. Return the verdict and the lines that it cites. Raises OSError."""
+def check_stream(file: BinaryIO) -> tuple[Verdict, Excerpt]:
+    """Like `check_with_excerpt`, for the rest of an open file."""
     try:
         if file.seekable() and file.tell() == 0:
             return _check_lines(lines_of(file), file)
@@ -184,7 +189,7 @@ def _describe(entry: dict[str, Any], name: str, server: int | None) -> str:
     return f"{f} {' '.join(map(str, value))}".rstrip()
 
 
-def format_verdict(source: str, verdict: Verdict, excerpt: Excerpt) -> str:
+def format_verdict(source: Path | str, verdict: Verdict, excerpt: Excerpt) -> str:
     """Format a verdict for the terminal. *source* names the history."""
     lines = [f"{verdict.verdict}: {verdict.why or _counted(verdict.operations, 'operation')}"]
     lines += [f"  {line}: {printable(raw.rstrip(), 300)}" for line, raw in excerpt.items()]

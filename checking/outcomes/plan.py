@@ -2,7 +2,6 @@
 
 The plan records which lines are errors, when servers and links are up, which server accepts each put, which servers
 each get may ask, and when a server crash would matter. Scripts are parsed and validated by the master's own modules.
-Only the error messages of control/cluster.py are repeated here.
 """
 
 from __future__ import annotations
@@ -364,14 +363,9 @@ class _Planner:
     def _usable(self, client_id: int) -> tuple[int, ...]:
         self._members.running_client(client_id)
         session = self._clients[client_id].session
-        if session.usable:
-            return session.usable
-        if not session.connections:
-            raise CommandError(f"client {client_id} has no connection")
-        if len(session.connections) == 1:
-            raise CommandError(f"client {client_id} has only server {session.connections[0]}, which is not running")
-        listed = ", ".join(map(str, session.connections))
-        raise CommandError(f"none of the servers of client {client_id} is running: {listed}")
+        if not session.usable:
+            raise membership.no_usable_server(client_id, session.connections)
+        return session.usable
 
     def _put(self, command: Command) -> None:
         (client,) = command.ids

@@ -74,9 +74,15 @@ put 5 colour blue
         ("ok", "master", "createConnection", [0, 1], {}),
         ("ok", "master", "stabilize", [], {}),
         ("ok", "master", "printStore", [["colour", "red"]], {"server": 1}),
-        ("fail", "master", "printStore", [7], {"error": "server 7 is not running"}),
+        ("fail", "master", "printStore", [7], {"error": "server 7 is not running", "cause": "not_running", "node": 7}),
         ("ok", "master", "killServer", [1], {}),
-        ("fail", 5, "put", ["colour", "blue"], {"error": "client 5 has only server 1, which is not running"}),
+        (
+            "fail",
+            5,
+            "put",
+            ["colour", "blue"],
+            {"error": "client 5 has only server 1, which is not running", "cause": "no_usable_server", "node": 5},
+        ),
     ]
     assert ("invoke", 5, "get", ["colour", None], {}) in brief(lines)
     assert ("invoke", 5, "put", ["colour", "red"], {}) in brief(lines)

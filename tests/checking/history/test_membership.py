@@ -81,6 +81,31 @@ def test_error_text_must_be_true(
 
 
 @pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"cause": "no_usable_server", "node": 5}, "invalid"),
+        ({"cause": "not_running", "node": 5}, "invalid"),
+        ({"cause": "already_running", "node": 1}, "invalid"),
+        ({"cause": "is_client", "node": 0}, "invalid"),
+        ({"cause": "is_server", "node": 5}, "invalid"),
+        ({"cause": "unknown_id", "node": 5}, "invalid"),
+        ({"cause": "not_running", "node": 1}, "valid"),
+        ({"cause": "other"}, "valid"),
+        ({"cause": "no_usable_servers", "node": 5}, "unknown"),
+        ({"cause": "no_usable_server"}, "unknown"),
+        ({"cause": ["not_running"], "node": 5}, "unknown"),
+    ],
+    ids=str,
+)
+def test_cause_is_checked_whatever_the_text(fields: dict[str, Any], expected: str, tmp_path: Path) -> None:
+    writer = HistoryWriter()
+    writer.lines = history(*SETUP)
+    writer.begin("get", ["k", None], 5)
+    writer.add("fail", "get", ["k", None], 5, error="client 5 has no connections", **fields)
+    assert verdict_of(to_jsonl(HEADER, writer.lines), tmp_path).verdict == expected
+
+
+@pytest.mark.parametrize(
     ("command", "why", "lines"),
     [
         (("joinServer", [5]), "5 cannot be a server: it has been a client since line 7", [7, 15]),
