@@ -13,19 +13,19 @@ _INSPECTED_BYTES = 4096
 _COMMAND = rb"(?i:" + b"|".join(name.encode() for name in COMMANDS) + rb")\b"
 
 _FIXES = (
-    (rb"(```|~~~)", "leave out the marks around code"),
-    (rb"\x1b\[", "leave out the colours, which a terminal has been told by such characters"),
-    (rb"daadkvs> ?", "leave out the prompt in front of the command"),
-    (rb"([>$%]|>>>)[ \t]*" + _COMMAND, "leave out the signs in front of the lines"),
-    (rb"([>$%]|>>>)[ \t]*#", "leave out the signs in front of the lines"),
-    (rb"[0-9]+[.:)]?[ \t]*(" + _COMMAND + rb"|#)", "leave out the line numbers"),
-    (rb"([-*+]|\xe2\x80\xa2|\xe2\x80\x93|\xc2\xb7)[ \t]*" + _COMMAND, "leave out the bullet in front of the command"),
-    (_COMMAND + rb"[ \t]*[(,;]", "put blanks between the words, without brackets and commas"),
+    (rb"(```|~~~)", "remove the Markdown code fence"),
+    (rb"\x1b\[", "remove the terminal colour codes"),
+    (rb"daadkvs> ?", "remove the prompt before the command"),
+    (rb"([>$%]|>>>)[ \t]*" + _COMMAND, "remove the prompt or quote marks at the start of the lines"),
+    (rb"([>$%]|>>>)[ \t]*#", "remove the prompt or quote marks at the start of the lines"),
+    (rb"[0-9]+[.:)]?[ \t]*(" + _COMMAND + rb"|#)", "remove the line numbers"),
+    (rb"([-*+]|\xe2\x80\xa2|\xe2\x80\x93|\xc2\xb7)[ \t]*" + _COMMAND, "remove the bullet before the command"),
+    (_COMMAND + rb"[ \t]*[(,;]", "separate the arguments with spaces, without brackets or commas"),
     (_COMMAND + rb".*[;&][ \t]*" + _COMMAND, "each command needs a line of its own"),
-    (rb"(?i:" + "|".join(INTERACTIVE_COMMANDS).encode() + rb")$", "it is a word of the prompt, not of scripts"),
+    (rb"(?i:" + "|".join(INTERACTIVE_COMMANDS).encode() + rb")$", "it works only at the interactive prompt"),
     (
         _COMMAND + WHITESPACE_PATTERN + rb"*[0-9]+" + WHITESPACE_PATTERN + rb"*,",
-        "put blanks between the words, without commas",
+        "separate the arguments with spaces, not commas",
     ),
     (_COMMAND + rb".*[ \t]#", "a comment needs a line of its own"),
 )
@@ -40,9 +40,9 @@ def suggest_fix(line: bytes) -> str:
             return fix
     words = line.decode("utf-8", "replace").split()
     if any(word.isdigit() and not word.isascii() for word in words[1:3]):
-        return "write ids in the digits 0 to 9"
+        return "write ids with the digits 0 to 9"
     hidden = first_invisible(b" ".join(line.split()[:3]))
-    return f"it contains the character {hidden}, which nobody sees" if hidden else ""
+    return f"it contains the invisible character {hidden}" if hidden else ""
 
 
 class Advice:
@@ -65,4 +65,4 @@ class Advice:
         if self._has_warned or not (hidden := first_invisible(key)):
             return ""
         self._has_warned = True
-        return f"the key contains {hidden}, which nobody sees; it belongs to the key"
+        return f"the key contains the invisible character {hidden}, which is kept as part of the key"

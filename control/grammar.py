@@ -159,7 +159,7 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     name = _command_name(word, allowed)
     syntax = _PROGRAM_COMMANDS[name]
     if len(arguments) != len(syntax.words) - syntax.optional:
-        raise CommandError(f"{name}: wrong number of words; usage: {usage(name)}")
+        raise CommandError(f"{name}: wrong number of arguments; usage: {usage(name)}")
     return _build(name, arguments[: syntax.ids], *arguments[syntax.ids :])
 
 

@@ -117,7 +117,7 @@ class History:
             while data and self._fd is not None:
                 data = data[os.write(self._fd, data) :]
         except OSError as error:
-            self._warn(f"{self.path}: {error.strerror}; the history ends here")
+            self._warn(f"{self.path}: {error.strerror}; the history is incomplete")
             self.close()
 
     def close(self) -> None:
@@ -135,7 +135,7 @@ def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], wa
     try:
         scripts = [name for name in arguments.scripts if name != "-"]
         if any(os.path.exists(path) and os.path.samefile(path, name) for name in scripts):
-            raise StartupError(f"{path}: this is a script to run; its history would overwrite it")
+            raise StartupError(f"{path}: the history would overwrite this script")
         options = {
             "gossip_interval": arguments.gossip_interval,
             "fsync": arguments.fsync,

@@ -31,7 +31,7 @@ def heading(found: Outcomes) -> str:
         return f"It can print {len(found.outcomes)} different outputs, depending on how gossip runs{died}."
     if found.at_least > len(found.outcomes) or found.at_least > 1:
         return f"It can print more than {found.at_least - 1} different outputs, depending on how gossip runs{died}."
-    return "Whether it always prints the same could not be decided: there are too many possible gossip schedules."
+    return "The search could not decide whether the output can vary: there are too many possible gossip schedules."
 
 
 def text(found: Outcomes, shown: int) -> Iterator[str]:
@@ -44,7 +44,7 @@ def text(found: Outcomes, shown: int) -> Iterator[str]:
         yield from (f"  {one}" for one in map(line_text, depending))
     if found.errors:
         yield ""
-        yield "Errors, which print nothing:"
+        yield "Lines that fail:"
         yield from (f"  line {line}: {error}" for line, error in found.errors.items())
     if not found.is_exact:
         yield ""

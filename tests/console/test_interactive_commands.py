@@ -111,7 +111,7 @@ def test_run_shows_numbered_lines(tmp_path: Path, term: str) -> None:
             " 12 > get 5 colour",
             "colour:ERR_DEP",
             " 13 > status",
-            f"error: {script}: line 13: unknown command: status; it is a word of the prompt, not of scripts",
+            f"error: {script}: line 13: unknown command: status; it works only at the interactive prompt",
             " 14 > get 5 shape",
             "shape:ERR_KEY",
         ]
@@ -277,7 +277,7 @@ def test_unknown_in_scripts() -> None:
     assert result.status == 1
     assert result.stdout == b""
     lines = result.stderr.splitlines()
-    assert lines[0].endswith("; it is a word of the prompt, not of scripts")
+    assert lines[0].endswith("; it works only at the interactive prompt")
     assert [line.partition(";")[0] for line in lines] == [
         f"error: line {number}: unknown command: {word}"
         for number, word in enumerate(("why", "why", "run", "step", "report", "help"), 1)

@@ -125,11 +125,11 @@ def test_one_reply_per_line() -> None:
     ]
     assert [(message.get("f"), message["error"]) for message in objects[4:]] == [
         (None, "unknown command: nonsense"),
-        (None, "get: wrong number of words; usage: get clientId key"),
+        (None, "get: wrong number of arguments; usage: get clientId key"),
         (None, "get: not an id: x (an id is a number of 1 to 18 digits)"),
         ("joinServer", "server 0 is already running"),
-        (None, "status: wrong number of words; usage: status"),
-        (None, "unknown command: help; it is a word of the prompt, not of scripts"),
+        (None, "status: wrong number of arguments; usage: status"),
+        (None, "unknown command: help; it works only at the interactive prompt"),
     ]
 
 
@@ -174,7 +174,7 @@ def test_shapes() -> None:
 
 def test_status_needs_json() -> None:
     result = run("status")
-    advice = "it is a word of the prompt, not of scripts"
+    advice = "it works only at the interactive prompt"
     assert (result.stdout, result.errors) == (b"", [f"error: line 1: unknown command: status; {advice}"])
 
 

@@ -78,7 +78,7 @@ def test_typo_suggestions(tmp_path: Path, term: str) -> None:
         assert terminal.do("joinservr 1") == ["error: unknown command: joinservr; did you mean joinServer?"]
         assert terminal.do("statsu") == ["error: unknown command: statsu; did you mean status?"]
         assert terminal.do("put(5, k, v)") == [
-            "error: unknown command: put(5,; put blanks between the words, without brackets and commas"
+            "error: unknown command: put(5,; separate the arguments with spaces, without brackets or commas"
         ]
         assert terminal.do("help stablize") == ["error: help: unknown command: stablize; did you mean stabilize?"]
 

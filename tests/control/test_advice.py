@@ -21,17 +21,17 @@ printStore 0
 @pytest.mark.parametrize(
     ("changed", "advice"),
     [
-        (CLEAN.replace("\n", "\n> "), "leave out the signs in front of the lines"),
-        (f"```\n{CLEAN}```\n", "leave out the marks around code"),
-        (CLEAN.replace("joinS", "1. joinS").replace("joinC", "2. joinC"), "leave out the line numbers"),
-        (CLEAN.replace("joinServer 0", "joinServer(0)"), "put blanks between the words"),
-        (CLEAN.replace("put 5 colour red", "put 5, colour, red"), "put blanks between the words"),
+        (CLEAN.replace("\n", "\n> "), "remove the prompt or quote marks at the start of the lines"),
+        (f"```\n{CLEAN}```\n", "remove the Markdown code fence"),
+        (CLEAN.replace("joinS", "1. joinS").replace("joinC", "2. joinC"), "remove the line numbers"),
+        (CLEAN.replace("joinServer 0", "joinServer(0)"), "separate the arguments with spaces"),
+        (CLEAN.replace("put 5 colour red", "put 5, colour, red"), "separate the arguments with spaces"),
         (CLEAN.replace("Store 0", "Store 0 # all"), "a comment needs a line of its own"),
-        (CLEAN.replace("joinServer 0", "joinServer ０"), "write ids in the digits 0 to 9"),
+        (CLEAN.replace("joinServer 0", "joinServer ０"), "write ids with the digits 0 to 9"),
         (CLEAN.replace("joinClient", "join\u200bClient"), "U+200B (zero width space)"),
-        (CLEAN.replace("joinServer", "daadkvs> joinServer"), "leave out the prompt"),
+        (CLEAN.replace("joinServer", "daadkvs> joinServer"), "remove the prompt"),
         (CLEAN.replace("joinServer 0\n", "joinServer 0; "), "each command needs a line of its own"),
-        (CLEAN + "status\nexit\n", "it is a word of the prompt, not of scripts"),
+        (CLEAN + "status\nexit\n", "it works only at the interactive prompt"),
     ],
 )
 def test_hint_is_given_once(changed: str, advice: str) -> None:
@@ -46,5 +46,5 @@ def test_invisible_character_warns_once() -> None:
     assert result.stdout.decode().startswith("colour\xa0:ERR_KEY\ncolour\xa0:ERR_KEY\nname:Zoë\n")
     assert result.status == 0
     assert result.errors == [
-        "warning: line 6: get: the key contains U+00A0 (no-break space), which nobody sees; it belongs to the key"
+        "warning: line 6: get: the key contains the invisible character U+00A0 (no-break space), which is kept as part of the key"
     ]

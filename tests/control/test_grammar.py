@@ -96,7 +96,7 @@ def test_interactive_commands_not_suggested() -> None:
 )
 def test_wrong_argument_count(line: bytes, usage: str) -> None:
     name = usage.split()[0]
-    assert error_of(line) == f"{name}: wrong number of words; usage: {usage}"
+    assert error_of(line) == f"{name}: wrong number of arguments; usage: {usage}"
 
 
 @pytest.mark.parametrize("line", [b"", b" ", b"\t", b" \t \t", b"#", b"# put 1 a b", b"  #x", b"\t#", b"#\xff\x00"])
@@ -107,7 +107,7 @@ def test_blank_lines_and_comments(line: bytes) -> None:
 def test_no_inline_comments() -> None:
     assert parse(b"put 1 # #") == Command("put", (1,), b"#", b"#")
     assert parse(b"put 1 k v # w") == Command("put", (1,), b"k", b"v # w")
-    assert "wrong number of words" in error_of(b"stabilize # now")
+    assert "wrong number of arguments" in error_of(b"stabilize # now")
 
 
 @given(st.lists(st.sampled_from([b" ", b"\t", b"  ", b" \t\t "]), min_size=3, max_size=3))

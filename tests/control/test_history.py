@@ -268,4 +268,4 @@ def test_script_is_not_overwritten(tmp_path: Path) -> None:
 def test_full_disk() -> None:
     result = run(f"{PAIR}put 5 k v\nget 5 k\n", "--history", "/dev/full")
     assert (result.stdout, result.status) == (b"k:v\n", 0)
-    assert result.errors == ["warning: /dev/full: No space left on device; the history ends here"]
+    assert result.errors == ["warning: /dev/full: No space left on device; the history is incomplete"]

@@ -80,7 +80,7 @@ def test_100_000_lines() -> None:
 OVERSIZED = {  # name: (start of the line, repeated part, end of the line, size in MiB, error)
     "short words": (b"put 5 k ", b"ab ", b"end", 64, "at most 67108864 are allowed"),
     "non-ASCII words": (b"put 5 k ", "é ".encode(), b"end", 64, "at most 67108864 are allowed"),
-    "many ids": ("joinServer é".encode(), b" 12", b"", 60, "wrong number of words"),
+    "many ids": ("joinServer é".encode(), b" 12", b"", 60, "wrong number of arguments"),
     "whitespace": (b"joinServer", "\xa0".encode(), b"x", 60, "not an id"),
     "shape": (b"shapeConnection 0 5 ", b"1ms ", b"", 60, "at most 65536 are allowed"),
     "unknown command": (b"", b"ab ", b"", 60, "unknown command"),

@@ -32,7 +32,7 @@ def test_text() -> None:
     assert done.stdout.decode() == (
         "It can print 2 different outputs, depending on how gossip runs.\n\n"
         "What depends on timing:\n  line 7: get 6 colour: red | ERR_KEY\n\n"
-        "Errors, which print nothing:\n  line 5: unknown command: jump\n\n"
+        "Lines that fail:\n  line 5: unknown command: jump\n\n"
         "Output 1: no gossip\n    colour:ERR_KEY\n\n"
         "Output 2: gossip 0→1 between line 6 and line 7\n    colour:red\n"
     )
