@@ -1,4 +1,4 @@
-"""The network topology: which servers are linked, and which neighbours each one gossips with.
+r"""The network topology: which servers are linked, and which neighbours each one gossips with.
 
 This module does no I/O. protocol/gossip_timer.py decides when to gossip.
 
@@ -30,18 +30,29 @@ So both ends know about a cut before breakConnection returns, and no older copy 
 with gossip. In particular, a new server introduces itself, so a join takes the master the same few calls in a cluster
 of any size.
 
-The gossip tree
+Gossip partners
 ---------------
-Each server derives a spanning tree of its partition from its copy, and forwards updates to its neighbours in that tree.
-Equal copies give equal trees, so in a full mesh of n servers an update crosses n - 1 links instead of all of them.
+A server forwards updates to its *partners*. One with at most `FEW_NEIGHBOURS` neighbours takes them all, so a small
+partition uses every link, and gossip finds a healthy path if there is one.
 
-Copies may be stale, and their trees may disagree. Two rules in protocol/peer.py make gossip converge anyway:
+In a full mesh of n servers that would cost n * n messages. A server with more neighbours therefore takes only those in
+the *overlay*, which it derives from its copy of the table. Equal copies give equal overlays. An overlay has fewer than
+2n links, of two kinds:
 
-1. A server that holds any write forwards every membership change, because its writes may now need another route.
-2. A new server contacts the tree neighbours that it had *when it joined*, even if the tree has changed since. It is the
-   only bridge between the partitions that existed before, so this reaches a member of each.
+- a spanning tree of the partition;
+- for each server, *bypass links* that reconnect the pieces into which the tree falls without that server.
 
-Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/protocol.md has the proof.
+For example, in a full mesh of five servers, if a server could have only two children:
+
+        0          the tree:         0-1  0-2  1-3  1-4
+       / \         bypassing 0:      1-2
+      1   2        bypassing 1:      3-0  3-4
+     / \
+    3   4
+
+So if any one server or link fails, the overlay still connects all servers that the remaining links connect.
+
+Copies may be stale, and their overlays may disagree. protocol/gossip.py has the rules that make gossip converge anyway.
 """
 
 from __future__ import annotations
@@ -52,6 +63,9 @@ from typing import NamedTuple
 
 MAX_CHILDREN = 64
 """The fan-out limit of a spanning tree, while other parents are available. Each child costs a socket and a thread."""
+
+FEW_NEIGHBOURS = 9
+"""A server with at most this many neighbours gossips with all of them, as in any partition of up to 10 servers."""
 
 
 # -- graphs ------------------------------------------------------------------------------------------------
@@ -149,6 +163,42 @@ def centre(graph: Graph, start: int) -> int:
     return middle
 
 
+def gossip_overlay(graph: Graph, server: int) -> Graph:
+    """Return the overlay of a server's partition: a shallow spanning tree, and the links that bypass each server."""
+    tree = spanning_tree(graph, centre(graph, min(reachable(graph, server))))
+    overlay: dict[int, set[int]] = {member: set() for member in (tree.root, *tree.parents)}
+    for one, other in (*tree.parents.items(), *_bypass_links(graph, tree)):
+        overlay[one].add(other)
+        overlay[other].add(one)
+    return overlay
+
+
+def _bypass_links(graph: Graph, tree: SpanningTree) -> Iterator[tuple[int, int]]:
+    """For each server, yield the fewest links that reconnect the tree without it, as far as the graph allows.
+
+    Without a server, the tree falls into pieces: one subtree per child, and the rest. Any link between two pieces has
+    an end in a subtree, so only those are searched. Servers near the root are tried first, which keeps detours short.
+    """
+    top_down = [server for level in tree.levels for server in level]
+    rank = {server: position for position, server in enumerate(top_down)}
+    subtrees = {server: {server} for server in top_down}
+    for server in reversed(top_down[1:]):
+        subtrees[tree.parents[server]] |= subtrees[server]
+
+    for failed, children in tree.children().items():
+        pieces = [subtrees[tree.root] - subtrees[failed], *(subtrees[child].copy() for child in children)]
+        piece_of = {server: piece for piece in pieces for server in piece}
+        for server in sorted(subtrees[failed] - {failed}, key=rank.__getitem__):
+            piece = piece_of[server]
+            if len(piece) == len(piece_of):
+                break  # the tree is whole again
+            for other in sorted(graph[server] - piece - {failed}, key=rank.__getitem__):
+                if other not in piece:
+                    yield server, other
+                    piece |= piece_of[other]
+                    piece_of.update(dict.fromkeys(piece_of[other], piece))
+
+
 # -- the membership table ----------------------------------------------------------------------------------
 
 
@@ -174,7 +224,7 @@ class MembershipTable(Mapping[int, Set[int]]):
         self._entries: dict[int, TableEntry] = {}  # by server; the latest change comes last
         self._running: set[int] = set()
         self._cut: dict[int, set[int]] | None = None  # cache: server -> the servers that it is cut from
-        self._trees: dict[int, SpanningTree] = {}  # cache: server -> the tree of its partition
+        self._overlay: dict[int, Set[int]] = {}  # cache: server -> its neighbours in the overlay
 
     def _write(self, entry: TableEntry) -> None:
         self._entries.pop(entry.server, None)
@@ -182,7 +232,7 @@ class MembershipTable(Mapping[int, Set[int]]):
         self.epoch = entry.epoch
         (self._running.add if entry.joined_at else self._running.discard)(entry.server)
         self._cut = None
-        self._trees.clear()
+        self._overlay.clear()
 
     # -- changes, which only the master makes --------------------------------------------------------------
 
@@ -267,12 +317,11 @@ class MembershipTable(Mapping[int, Set[int]]):
     def __contains__(self, server: object) -> bool:
         return server in self._running
 
-    def tree(self, server: int) -> SpanningTree:
-        """Return the spanning tree of a running server's partition, rooted near its centre."""
-        if server not in self._trees:
-            tree = spanning_tree(self, centre(self, min(reachable(self, server))))
-            self._trees.update(dict.fromkeys((tree.root, *tree.parents), tree))
-        return self._trees[server]
+    def overlay_neighbours(self, server: int) -> Set[int]:
+        """Return a running server's neighbours in the overlay of its partition."""
+        if server not in self._overlay:
+            self._overlay.update(gossip_overlay(self, server))
+        return self._overlay[server]
 
 
 class Router:
@@ -292,10 +341,11 @@ class Router:
         """Return the servers that this one believes it can reach, including itself."""
         return reachable(self.table, self.server) if self.server in self.table else {self.server}
 
-    def tree_neighbours(self) -> set[int]:
-        """Return this server's parent and children in the spanning tree, to which it forwards updates."""
-        if self.server not in self.table:
-            return set()
-        parents = self.table.tree(self.server).parents
-        children = {child for child, parent in parents.items() if parent == self.server}
-        return children | {parents[self.server]} if self.server in parents else children
+    @property
+    def has_few_neighbours(self) -> bool:
+        """Whether this server gossips with all its neighbours."""
+        return len(self.neighbours) <= FEW_NEIGHBOURS
+
+    def partners(self) -> Set[int]:
+        """Return the neighbours to which this server forwards updates."""
+        return self.neighbours if self.has_few_neighbours else self.table.overlay_neighbours(self.server)

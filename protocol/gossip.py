@@ -4,9 +4,9 @@ This module does no I/O. protocol/gossip_loop.py starts the exchanges, which pro
 
 Theory of operation
 -------------------
-A server that has learned something new pulls from its neighbours in the spanning tree. (protocol/gossip_timer.py
-decides when, and router.py builds the tree.) The request reveals the server's context. A neighbour that finds something
-unknown there pulls in return, whether or not the server is in its own tree:
+A server that has learned something new pulls from its *partners*. (protocol/gossip_timer.py decides when, and router.py
+chooses the partners.) The request reveals the server's context. A neighbour that finds something unknown there pulls in
+return, whether or not the server is one of its own partners:
 
     A, which has accepted a put                   B
     | -- request(A's context) ----------------> |   finds an unknown dot in the context,
@@ -14,11 +14,23 @@ unknown there pulls in return, whether or not the server is in its own tree:
     | <- request(B's context) ----------------- |   so it pulls in return
     | -- answer(the put) ---------------------> |   and later forwards the put in the same way
 
-Each server remembers what its neighbours know, and skips exchanges that cannot transfer anything.
+Each server remembers what its neighbours know, and skips exchanges that cannot transfer anything. A failed exchange
+is retried after an interval. Each neighbour has its own retry time, so a failing one never postpones the others.
+
+Membership tables may be stale, so servers may disagree about their partners, or not know all their neighbours. Three
+rules make gossip converge anyway:
+
+1. A server that holds any write forwards every membership change, because its writes may now need another route.
+2. A new server contacts the partners that it had *when it joined*, even if they have changed since. It was then linked
+   to everyone, so they include a member of each group of servers that depends on it as a bridge.
+3. A server with few neighbours contacts each of them at least once, so both ends of its links know of each other.
+
+Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/protocol.md has the proof.
 """
 
 from __future__ import annotations
 
+from collections.abc import Set
 from typing import NamedTuple
 
 from model import Model
@@ -46,30 +58,24 @@ class Gossip:
         self._model = model
         self._router = router
         self._is_on = interval > 0
+        self._interval = interval
         self._timer = GossipTimer(interval)
-        self._ahead: set[int] = set()  # neighbours that have advertised something unknown to this server
-        self._failed: set[int] = set()  # neighbours whose last exchange failed
-        self._must_pull: set[int] = set()  # neighbours from `_ahead` or `_failed`, queued for an exchange
+        self._pull_at: dict[int, float] = {}  # neighbour that is ahead or whose exchange failed -> when to pull from it
+        self._must_pull: set[int] = set()  # neighbours from `_pull_at` that are queued for an exchange
         self._knowledge: dict[int, PeerKnowledge] = {}  # neighbour -> what it knows or is about to pull
         self.first_contacts: set[int] = set()
-        """The tree neighbours at the time of the join, until the first gossip round contacts them."""
+        """The partners at the time of the join, until the first round contacts them (rule 2)."""
 
     def membership_changed(self, has_just_joined: bool, now: float) -> None:
-        """Record a change to the membership table.
-
-        A server that holds writes gossips about every change, even outside its own spanning tree: the link may be in
-        another server's tree, and the writes may need a new route. See the two rules in router.py.
-        """
+        """Record a change to the membership table."""
         if has_just_joined and self._is_on:
-            self.first_contacts = self._router.tree_neighbours()
-        if has_just_joined or self._model.largest_timestamp:
-            self.schedule(now)
+            self.first_contacts = {*self._router.partners()}
+        self.schedule(now)
 
     def forget(self, neighbour: int) -> None:
         """Discard everything known about a neighbour whose link was removed."""
         self._knowledge.pop(neighbour, None)
-        self._ahead.discard(neighbour)
-        self._failed.discard(neighbour)
+        self._pull_at.pop(neighbour, None)
         self._must_pull.discard(neighbour)
 
     def requested_by(self, neighbour: int, theirs: PeerKnowledge) -> None:
@@ -77,7 +83,8 @@ class Gossip:
         if self._is_on:
             self._knowledge[neighbour] = theirs
             if not self._own_knowledge().includes(theirs):
-                self._ahead.add(neighbour)
+                # A retry keeps its time, or two servers with full disks would prompt each other without a pause.
+                self._pull_at.setdefault(neighbour, float("-inf"))
 
     def _own_knowledge(self) -> PeerKnowledge:
         """Return what this server knows. The context is live, not a copy."""
@@ -91,24 +98,31 @@ class Gossip:
     @property
     def due(self) -> float | None:
         """The time at which to call `partners` again, possibly in the past; None if the server is idle."""
-        return float("-inf") if self._ahead else self._timer.due()
+        return min((due for due in (self._timer.due(), *self._pull_at.values()) if due is not None), default=None)
 
     def partners(self, now: float) -> list[int]:
-        """Return the neighbours to contact now: those that are ahead and, if the timer has expired, the tree.
-
-        Neighbours whose last exchange failed come last, so that they do not delay the others.
-        """
-        targets: set[int] = set()
-        failed: set[int] = set()
+        """Return the neighbours to contact now: those with a pull that is due, and the partners if a round is due."""
+        targets = {neighbour for neighbour, due in self._pull_at.items() if due <= now}
+        for neighbour in targets:
+            del self._pull_at[neighbour]
+        self._must_pull |= targets
         due = self._timer.due()
         if due is not None and due <= now:
             self._timer.clear()
-            targets = self._router.tree_neighbours() | self.first_contacts
+            targets |= self._partners_of_round() | self.first_contacts
             self.first_contacts = set()
-            failed, self._failed = self._failed, set()
-        ahead, self._ahead = self._ahead, set()
-        self._must_pull |= ahead | failed
-        return [*sorted((targets | ahead) - failed), *sorted(failed)]
+        return sorted(targets)
+
+    def _partners_of_round(self) -> Set[int]:
+        if self._model.largest_timestamp:
+            return self._router.partners()  # rule 1
+        if self._router.has_few_neighbours:
+            return {neighbour for neighbour in self._router.neighbours if not self.has_met(neighbour)}  # rule 3
+        return frozenset()
+
+    def has_met(self, neighbour: int) -> bool:
+        """Return whether a neighbour is known to have heard of this server."""
+        return neighbour in self._knowledge
 
     def is_up_to_date(self, neighbour: int) -> bool:
         """Return whether a neighbour is known to have, or to be about to pull, everything that this server has."""
@@ -131,5 +145,4 @@ class Gossip:
 
     def failed(self, neighbour: int, now: float) -> None:
         """Record a failed exchange, which is retried after an interval."""
-        self._failed.add(neighbour)
-        self.schedule(now)
+        self._pull_at[neighbour] = now + self._interval

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections import deque
 
-from protocol.peer import Exchange, Peer
+from protocol.peer import Exchange, GossipAnswer, Peer
+
+
+class RedundantExchangeError(Exception):
+    """Another exchange is fetching the same writes, and is ahead."""
 
 
 class GossipLoop:
     """The scheduler of a server's gossip, which allows one exchange per neighbour at a time.
 
-    Run each exchange that `next` returns, then call `done` or `failed`. While one waits on a slow link, `next` may be
-    called again to start others.
+    Run each exchange that `next` returns, then call `done` or `failed`. Do not wait for one to end before calling
+    `next` again: its neighbour may never answer.
     """
 
     def __init__(self, peer: Peer) -> None:
@@ -36,6 +40,16 @@ class GossipLoop:
                 exchange = self.in_flight[neighbour] = self._peer.exchange(neighbour, is_gossip=True)
                 return exchange
 
+    def check_not_redundant(self, answer: GossipAnswer | None) -> None:
+        """Raise RedundantExchangeError for a chunk of a long answer that has no new write. The exchange should fail.
+
+        A server that is far behind pulls from all its partners at once. This leaves the bulk to the fastest of them.
+        """
+        if answer is None or answer.pull is None or answer.pull.cursor is None:
+            return
+        if all(self._peer.model.context.covers(write.dot) for write in answer.writes):
+            raise RedundantExchangeError
+
     def done(self, exchange: Exchange) -> None:
         """Record that an exchange has completed."""
         if self._peer.link(exchange.neighbour) is exchange.link:
@@ -46,7 +60,7 @@ class GossipLoop:
             self._partners.append(exchange.neighbour)
 
     def failed(self, exchange: Exchange, now: float) -> None:
-        """Record that an exchange has failed: the neighbour was unreachable, a message was lost, or logging failed."""
+        """Record that an exchange has ended without completing, for whatever reason."""
         if self._peer.link(exchange.neighbour) is not None:
             self._peer.gossip.failed(exchange.neighbour, now)
         del self.in_flight[exchange.neighbour]

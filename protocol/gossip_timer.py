@@ -16,9 +16,6 @@ INTERVAL_SECONDS = 1.0
 MAX_DELAY_INTERVALS = 5
 """The number of intervals after which updates are forwarded even if more keep arriving."""
 
-GOSSIP_TIMEOUT_SECONDS = 2.0
-"""How long gossip waits for a neighbour before moving on to the others. The exchange is retried later."""
-
 
 class GossipTimer:
     """The deadline for forwarding a server's pending updates."""

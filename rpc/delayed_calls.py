@@ -5,8 +5,8 @@ Theory of operation
 The caller delays both messages of a call: it sends the request when it is due to arrive, and holds the answer back
 until that is due. The callee is therefore busy no longer than usual, and the call's timeout needn't allow for the link.
 
-A call is a generator that yields the time at which to resume it, and holds no lock while suspended. A server's gossip
-thread interleaves many calls (`CallScheduler`), so that a slow link doesn't hold up the others. A client has only one,
+A call is a generator that yields the time at which to resume it, and holds no lock while suspended. During stabilize, a
+server interleaves many calls in one thread (`CallScheduler`). Gossip has a thread per call. A client has only one call,
 and blocks on it (`run_to_completion`).
 """
 

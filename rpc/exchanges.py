@@ -5,31 +5,33 @@ Theory of operation
 A link is logical. Its connection is opened on first use and closed when the link is cut, so a full mesh of 50 servers
 does not need 2,450 open connections.
 
-Two threads run exchanges: the gossip thread, and the one that serves the master. On an unshaped link, an exchange runs
-straight to completion. On a link with a delay, the thread works on other exchanges in the meantime (see
-`CallScheduler`). Each thread therefore sleeps in just one place, where `end_waits` can wake it if a link changes.
+Each exchange of gossip has its own thread, which ends with it. It may block while it connects, sends, receives or waits
+out a delay, and no other exchange notices. The gossip thread only starts these threads.
 
-The exchanges of stabilize advance only during the master's calls, so none continues after stabilize has returned.
+The exchanges of stabilize run in the thread that serves the master, and advance only during the master's calls, so none
+continues after stabilize has returned. On a link with a delay, that thread works on other exchanges in the meantime
+(see `CallScheduler`).
 """
 
 from __future__ import annotations
 
+import math
 import threading
 import time
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Container, Generator, Iterable
 from typing import Any
 
 import msgpack
 
 from formats.messages import PullProgress
-from protocol.gossip_loop import GossipLoop
-from protocol.gossip_timer import GOSSIP_TIMEOUT_SECONDS
+from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
+from router import FEW_NEIGHBOURS
 from rpc import delayed_calls, tracing, transport
 from rpc.delayed_calls import AT_ONCE, CallScheduler
 
-MAX_IDLE_CONNECTIONS = 8
+MAX_IDLE_CONNECTIONS = FEW_NEIGHBOURS
 """The most connections that a server keeps open between gossip rounds."""
 
 STABILIZE_SLICE_SECONDS = 0.25
@@ -39,7 +41,7 @@ STABILIZE_SLICE_SECONDS = 0.25
 
 
 class ConnectionPool:
-    """One thread's connections to its neighbours."""
+    """Connections to neighbours. Calls to different neighbours may run in different threads."""
 
     def __init__(self, timeout: float, send: delayed_calls.Send) -> None:
         self.timeout = timeout
@@ -73,23 +75,17 @@ class ConnectionPool:
         if cached is None or cached[0] is not link or not cached[1].alive:
             if cached is not None:
                 cached[1].close()
-            self._drop_dead()
             self._remotes[neighbour] = cached = (link, transport.Remote(link.address, self.timeout))
         cached[1].timeout = self.timeout
         return cached[1]
 
-    def _drop_dead(self) -> None:
-        for neighbour, (_, remote) in list(self._remotes.items()):
-            if not remote.alive:
+    def trim(self, in_use: Container[int], limit: float) -> None:
+        """Close the idle connections that are dead, or all idle ones if there are more than *limit*."""
+        idle = {neighbour: remote for neighbour, (_, remote) in self._remotes.copy().items() if neighbour not in in_use}
+        for neighbour, remote in idle.items():
+            if len(idle) > limit or not remote.alive:
                 remote.close()
                 del self._remotes[neighbour]
-
-    def trim(self) -> None:
-        """Close all connections if there are more than `MAX_IDLE_CONNECTIONS`."""
-        if len(self._remotes) > MAX_IDLE_CONNECTIONS:
-            for _, remote in self._remotes.values():
-                remote.close()
-            self._remotes.clear()
 
     def abort(self, neighbour: int) -> None:
         """Shut down the connection to a neighbour, even during a call. Safe to call from any thread."""
@@ -125,10 +121,10 @@ class Exchanges:
         self._after_append = after_append
         self._for_master = ConnectionPool(timeout, self._send)
         self._pulls = CallScheduler()
-        self._pulls_changed = threading.Condition(lock)
-        self._for_gossip = ConnectionPool(min(timeout, GOSSIP_TIMEOUT_SECONDS), self._send)
+        self._links_changed = threading.Condition(lock)
+        self._for_gossip = ConnectionPool(timeout, self._send)
         self._gossip = GossipLoop(peer)
-        self._gossips = CallScheduler()
+        self._gossip_error: Exception | None = None  # an unexpected exception from an exchange's thread
         self._wake = threading.Condition(lock)
         self._wakes_at = float("-inf")  # when the gossip thread's current sleep ends
 
@@ -141,9 +137,8 @@ class Exchanges:
         self.end_waits()
 
     def end_waits(self) -> None:
-        """Wake both threads so that they drop exchanges on cut or reshaped links. The caller holds the lock."""
-        self._wake.notify()
-        self._pulls_changed.notify()
+        """Wake the exchanges that wait out a delay, in case their link has changed. The caller holds the lock."""
+        self._links_changed.notify_all()
 
     def _is_stale(self, exchange: Exchange) -> bool:
         """Return whether an exchange's link has been cut or reshaped since it started."""
@@ -151,11 +146,14 @@ class Exchanges:
 
     # -- an exchange ---------------------------------------------------------------------------------------
 
-    def _run(self, pool: ConnectionPool, exchange: Exchange, retransmit: bool) -> Generator[float, None, None]:
+    def _run(self, exchange: Exchange, is_gossip: bool) -> Generator[float, None, None]:
         """Run an exchange step by step, yielding the times at which to resume.
 
-        Raises CallError, NotLinkedError or an error from the log. Earlier answers remain applied.
+        Raises CallError, NotLinkedError, RedundantExchangeError or an error from the log. Earlier answers remain
+        applied.
         """
+        pool = self._for_gossip if is_gossip else self._for_master
+        retransmit = not is_gossip  # gossip retries the whole exchange instead
         while not exchange.done:
             with self._lock:
                 self._wait_for_release()
@@ -167,6 +165,8 @@ class Exchanges:
                 raise transport.RemoteError("a malformed answer") from error
             with self._lock:
                 self._wait_for_release()
+                if is_gossip:
+                    self._gossip.check_not_redundant(answer)
                 exchange.receive(answer, time.monotonic())
                 self._after_append()
                 if tracing.on and answer is not None and answer.pull is not None and answer.writes:
@@ -189,6 +189,7 @@ class Exchanges:
         """
         self._for_master.timeout = timeout
         deadline = time.monotonic() + STABILIZE_SLICE_SECONDS
+        self._for_master.trim(in_use=(), limit=math.inf)
         self._begin_pulls(neighbours)
         unreachable, faulty = [], []
         refusal = None
@@ -217,7 +218,7 @@ class Exchanges:
             for neighbour in neighbours:
                 if neighbour not in self._pulls.neighbours and self._peer.link(neighbour) is not None:
                     exchange = self._peer.exchange(neighbour)
-                    self._pulls.add(exchange, self._run(self._for_master, exchange, retransmit=True))
+                    self._pulls.add(exchange, self._run(exchange, is_gossip=False))
 
     def _await_pull(self, deadline: float) -> bool:
         """Wait until a pull can resume. Return False if the deadline passes or no pull is left."""
@@ -229,7 +230,7 @@ class Exchanges:
                     return False
                 if due <= now:
                     return True
-                self._pulls_changed.wait(min(due, deadline) - now)
+                self._links_changed.wait(min(due, deadline) - now)
 
     # -- gossip --------------------------------------------------------------------------------------------
 
@@ -240,37 +241,53 @@ class Exchanges:
             self._wake.notify()
 
     def gossip_forever(self) -> None:
-        """Run the gossip loop. Raises MemoryError, after which an answer may be half applied."""
+        """Start each exchange when it is due. Raises MemoryError, after which an answer may be half applied."""
         while True:
-            self._await_gossip()
-            ended, failure = self._gossips.step() or (None, None)
-            if ended is None:
-                continue
-            with self._lock:
-                if failure is None:
-                    self._gossip.done(ended)
-                elif isinstance(failure, (transport.CallError, NotLinkedError, self._log_error)):
-                    self._gossip.failed(ended, time.monotonic())
-                else:
-                    raise failure
+            exchange = self._await_gossip()
+            try:
+                transport.start_thread(self._gossip_with, exchange)
+            except transport.ResourceLimitError:
+                self._end_gossip(exchange, has_failed=True)
 
-    def _await_gossip(self) -> None:
-        """Wait until an exchange can resume or a new one is due."""
+    def _await_gossip(self) -> Exchange:
+        """Wait until an exchange is due, and return it."""
         with self._wake:
-            while True:
-                now = time.monotonic()
-                for stale in self._gossips.drop(self._is_stale):
-                    self._gossip.failed(stale, now)
-                resume_at = self._gossips.due
-                if resume_at is not None and resume_at <= now:
-                    return
-                exchange = self._gossip.next(now)
+            while self._gossip_error is None:
+                exchange = self._gossip.next(time.monotonic())
                 if exchange is not None:
-                    self._gossips.add(exchange, self._run(self._for_gossip, exchange, retransmit=False))
-                    return
-                if resume_at is None:
-                    self._for_gossip.trim()
-                due = min((due for due in (self._peer.gossip.due, resume_at) if due is not None), default=None)
+                    return exchange
+                due = self._peer.gossip.due
                 self._wakes_at = float("inf") if due is None else due
                 self._wake.wait(None if due is None else max(0.0, due - time.monotonic()))
                 self._wakes_at = float("-inf")
+            raise self._gossip_error
+
+    def _gossip_with(self, exchange: Exchange) -> None:
+        """Run one exchange of gossip to its end, in a thread of its own."""
+        try:
+            for due in self._run(exchange, is_gossip=True):
+                self._await_delay(exchange, due)
+        except (transport.CallError, NotLinkedError, RedundantExchangeError, self._log_error):
+            self._end_gossip(exchange, has_failed=True)
+        except Exception as error:
+            with self._wake:
+                self._gossip_error = error
+                self._wake.notify()
+        else:
+            self._end_gossip(exchange, has_failed=False)
+
+    def _await_delay(self, exchange: Exchange, due: float) -> None:
+        """Wait until *due*. Raises NotLinkedError as soon as the exchange's link is cut or reshaped."""
+        with self._links_changed:
+            if self._links_changed.wait_for(lambda: self._is_stale(exchange), max(0.0, due - time.monotonic())):
+                raise NotLinkedError
+
+    def _end_gossip(self, exchange: Exchange, has_failed: bool) -> None:
+        """Record the end of an exchange, and wake the gossip thread in case another one with that neighbour is due."""
+        with self._wake:
+            if has_failed:
+                self._gossip.failed(exchange, time.monotonic())
+            else:
+                self._gossip.done(exchange)
+            self._for_gossip.trim(self._gossip.in_flight, MAX_IDLE_CONNECTIONS)
+            self._wake.notify()

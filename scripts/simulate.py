@@ -4,7 +4,7 @@
     scripts/simulate.py                      check the guarantees of docs/reliability.md on 10,000 random schedules
     scripts/simulate.py --seed 37            repeat the schedules of one seed
     scripts/simulate.py --replay FILE        run one schedule (checking/simulator/simulation.py lists the steps)
-    scripts/simulate.py --exhaustive 8       check convergence after every sequence of up to 8 topology changes
+    scripts/simulate.py --exhaustive 8       check convergence after every sequence of up to 8 changes and stalls
     scripts/simulate.py --servers 1000 --topology random
                                              count rounds, messages and bytes until a write reaches all servers
     scripts/simulate.py --plot FILE          chart these for several topologies and sizes (needs matplotlib)
@@ -56,16 +56,22 @@ def check(options: argparse.Namespace) -> int:
 
 
 def search(depth: int) -> int:
-    """Run the exhaustive search in all four modes and print the results. Return the exit status."""
-    for with_data, gossip_between in itertools.product((False, True), repeat=2):
+    """Run the exhaustive search in every mode and print the results. Return the exit status."""
+    rules = (  # name, the most neighbours that count as few, the most stalls
+        ("every link", 3, depth),
+        ("the overlay", 0, 1),
+        ("both", 2, depth),
+    )
+    for (name, few, stalls), with_data, gossip_between in itertools.product(rules, (False, True), (False, True)):
         data = "earlier data" if with_data else "empty stores"
-        gossip = "gossip after each command" if gossip_between else "gossip only at the end"
+        gossip = "gossip after each change" if gossip_between else "gossip only at the end"
         try:
-            states = exhaustive.search(depth, with_data=with_data, gossip_between=gossip_between)
+            with exhaustive.router_limits(few):
+                states = exhaustive.search(depth, with_data=with_data, gossip_between=gossip_between, max_stalls=stalls)
         except InvariantError as error:
-            print(f"{data}, {gossip}: {error}")
+            print(f"{name}, {data}, {gossip}: {error}")
             return 1
-        print(f"{data}, {gossip}: all {states:,} states converge", flush=True)
+        print(f"{name}, {data}, {gossip}: all {states:,} states converge", flush=True)
     return 0
 
 
@@ -142,7 +148,7 @@ def main() -> int:
         "--exhaustive",
         type=at_least(1),
         metavar="DEPTH",
-        help="check that gossip converges after every sequence of up to DEPTH joins, kills and link changes",
+        help="check that gossip converges after every sequence of up to DEPTH joins, kills, link changes and stalls",
     )
     large = parser.add_argument_group("one large cluster")
     large.add_argument("--servers", type=at_least(1), metavar="N", help="number of servers; 1,000 take a few seconds")

@@ -10,13 +10,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
+from support.graphs import graph_of, irregular_graph
 
+from checking.simulator.exhaustive import router_limits
 from router import (
     MAX_CHILDREN,
     MembershipTable,
     Router,
     centre,
     find_partitions,
+    gossip_overlay,
     reachable,
     spanning_tree,
 )
@@ -39,14 +42,6 @@ def trees(draw: st.DrawFn) -> dict[int, set[int]]:
     servers = draw(st.permutations(range(draw(st.integers(1, 14)))))
     links = {(servers[child], servers[draw(st.integers(0, child - 1))]) for child in range(1, len(servers))}
     return graph_of(servers, links)
-
-
-def graph_of(servers: Iterable[int], links: Iterable[tuple[int, int]]) -> dict[int, set[int]]:
-    graph: dict[int, set[int]] = {server: set() for server in servers}
-    for one, other in links:
-        graph[one].add(other)
-        graph[other].add(one)
-    return graph
 
 
 def distances(graph: dict[int, set[int]]) -> dict[tuple[int, int], int]:
@@ -210,6 +205,63 @@ def test_example_tree() -> None:
     assert tree.children() == {0: [1, 2], 1: [3], 3: [4]}
 
 
+# -- the gossip overlay ------------------------------------------------------------------------------------
+
+
+def labels(links: Iterable[tuple[int, int]], servers: Iterable[int], fault: set[int]) -> dict[int, int]:
+    """Return the lowest id that each server can reach without the server or link *fault* (union-find)."""
+    lower = {server: server for server in servers}
+
+    def lowest(server: int) -> int:
+        while lower[server] != server:
+            server = lower[server]
+        return server
+
+    for ends in links:
+        if not fault.issubset(ends):
+            low, high = sorted(map(lowest, ends))
+            lower[high] = low
+    return {server: lowest(server) for server in lower}
+
+
+def check_overlay(graph: dict[int, set[int]]) -> None:
+    """Check that the overlay is small, and that no one fault splits it unless it also splits the graph."""
+    overlay = gossip_overlay(graph, min(graph))
+    assert overlay == gossip_overlay(graph, max(overlay))
+    assert all(overlay[one] <= graph[one] and all(one in overlay[other] for other in overlay[one]) for one in overlay)
+    all_links, links = (
+        [(one, other) for one in overlay for other in found[one] if one < other] for found in (graph, overlay)
+    )
+    assert len(links) < 2 * len(overlay)
+    for fault in (*({server} for server in overlay), *map(set, links)):
+        found = labels(links, overlay, fault)
+        assert all(found[one] == found[other] for one, other in all_links if not fault <= {one, other}), fault
+
+
+@given(graphs(), st.sampled_from([1, 2, MAX_CHILDREN]))
+def test_overlay_survives_any_fault(graph: dict[int, set[int]], max_children: int) -> None:
+    with router_limits(0, max_children):
+        check_overlay(graph)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_overlay_of_large_irregular_graph(seed: int) -> None:
+    graph = irregular_graph(random.Random(seed))
+    assert max(map(len, graph.values())) > MAX_CHILDREN
+    check_overlay(graph)
+
+
+def test_example_overlay() -> None:
+    """The example in router.py."""
+    links = [(0, 1), (0, 2), (1, 3), (1, 4), (1, 2), (3, 0), (3, 4)]
+    with router_limits(0, 2):
+        assert gossip_overlay(graph_of(range(5), combinations(range(5), 2)), 0) == graph_of(range(5), links)
+
+
+def test_overlay_of_mesh_has_no_hub() -> None:
+    assert max(map(len, gossip_overlay(table_of(*range(1000)), 0).values())) == 2 * MAX_CHILDREN
+
+
 # -- the membership table ------------------------------------------------------------------------------------
 
 
@@ -283,21 +335,21 @@ def test_stale_entries_are_ignored() -> None:
 
 def test_empty_table() -> None:
     router = Router(1)
-    assert (router.neighbours, router.tree_neighbours(), router.reachable()) == (set(), set(), {1})
+    assert (router.neighbours, router.partners(), router.reachable()) == (set(), set(), {1})
 
 
-def test_tree_neighbours() -> None:
-    links = MembershipTable()
-    graph = graph_of(range(5), [(0, 1), (0, 2), (1, 2), (2, 3), (3, 4)])
-    for server, neighbours in graph.items():
-        links.start(server, "", {*links} - neighbours)
-    assert links == graph
-    found = {}
-    for server in graph:
-        router = Router(server)
-        router.table.update(links.since(0))
-        found[server] = router.tree_neighbours()
-    assert found == {0: {2}, 1: {2}, 2: {0, 1, 3}, 3: {2, 4}, 4: {3}}, "all links except the one between 0 and 1"
+def test_partners() -> None:
+    """Ten servers use all their links. An eleventh gives each too many neighbours, unless a link is cut."""
+    router = Router(5)
+    links = table_of(*range(10))
+    router.table.update(links.since(0))
+    assert router.partners() == {*range(10)} - {5}
+    links.start(10, "")
+    router.table.update(links.since(0))
+    assert router.partners() == {0, 1}
+    links.cut(5, 7)
+    router.table.update(links.since(0))
+    assert router.partners() == {*range(11)} - {5, 7}
 
 
 class MembershipMachine(RuleBasedStateMachine):
@@ -356,11 +408,11 @@ class MembershipMachine(RuleBasedStateMachine):
 
     @rule()
     def gossip_until_idle(self) -> None:
-        """Forward tables along each server's tree. Afterwards every server must know its partition."""
+        """Forward tables along each server's overlay. Afterwards every server must know its partition."""
         while any(
             self.send_membership(neighbour, router.table)
             for router in self.routers.values()
-            for neighbour in router.tree_neighbours()
+            for neighbour in router.table.overlay_neighbours(router.server)
         ):
             pass
         for server, router in self.routers.items():

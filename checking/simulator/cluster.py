@@ -1,15 +1,16 @@
-"""An in-memory cluster of real `Peer` objects, without disks, clients or faults.
+"""An in-memory cluster of real `Peer` objects, without disks or clients.
 
 `SimulatedCluster` tracks the running servers and their links, and steps through exchanges. Subclasses decide how gossip
-messages are delivered.
+messages are delivered, and must hold back those that are stalled.
 """
 
 from __future__ import annotations
 
 import msgpack
 
+import router
 from model import Model
-from protocol.gossip_loop import GossipLoop
+from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Log, Peer, WireAnswer
 from router import MembershipTable
 
@@ -43,6 +44,8 @@ class SimulatedCluster:
         """The master's membership table."""
         self._sent_epochs: dict[int, int] = {}  # server -> the epoch up to which it has been sent the table
         self.loops: dict[int, GossipLoop] = {}
+        self.stalls: set[frozenset[int]] = set()
+        """The servers (one id) and links (two ids) that gossip cannot get through, although nobody is told."""
         self.messages = 0
         """The number of messages so far. `bytes` is their total size."""
         self.bytes = 0
@@ -118,13 +121,22 @@ class SimulatedCluster:
 
     # -- asynchronous exchanges, as in gossip --------------------------------------------------------------
 
-    def waits(self, server: int) -> bool:
-        """Return whether a server's gossip thread is blocked in a call, as it is on an unshaped link."""
-        return any(exchange.link.channels is None for exchange in self.loops[server].in_flight.values())
+    def is_stalled(self, one: int, other: int) -> bool:
+        """Return whether gossip between two servers is stalled, at either end or on the link."""
+        return any(stall <= {one, other} for stall in self.stalls)
+
+    def groups_that_must_converge(self) -> list[set[int]]:
+        """Return the groups that healthy servers and links connect. A large partition tolerates only one stall."""
+        healthy: dict[int, set[int]] = {}
+        for partition in router.find_partitions(self.links):
+            if len(partition) <= router.FEW_NEIGHBOURS + 1 or len(self.stalls) <= 1:
+                for one in partition:
+                    healthy[one] = {other for other in self.links[one] if not self.is_stalled(one, other)}
+        return router.find_partitions(healthy)
 
     def gossip(self, server: int) -> None:
         """Start a server's exchanges that are due."""
-        while not self.peers[server].batches.exchanges_paused and not self.waits(server):
+        while not self.peers[server].batches.exchanges_paused:
             exchange = self.loops[server].next(self.now)
             if exchange is None:
                 return
@@ -136,6 +148,11 @@ class SimulatedCluster:
 
     def answered(self, server: int, exchange: Exchange, answer: GossipAnswer | None) -> None:
         """Deliver an answer and continue gossiping. Exceptions from `Exchange.receive` propagate."""
+        try:
+            self.loops[server].check_not_redundant(answer)
+        except RedundantExchangeError:
+            self.failed(server, exchange)
+            return
         exchange.receive(answer, self.now)
         if not exchange.done:
             self.ask(server, exchange)

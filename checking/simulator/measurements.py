@@ -111,12 +111,12 @@ class TimedCluster(SimulatedCluster):
     def _schedule(self, server: int) -> None:
         """Schedule a wake-up for when the server's gossip is due."""
         due = self.peers[server].gossip.due
-        if due is not None and not self.waits(server) and self._scheduled.get(server) != due:
+        if due is not None and self._scheduled.get(server) != due:
             self._scheduled[server] = due
             self._at(max(due, self.now), lambda: self._wake(server, due))
 
     def _wake(self, server: int, due: float) -> None:
-        if not self.waits(server) and self._scheduled.get(server) == due:
+        if self._scheduled.get(server) == due:
             del self._scheduled[server]
             self.gossip(server)
 

@@ -2,11 +2,20 @@
 
 from mutants.mutant import Mutant, pytest_run
 
+
+def gossip_test(name: str) -> tuple[str, ...]:
+    return pytest_run("tests/protocol/test_gossip.py", "-k", name)
+
+
+def exhaustive_search(name: str) -> tuple[str, ...]:
+    return pytest_run("tests/checking/simulator/test_exhaustive.py", "-k", name)
+
+
 MUTANTS = [
     Mutant(
         "failed gossip is not retried",
         "protocol/gossip.py",
-        "        self._failed.add(neighbour)\n",
+        "        self._pull_at[neighbour] = now + self._interval\n",
         "",
     ),
     Mutant(
@@ -18,8 +27,8 @@ MUTANTS = [
     Mutant(
         "a neighbour does not pull in return",
         "protocol/gossip.py",
-        "                self._ahead.add(neighbour)\n",
-        "                pass\n",
+        'self._pull_at.setdefault(neighbour, float("-inf"))',
+        "pass",
     ),
     Mutant(
         "a cut survives a restart",
@@ -45,21 +54,35 @@ MUTANTS = [
     Mutant(
         "membership changes are not forwarded",
         "protocol/gossip.py",
-        "        if has_just_joined or self._model.largest_timestamp:\n",
-        "        if has_just_joined:\n",
-        pytest_run("tests/protocol/test_peer.py", "-k", "reroutes"),
+        "            self.first_contacts = {*self._router.partners()}\n        self.schedule(now)\n",
+        "            self.first_contacts = {*self._router.partners()}\n            self.schedule(now)\n",
+        gossip_test("reroutes"),
     ),
     Mutant(
-        "failed gossip outside the tree is not retried",
+        "failed gossip outside the overlay is not retried",
         "protocol/gossip.py",
-        "failed, self._failed = self._failed, set()",
-        "failed, self._failed = self._failed & targets, set()",
-        pytest_run("tests/protocol/test_peer.py", "-k", "retry_outside_tree"),
+        "self._pull_at[neighbour] = now + self._interval",
+        "self.schedule(now)",
+        gossip_test("retry_outside_overlay"),
     ),
     Mutant(
-        "the spanning tree is cached forever",
+        "a failed exchange postpones the next round",
+        "protocol/gossip.py",
+        "self._pull_at[neighbour] = now + self._interval",
+        "self._pull_at[neighbour] = now + self._interval; self.schedule(now)",
+        gossip_test("does_not_postpone"),
+    ),
+    Mutant(
+        "a request brings a retry forward",
+        "protocol/gossip.py",
+        'self._pull_at.setdefault(neighbour, float("-inf"))',
+        'self._pull_at[neighbour] = float("-inf")',
+        gossip_test("two_full_disks"),
+    ),
+    Mutant(
+        "the overlay is cached forever",
         "router.py",
-        "        self._trees.clear()\n",
+        "        self._overlay.clear()\n",
         "",
         pytest_run("tests/test_router.py", "-k", "MembershipMachine"),
     ),
@@ -68,20 +91,63 @@ MUTANTS = [
         "protocol/gossip_loop.py",
         "            self._partners.append(exchange.neighbour)\n",
         "",
-        pytest_run("tests/protocol/test_peer.py"),
+        gossip_test("one_exchange_per_neighbour"),
     ),
     Mutant(
         "two exchanges with one neighbour overlap",
         "protocol/gossip_loop.py",
         "            if neighbour in self.in_flight:\n",
         "            if False:\n",
-        pytest_run("tests/protocol/test_peer.py"),
+        gossip_test("one_exchange_per_neighbour"),
     ),
     Mutant(
-        "a new server contacts only its current tree neighbours",
+        "a long answer is fetched from every partner",
+        "protocol/gossip_loop.py",
+        "            raise RedundantExchangeError\n",
+        "            pass\n",
+        gossip_test("fetched_once"),
+    ),
+    Mutant(
+        "a new server contacts only its current partners",
         "protocol/gossip.py",
-        "self._router.tree_neighbours() | self.first_contacts",
-        "self._router.tree_neighbours()",
-        pytest_run("tests/checking/simulator/test_exhaustive.py", "-k", "bridge_partitions"),
+        "self._partners_of_round() | self.first_contacts",
+        "self._partners_of_round() | self._router.partners()",
+        exhaustive_search("bridge_partitions"),
+    ),
+    Mutant(
+        "an empty server does not contact its few neighbours",
+        "protocol/gossip.py",
+        "        if self._router.has_few_neighbours:\n",
+        "        if False:\n",
+        gossip_test("becomes_small"),
+    ),
+    Mutant(
+        "gossip follows one spanning tree",
+        "router.py",
+        "return self.neighbours if self.has_few_neighbours else self.table.overlay_neighbours(self.server)",
+        "tree = spanning_tree(self.table, centre(self.table, min(self.reachable()))).parents; "
+        "return {one for one in self.neighbours if self.server == tree.get(one) or one == tree.get(self.server)}",
+        exhaustive_search("small_partition"),
+    ),
+    Mutant(
+        "the overlay has no bypass links",
+        "router.py",
+        "(*tree.parents.items(), *_bypass_links(graph, tree))",
+        "tree.parents.items()",
+        exhaustive_search("large_partition"),
+    ),
+    Mutant(
+        "only the root is bypassed",
+        "router.py",
+        "for failed, children in tree.children().items():",
+        "for failed, children in [(tree.root, tree.level(1))]:",
+        pytest_run("tests/test_router.py", "-k", "large_irregular"),
+    ),
+    Mutant(
+        "a partition of ten servers uses the overlay",
+        "router.py",
+        "len(self.neighbours) <= FEW_NEIGHBOURS",
+        "len(self.neighbours) < FEW_NEIGHBOURS",
+        gossip_test("any_faults"),
     ),
 ]

@@ -1,22 +1,37 @@
-"""Gossip converges after every short sequence of topology changes. `scripts/simulate.py --exhaustive` goes deeper."""
+"""Gossip converges after every short sequence of changes and stalls. `scripts/simulate.py --exhaustive` goes deeper."""
 
 from __future__ import annotations
 
 import pytest
 
-from checking.simulator.exhaustive import search
-from formats.messages import Command
+from checking.simulator.exhaustive import Change, router_limits, search
+
+
+def joins(*servers: int) -> list[Change]:
+    return [Change("joinServer", (server,)) for server in servers]
 
 
 @pytest.mark.parametrize("gossip_between", [False, True])
 @pytest.mark.parametrize("with_data", [False, True])
-@pytest.mark.parametrize("depth", [4, pytest.param(5, marks=pytest.mark.long)])
-def test_gossip_converges(depth: int, with_data: bool, gossip_between: bool) -> None:
-    assert search(depth, with_data=with_data, gossip_between=gossip_between) > 50
+@pytest.mark.parametrize(("few_neighbours", "depth"), [(0, 4), pytest.param(2, 5, marks=pytest.mark.long)])
+def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, gossip_between: bool) -> None:
+    with router_limits(few_neighbours):
+        assert search(depth, with_data=with_data, gossip_between=gossip_between, max_stalls=1) > 50
+
+
+@pytest.mark.parametrize("gossip_between", [False, True])
+def test_small_partition_survives_many_stalls(gossip_between: bool) -> None:
+    assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=2, prefix=joins(2, 0, 3, 1)) > 50
+
+
+@pytest.mark.parametrize("gossip_between", [False, True])
+def test_large_partition_survives_one_stall(gossip_between: bool) -> None:
+    with router_limits(0):
+        assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=1, prefix=joins(2, 0, 3, 1)) > 50
 
 
 def test_joins_bridge_partitions() -> None:
-    """Server 3 believes that it is alone, and its place in the gossip tree changes before anyone has contacted it."""
-    prefix = [Command("joinServer", (0,)), Command("joinServer", (3,)), Command("breakConnection", (0, 3))]
-    prefix += [Command("joinServer", (1,)), Command("joinServer", (2,))]
-    assert search(2, with_data=False, gossip_between=False, prefix=prefix) > 50
+    """Server 3 believes that it is alone, and its place in the overlay changes before anyone has contacted it."""
+    prefix = [*joins(0, 3), Change("breakConnection", (0, 3)), *joins(1, 2)]
+    with router_limits(0):
+        assert search(2, with_data=False, gossip_between=False, prefix=prefix) > 50
