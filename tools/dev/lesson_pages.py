@@ -24,6 +24,7 @@ from rpc.tracing import read_run
 from tools.dev.driver import ROOT
 from tools.play.lessons import ANSWER, UNLISTED, catalogue
 from tools.report.builder import build_timeline
+from tools.report.clocks import format_clock
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
 
@@ -106,7 +107,7 @@ def _printed(answer: Answer) -> Iterator[str]:
 
 def render_diagram(lesson: LessonRun) -> str:
     """Return the space-time diagram as SVG, or a chart of how a write spreads if there are too many servers."""
-    return measurements.picture() if lesson.timeline is None else draw(lesson.timeline, links=False)
+    return measurements.picture() if lesson.timeline is None else draw(lesson.timeline, links=False, times=False)
 
 
 def render_page(lesson: LessonRun) -> str:
@@ -228,7 +229,7 @@ def _clocks(timeline: RunTimeline) -> Iterator[str]:
     rows = ["| line | write | vector clock | concurrent with |", "|---|---|---|---|"]
     for write in sorted(timeline.writes, key=lambda write: write.timestamp):
         where = timeline.operations[write.operation].where if write.operation is not None else ""
-        clock = ", ".join(f"server {entry}" for entry in write.clock)
+        clock = format_clock(timeline, write.clock)
         rivals = ", ".join(rival.value for rival in timeline.concurrent_with(write))
         rows.append(f"| {where.rpartition(' ')[2]} | {write.key} = {write.value} | {clock} | {rivals or '–'} |")
     yield "\n".join(rows)

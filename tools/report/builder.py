@@ -30,6 +30,7 @@ from formats.messages import Stored, Value, Write, outcome_from_wire
 from formats.text import shown
 from model import unpack_delta
 from rpc.tracing import TraceEvent, with_vector_clocks
+from tools.report.clocks import ClockFollower, inline_clocks, name_replicas, relate_writes
 from tools.report.discards import hide_discarded
 from tools.report.executed import read_executed
 from tools.report.explanations import explain_operations
@@ -51,7 +52,7 @@ from tools.report.timeline import (
     list_script,
     opening_event,
 )
-from vector_clock import Dot, Replica, clock_of, dot_of
+from vector_clock import VectorClock, clock_of, dot_of, supersedes
 
 PRINTED_BYTES = 20_000
 """How many bytes of a command's output are shown."""
@@ -99,7 +100,7 @@ class TimelineBuilder:
         self._written: dict[int, int] = {}  # timestamp -> write; after a fail-over, the last copy
         self._versions: list[Write] = []
         self._stores: dict[int, dict[bytes, int]] = {}
-        self._replicas: dict[Replica, int] = {}  # -> index into `timeline.replicas`
+        self._clocks = ClockFollower(self.timeline)
         self._first_conflict: int | None = None  # the event in which two concurrent writes first met
         self._incarnations: dict[int, list[int]] = {}  # server -> its incarnations
         self._running: dict[int, int] = {}  # server -> its start event
@@ -139,11 +140,23 @@ class TimelineBuilder:
         self.timeline.uptimes.sort(key=lambda uptime: uptime.began)
         for record in self.timeline.operations:
             record.outcome = record.outcome or "lost"
+        self._finish_clocks()
         explain_operations(self.timeline)
         narrate(self.timeline)
         self.timeline.lines = list_script(self.timeline)
         self.timeline.opening = opening_event(self.timeline, self._first_conflict)
         self.timeline.colours = assign_colours(self.timeline)
+
+    def _finish_clocks(self) -> None:
+        timeline = self.timeline
+        started = {timeline.id_of(server): found for server, found in self._incarnations.items()}
+        timeline.replicas = name_replicas(timeline, started)
+        for write in timeline.writes:
+            replica, counter = dot_of(write.version)
+            write.dot = f"{timeline.replicas[replica]}: {counter}"
+        relate_writes(timeline.writes)
+        for event, text in inline_clocks(timeline).items():
+            timeline.events[event].new_clock = text
 
     def _add(self, entry: TimelineEvent) -> int:
         self.timeline.events.append(entry)
@@ -236,7 +249,10 @@ class TimelineBuilder:
     def _on_error(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         entry.problem = read_problem(details)
         entry.text = entry.problem.text
-        self._add(entry)
+        event, (kind, node) = self._add(entry), entry.problem.cause
+        if kind == "died" and (client := self._process.get(f"client {node}")) is not None:
+            self._sessions = {owner: seen for owner, seen in self._sessions.items() if owner[0] != client}
+            self._clocks.died(event, client)
 
     _on_warning = _on_error
 
@@ -330,6 +346,9 @@ class TimelineBuilder:
                     self.timeline.writes[record.write].reads.append(number)
                 if record.write != record.seen:
                     self._sessions[record.client, record.key] = (record.write, number)
+        if "clock" in details:
+            answered = [(first + offset, self.timeline.operations[one].asked) for offset, one in enumerate(before)]
+            self._clocks.operate(entry.process, answered, VectorClock.from_wire(details["clock"]))
         for message in self._in_flight.pop(entry.process, ()):
             self.timeline.messages[message].operations = list(before)
         if len(self.timeline.events) > first:
@@ -360,6 +379,8 @@ class TimelineBuilder:
             entry.text += f", {len(details['damages'])} corrupt"
         event = self._add(entry)
         self._incarnations.setdefault(server, []).append(details["incarnation"])
+        if "clock" in details:
+            self._clocks.start(event, server, VectorClock.from_wire(details["clock"]))
         self._unlink_all(server)
         self._running[server] = event
         self._joining.add(server)
@@ -395,15 +416,17 @@ class TimelineBuilder:
 
     def _on_executed(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         first = len(self.timeline.events)
+        clocked: list[tuple[int, int | None, VectorClock | None]] = []
         for timestamp, raw_key, result in read_executed(details):
             number = self._issued.get(timestamp)
             record = self.timeline.operations[number] if number is not None else None
             key = self._key(raw_key)
             event = self._add_batched(entry, operation=number)
             held = self._stores.setdefault(entry.process, {}).get(raw_key)
+            written = None
             if isinstance(result, Write):
                 write = self._put(entry.process, event, result)
-                kind = "stored"
+                kind, written = "stored", self.timeline.writes[write].clock
                 self.timeline.events[event].text = f"{key} = {format_value(result.value)}"
                 self.timeline.events[event].writes = [write]
                 if record is not None:
@@ -417,6 +440,9 @@ class TimelineBuilder:
                 self.timeline.events[event].text = f"{key}: {format_value(result)}"
             if record is not None:
                 record.asked.append(ServerAnswer(entry.process, event, kind, held))
+            clocked.append((event, record.client if record else None, written))
+        if "clock" in details:
+            self._clocks.execute(entry.process, clocked)
         if len(self.timeline.events) > first:
             self.timeline.events[first].clock = entry.clock
 
@@ -437,12 +463,18 @@ class TimelineBuilder:
         if len(numbers) == 1:
             write = self.timeline.writes[numbers[0]]
             entry.text = f"receives {write.key} = {write.value}"
-        else:
+        elif numbers or "clock" not in details:
             entry.text = f"receives {len(numbers)} writes"
+        else:
+            entry.text = "merges a clock"
         event = self._add(entry)
+        if "clock" in details:
+            carried, after = VectorClock.from_wire(details["carried"]), VectorClock.from_wire(details["clock"])
+            self._clocks.learn(event, entry.process, source, carried, after)
         message = self._last_answer.get((entry.process, -1 if source is None else source))
         if message is not None:
             self.timeline.messages[message].writes += numbers
+            self.timeline.messages[message].merged = True
         for number in numbers:
             self._arrive(entry.process, event, number, source, message)
 
@@ -454,42 +486,21 @@ class TimelineBuilder:
             number = self._dots[dot_key] = len(self.timeline.writes)
             self._written[write.timestamp] = number
             self._versions.append(write)
-            entries = clock_of(write.version).entries
             record = TimelineWrite(
                 key=self._key(write.key),
                 value=format_value(write.value),
                 timestamp=write.timestamp,
                 version=write.version,
-                replica=self._replica_index(dot_of(write.version).replica),
-                dot=self._format_dot(dot_of(write.version)),
-                clock=[self._format_dot(dot) for dot in entries],
-                vector=[part for dot in entries for part in (self._replica_index(dot.replica), dot.counter)],
+                clock=clock_of(write.version),
             )
             self.timeline.writes.append(record)
         return number
-
-    def _format_dot(self, dot: Dot) -> str:
-        return f"{self.timeline.replicas[self._replica_index(dot.replica)]}: {dot.counter}"
-
-    def _replica_index(self, replica: Replica) -> int:
-        if replica not in self._replicas:
-            self._replicas[replica] = len(self._replicas)
-            self.timeline.replicas.append(self._replica_label(replica))
-        return self._replicas[replica]
-
-    def _replica_label(self, replica: Replica) -> str:
-        """Return the server id, followed by the incarnation unless it is the first of this run."""
-        incarnations = self._incarnations.get(self._process.get(f"server {replica.server}", -1), [])
-        if replica.incarnation not in incarnations:
-            return f"{replica.server}, earlier run"
-        ordinal = incarnations.index(replica.incarnation) + 1
-        return f"{replica.server}" if ordinal == 1 else f"{replica.server}, incarnation {ordinal}"
 
     def _arrive(self, server: int, event: int, number: int, source: int | None, message: int | None) -> None:
         write, record = self._versions[number], self.timeline.writes[number]
         store = self._stores.setdefault(server, {})
         held = store.get(write.key)
-        wins = held in (None, number) or self._versions[held].version < write.version
+        wins = held is None or held == number or supersedes(write.version, self._versions[held].version)
         record.arrivals.append(Arrival(server, event, source, message, wins))
         if self._first_conflict is None and held is not None and record.is_concurrent_with(self.timeline.writes[held]):
             self._first_conflict = event

@@ -14,6 +14,7 @@ from formats.causes import Cause
 from formats.commands import Command
 from formats.text import capital
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
+from vector_clock import is_older
 
 
 def explain_operations(timeline: RunTimeline) -> None:
@@ -26,6 +27,7 @@ def explain_operations(timeline: RunTimeline) -> None:
 class _Explainer:
     def __init__(self, timeline: RunTimeline) -> None:
         self._timeline = timeline
+        self._id = timeline.id_of
         self._changes: dict[str, list[StoreChange]] = defaultdict(list)
         for change in timeline.changes:
             self._changes[change.key].append(change)
@@ -116,7 +118,7 @@ class _Explainer:
         for change in self._changes[key]:
             if change.event > event:
                 break
-            if change.write is not None and self._timeline.writes[change.write].timestamp >= timestamp:
+            if change.write is not None and not is_older(self._timeline.writes[change.write].timestamp, timestamp):
                 holders.add(change.server)
                 restarts.pop(change.server, None)
             elif change.server in holders:
@@ -149,10 +151,6 @@ class _Explainer:
     def _command_before(self, end: int) -> TimelineEvent | None:
         earlier = (self._timeline.events[index] for index in reversed(range(end)))
         return next((event for event in earlier if event.kind == "command"), None)
-
-    def _id(self, process: int) -> int:
-        """Convert a process index to the id that the script uses."""
-        return int(self._timeline.processes[process].partition(" ")[2])
 
 
 def _connections_at_failures(timeline: RunTimeline) -> dict[int, list[int]]:

@@ -196,6 +196,10 @@ class _Narrator:
         return f"answers that {operation.key} is {held if held is not None else operation.value}"
 
     def _on_learnt(self, number: int, event: TimelineEvent) -> str:
+        if not event.writes and self._timeline.steps:
+            return (
+                f"{self._capital(event.process)} receives no writes from server {event.peers[0]}, but merges its clock."
+            )
         if not event.writes:
             return f"{self._capital(event.process)} receives nothing new."
         arrivals = self._timeline.writes[event.writes[0]].arrivals

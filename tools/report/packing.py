@@ -12,6 +12,9 @@ operations takes a twentieth of the size of plain JSON records.
 | "names"   | the distinct strings, then each record's index into them      |
 | "flags"   | 0 or 1 for each record                                        |
 | "lists"   | the length of each record's list, then all items as "numbers" |
+
+A vector clock is stored once, in the table *clocks*, as a list: index of a replica, counter, index, counter, and so on.
+Other columns refer to it by its index.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from operator import attrgetter, itemgetter
 from typing import Any
 
 from tools.report.timeline import RunTimeline
+from vector_clock import VectorClock
 
 COLUMNS = {
     "events": {
@@ -36,6 +40,7 @@ COLUMNS = {
         "operation": "numbers",
         "writes": "lists",
         "printed": "texts",
+        "new_clock": "texts",
         "narration": "texts",
     },
     "messages": {
@@ -45,6 +50,7 @@ COLUMNS = {
         "answer": "flags",
         "operations": "lists",
         "writes": "lists",
+        "merged": "flags",
     },
     "losses": {
         "event": "numbers",
@@ -72,9 +78,11 @@ COLUMNS = {
         "key": "texts",
         "value": "texts",
         "timestamp": "numbers",
-        "replica": "numbers",
+        "rank": "numbers",
+        "chain": "numbers",
+        "rivals": "lists",
         "dot": "texts",
-        "vector": "lists",
+        "clock": "clocks",
         "operation": "numbers",
         "reads": "lists",
     },
@@ -87,6 +95,8 @@ COLUMNS = {
         "message": "numbers",
         "won": "flags",
     },
+    "steps": {"event": "numbers", "process": "numbers", "kind": "names", "before": "clocks", "after": "clocks"},
+    "received": {"owner": "numbers", "sender": "numbers", "clock": "clocks"},
     "reasons": {"owner": "numbers", "text": "texts"},
     "uptimes": {"process": "numbers", "began": "numbers", "ended": "numbers"},
     "lines": {"event": "numbers", "where": "texts", "text": "texts", "answer": "texts", "error": "texts"},
@@ -97,6 +107,7 @@ NESTED = {
     "asked": ("operations", "asked"),
     "arrivals": ("writes", "arrivals"),
     "reasons": ("operations", "why"),
+    "received": ("steps", "received"),
 }
 """For each table of nested records, the parent table and attribute. A nested string is stored as the column *text*."""
 
@@ -116,7 +127,7 @@ def _json(timeline: RunTimeline, extra: dict[str, Any]) -> Iterator[str]:
         "scripts": timeline.scripts,
         "length": timeline.length,
         "processes": timeline.processes,
-        "replicas": timeline.replicas,
+        "replicas": list(timeline.replicas.values()),
         "changes": timeline.changes,
         "partitions": timeline.partitions,
         "colours": timeline.colours,
@@ -126,6 +137,7 @@ def _json(timeline: RunTimeline, extra: dict[str, Any]) -> Iterator[str]:
     }
     yield _dumps(fields)[:-1]
     yield ',"tables":'
+    clocks: dict[VectorClock, int] = {}
     separator = "{"
     for table, columns in COLUMNS.items():
         yield f'{separator}"{table}":'
@@ -133,9 +145,16 @@ def _json(timeline: RunTimeline, extra: dict[str, Any]) -> Iterator[str]:
         inner = "{"
         for column, kind in columns.items():
             yield f'{inner}"{column}":'
-            yield _dumps([kind, *_PACK[kind](list(map(_getter(table, column), _records(timeline, table))))])
+            values = list(map(_getter(table, column), _records(timeline, table)))
+            if kind == "clocks":
+                yield _dumps(["numbers", *_numbers([clocks.setdefault(clock, len(clocks)) for clock in values])])
+            else:
+                yield _dumps([kind, *_PACK[kind](values)])
             inner = ","
         yield "}"
+    columns_of = {replica: index for index, replica in enumerate(timeline.replicas)}
+    vectors = [[part for one, counter in clock.entries for part in (columns_of[one], counter)] for clock in clocks]
+    yield f',"clocks":{_dumps({"vector": ["lists", *_lists(vectors)]})}'
     yield "}}"
 
 

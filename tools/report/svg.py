@@ -20,7 +20,7 @@ LEFT = 78
 TIME_LABEL_GAP = 44
 """The minimum distance between two time labels."""
 MASTER_COLUMN = 250
-LAST_COLUMN = 260
+LAST_COLUMN = 300
 """The last column is wider, because its labels cannot overflow into another."""
 COLUMNS = (95, 170)
 """The minimum and maximum width of the other columns."""
@@ -70,19 +70,20 @@ def draw(
     """Return the diagram as an SVG element.
 
     With *links*, marks show where links are made and broken; partitions are coloured either way. Without *times*, the
-    axis shows script lines. *instead* maps event indexes to replacement labels, which are drawn in red. It implies
-    script lines, which the explanation of a wrong answer cites.
+    axis shows script lines. *instead* maps event indexes to replacement labels, which are drawn in red. Such a diagram
+    explains another program's wrong answers, so it has script lines, and no vector clocks.
     """
-    drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, instead or {})
+    drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, instead)
     return drawing.svg(times=times and instead is None)
 
 
 class _Drawing:
     """The layout of one diagram."""
 
-    def __init__(self, timeline: RunTimeline, shown: tuple[str, ...], instead: Mapping[int, str]) -> None:
+    def __init__(self, timeline: RunTimeline, shown: tuple[str, ...], instead: Mapping[int, str] | None) -> None:
         self._timeline = timeline
-        self._instead = instead
+        self._instead = instead or {}
+        self._clocks = instead is None
         self._shown = shown
         between = max(1, len(timeline.processes) - 2)
         narrowest, widest = COLUMNS
@@ -108,8 +109,8 @@ class _Drawing:
 
     @staticmethod
     def _is_shown(message: TimelineMessage) -> bool:
-        """Return whether a message carries puts, gets or replicated writes."""
-        return message.name in ("execute", "execute_group") or bool(message.writes)
+        """Return whether a message carries puts, gets or replicated writes, or changes a server's clock."""
+        return message.name in ("execute", "execute_group") or message.merged
 
     def _has_mark(self, event: TimelineEvent) -> bool:
         return event.kind in self._shown
@@ -192,7 +193,7 @@ class _Drawing:
 
     def _arrow(self, message: TimelineMessage) -> str:
         (x1, y1), (x2, y2) = self._position(message.sent), self._position(message.received)
-        colour = GREEN if message.writes else BLUE
+        colour = GREEN if message.merged else BLUE
         length = max(1.0, ((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5)
         ux, uy = (x2 - x1) / length, (y2 - y1) / length
         tip = f"M{x2:.1f} {y2:.1f}l{-8 * ux - 3.5 * uy:.1f} {-8 * uy + 3.5 * ux:.1f}l{7 * uy:.1f} {-7 * ux:.1f}z"
@@ -257,9 +258,10 @@ class _Drawing:
             style = self._style(number, event)
             red = style in ("ERR_DEP", "error") or event.kind == "killed" or number in self._instead
             colour = RED if red else FAINT if style == "other" else INK
+            clock = f'<tspan fill="{FAINT}"> {event.new_clock}</tspan>' if self._clocks and event.new_clock else ""
             yield (
                 f'<text x="{x + 11:.1f}" y="{y + 4:.1f}" fill="{colour}" stroke="{PAPER}" stroke-width="3" '
-                f'paint-order="stroke">{escape(_fit_label(self._instead.get(number, event.text)))}</text>'
+                f'paint-order="stroke">{escape(_fit_label(self._instead.get(number, event.text)))}{clock}</text>'
             )
 
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import chain, count
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from control.trace_events import TracedProblem
 from formats.commands import Command
-from vector_clock import Version, clock_of, dot_of
+from vector_clock import Causality, Replica, VectorClock, Version
 
 MASTER = "master"
 
@@ -53,6 +53,8 @@ class TimelineEvent:
     writes: list[int] = field(default_factory=list)
     printed: str = ""
     """What the command printed."""
+    new_clock: str = ""
+    """The process's vector clock for display, if the event changed it and it is short."""
     narration: str = ""
     """A sentence that describes the event. Empty for calls and replies, which are drawn as arrows."""
 
@@ -69,6 +71,8 @@ class TimelineMessage:
     """The operations that it carried or answered."""
     writes: list[int] = field(default_factory=list)
     """The writes that it delivered to a server that was missing them."""
+    merged: bool = False
+    """Whether it was the answer to a pull that the receiver applied, even if only to its clock."""
 
 
 @dataclass(slots=True)
@@ -104,14 +108,13 @@ class TimelineWrite:
     value: str
     timestamp: int
     version: Version
-    replica: int
-    """The replica that accepted it, as an index into `RunTimeline.replicas`."""
-    dot: str
+    clock: VectorClock
+    dot: str = ""
     """The dot for display, such as "0: 2" for the second write that server 0 accepted."""
-    clock: list[str]
-    """The entries of the vector clock, in the same notation."""
-    vector: list[int]
-    """The vector clock, flattened: index into `RunTimeline.replicas`, counter, index, counter, …"""
+    rank: int = 0
+    """The position in the order of all writes. See `clocks.relate_writes` for this and the next two fields."""
+    chain: int = 0
+    rivals: list[int] = field(default_factory=list)
     operation: int | None = None
     arrivals: list[Arrival] = field(default_factory=list)
     reads: list[int] = field(default_factory=list)
@@ -121,10 +124,28 @@ class TimelineWrite:
         """Return whether *other* is a different write to the same key and neither happened before the other."""
         if self.key != other.key or self.timestamp == other.timestamp:  # a fail-over can store one put twice
             return False
-        # Test the dots, not the whole clocks: a write follows the earlier writes of its replica without inheriting
-        # their clocks.
-        mine, theirs = self.version, other.version
-        return not (clock_of(mine).covers(dot_of(theirs)) or clock_of(theirs).covers(dot_of(mine)))
+        return self.clock.compare(other.clock) is Causality.CONCURRENT
+
+
+class ReceivedClock(NamedTuple):
+    """A vector clock that arrived in a message."""
+
+    sender: int
+    clock: VectorClock
+
+
+StepKind = Literal["start", "put", "get", "pull", "reply", "died"]
+
+
+class ClockStep(NamedTuple):
+    """What an event did to the vector clock of a server or client."""
+
+    event: int
+    process: int
+    kind: StepKind
+    before: VectorClock
+    received: tuple[ReceivedClock, ...]
+    after: VectorClock
 
 
 @dataclass(slots=True)
@@ -236,8 +257,10 @@ class RunTimeline:
     losses: list[LostMessage] = field(default_factory=list)
     operations: list[TimelineOperation] = field(default_factory=list)
     writes: list[TimelineWrite] = field(default_factory=list)
-    replicas: list[str] = field(default_factory=list)
-    """Labels of the server incarnations that occur in vector clocks, such as "0" or "0, incarnation 2"."""
+    replicas: dict[Replica, str] = field(default_factory=dict)
+    """The entries of a vector clock in order, with labels such as "0" or "0, incarnation 2"."""
+    steps: list[ClockStep] = field(default_factory=list)
+    """Empty for traces of releases up to 0.3.0, in which only writes had clocks."""
     changes: list[StoreChange] = field(default_factory=list)
     uptimes: list[Uptime] = field(default_factory=list)
     partitions: list[tuple[int, list[list[int]]]] = field(default_factory=list)
@@ -250,9 +273,13 @@ class RunTimeline:
     opening: int | None = None
     """The event that the report selects when it opens."""
 
+    def id_of(self, process: int) -> int:
+        """Convert the index of a server or client to the id that the script uses."""
+        return int(self.processes[process].partition(" ")[2])
+
     def concurrent_with(self, write: TimelineWrite) -> list[TimelineWrite]:
-        """Return every write that is concurrent with *write*, in timestamp order, whether or not they ever met."""
-        return sorted(filter(write.is_concurrent_with, self.writes), key=lambda other: other.timestamp)
+        """Return every write that is concurrent with *write*, oldest first, whether or not they ever met."""
+        return sorted(filter(write.is_concurrent_with, self.writes), key=lambda other: other.rank)
 
     def add_loss(self, event: int, caller: int, called: int, name: str, answer: bool) -> None:
         """Add a message that was lost."""

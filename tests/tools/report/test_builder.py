@@ -16,6 +16,7 @@ from rpc import tracing
 from rpc.tracing import read_run
 from tools.dev.driver import MasterProcess, run
 from tools.report.builder import build_timeline
+from tools.report.clocks import format_clock
 from tools.report.timeline import RunTimeline
 
 
@@ -48,7 +49,7 @@ def test_write_arrivals(sessions: RunTimeline) -> None:
     assert [sessions.operations[number].where[-7:] for number in swordfish.reads] == ["line 12"]
     mellon = sessions.writes[operation_at(sessions, 8).write or 0]
     assert [arrival.server for arrival in mellon.arrivals] == [process_index(sessions, "server 0")]
-    assert (mellon.dot, mellon.clock) == ("0: 2", ["0: 2"])
+    assert (mellon.dot, format_clock(sessions, mellon.clock)) == ("0: 2", "[2, 0]")
 
 
 def test_partitions_and_staleness(sessions: RunTimeline) -> None:
@@ -63,7 +64,7 @@ def test_clocks_within_a_batch(tmp_path: Path) -> None:
         "joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k a\nget 11 k\nput 11 k b\nget 11 k\nput 11 k c\n",
         tmp_path,
     )
-    assert [write.clock for write in timeline.writes] == [["0: 1"], ["0: 2"], ["0: 3"]]
+    assert [format_clock(timeline, write.clock) for write in timeline.writes] == ["[1]", "[2]", "[3]"]
     assert all(not timeline.concurrent_with(write) for write in timeline.writes)
 
 
@@ -125,7 +126,7 @@ def test_restart(tmp_path: Path) -> None:
     ]
     assert [(uptime.ended is None) for uptime in timeline.uptimes] == [False, True]
     assert [write.dot for write in timeline.writes] == ["0: 1", "0, incarnation 2: 1"]
-    assert timeline.writes[1].clock == ["0: 1", "0, incarnation 2: 1"]
+    assert format_clock(timeline, timeline.writes[1].clock) == "[1, 1]"
 
 
 def test_duplicate_delivery(tmp_path: Path) -> None:

@@ -136,7 +136,7 @@ function drawBundles(diagram, layer, top, bottom) {
     const [from, to] = run.endsOf(message);
     if (!layout.x.has(from) || !layout.x.has(to)) continue;
     const bucket = Math.floor(y / BUCKET);
-    const markStyle = message.writes.length ? "moved" : "operation";
+    const markStyle = message.merged ? "moved" : "operation";
     const name = `${bucket} ${Math.min(from, to)} ${Math.max(from, to)} ${markStyle}`;
     const bundle = bundles.get(name);
     if (bundle) bundle.size++;

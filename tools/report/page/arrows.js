@@ -24,7 +24,7 @@ export function drawArrows(diagram, layer, top, bottom) {
     return true;
   });
   const markStyle = (message) => {
-    const kind = message.writes.length ? "moved" : run.kindOfMessage(message) === "operations" ? "operation" : "call";
+    const kind = message.merged ? "moved" : run.kindOfMessage(message) === "operations" ? "operation" : "call";
     return `${kind}${message.answer ? " answer" : ""}${isFollowed(diagram, message) ? " on" : ""}`;
   };
   const path = (message) => line(layout, message);

@@ -1,23 +1,30 @@
-// Compares the vector clocks of writes, and shows them as a table.
+// Shows vector clocks as tables. All verdicts come from tools/report/clocks.py: nothing here compares two clocks.
 
 import { count, element, shorten } from "./elements.js";
 
 const INITIAL_ROWS = 12; // concurrent writes that are listed before "show all"
+const MAX_COLUMNS = 6; // with more replicas, a table omits those whose entries are all zero
+const MAX_PROCESSES = 100; // in the table of all clocks
 
-/** Returns a write's vector clock as a Map from replica index to counter. */
-function clockOf({ vector }) {
-  return new Map(d3.range(0, vector.length, 2).map((index) => [vector[index], vector[index + 1]]));
-}
+const STEPS = {
+  start: "The server recovers its clock from its disk. A new server's clock is all zeros.",
+  put: "The server merges the client's clock, taking the larger of each entry, and adds 1 to its own entry. The write gets the result.",
+  get: "A get does not change the server's clock. The reply carries that clock to the client.",
+  reply: "The client merges the clock in each reply, taking the larger of each entry.",
+  pull: "The server merges its neighbour's clock, taking the larger of each entry, even if no write comes with it.",
+  died: "The client's clock is lost with its process.",
+};
 
-/** Returns whether a write's dot is covered by the vector clock of another write. */
-function happenedBefore(write, other) {
-  return clockOf(write).get(write.replica) <= (clockOf(other).get(write.replica) ?? 0);
-}
+const OLD_TRACE =
+  "This trace is from a release whose clocks covered only the versions of the key that the writer had seen, so they can be concurrent although the writes were not.";
 
-/** Returns whether two writes have the same key and neither happened before the other. */
-export function areConcurrent(one, other) {
+/** Returns whether two writes to one key are concurrent, by looking up the later one's rivals. */
+export function areConcurrent(run, one, other) {
   if (one.key !== other.key || one.timestamp === other.timestamp) return false; // a fail-over can store one put twice
-  return !happenedBefore(one, other) && !happenedBefore(other, one);
+  const [earlier, later] = one.rank < other.rank ? [one, other] : [other, one];
+  return later.rivals.some(
+    (first) => run.writes[first].chain === earlier.chain && run.writes[first].rank <= earlier.rank,
+  );
 }
 
 /**
@@ -26,66 +33,93 @@ export function areConcurrent(one, other) {
  */
 export function clockSection(run, write, link, limit = INITIAL_ROWS) {
   const rivals = d3.sort(
-    run.writes.filter((other) => areConcurrent(write, other)),
-    ({ timestamp }) => timestamp,
+    run.writes.filter((other) => areConcurrent(run, write, other)),
+    ({ rank }) => rank,
   );
   const note = rivals.length
-    ? `Concurrent with ${count(rivals.length, "write")}. Two writes are concurrent if each clock is ahead of the other for the server that accepted its write. The one with the later timestamp wins.`
+    ? `Concurrent with ${count(rivals.length, "write")} to this key. Two writes are concurrent if each clock is ahead of the other in some entry. The one with the later timestamp wins.`
     : "No other write to this key is concurrent with it.";
+  const rows = [
+    { label: shorten(write.value, 16), remark: "selected", clock: write.clock },
+    ...rivals.slice(0, limit).map((rival) => ({
+      label: link(rival, shorten(rival.value, 16)),
+      remark: rival.rank > write.rank ? "later, wins" : "earlier, loses",
+      clock: rival.clock,
+      against: write.clock,
+    })),
+  ];
   const showAll = () => section.replaceWith(clockSection(run, write, link, Infinity));
   const section = element(
     "div",
-    { class: "clocks" },
+    { class: "clocks vectors" },
     element("h2", {}, `Vector clock of ${shorten(write.value, 40)}`),
-    element(
-      "div",
-      { tabindex: 0, role: "group", "aria-label": "vector clocks" },
-      clockTable(run, write, rivals.slice(0, limit), link),
-    ),
+    clockTable(run, "write", rows, "vector clocks of writes"),
     rivals.length > limit
       ? element("p", {}, element("button", { onclick: showAll }, `show all ${rivals.length}`))
       : null,
     element("p", {}, note),
+    run.steps.length ? null : element("p", {}, OLD_TRACE),
   );
   return section;
 }
 
-/** Returns a table with a row per write and a column per replica. Entries that differ from the first row are marked. */
-function clockTable(run, write, rivals, link) {
-  const own = clockOf(write);
-  const replicas = [...new Set([write, ...rivals].flatMap((one) => [...clockOf(one).keys()]))];
-  replicas.sort((one, other) => run.replicas[one].localeCompare(run.replicas[other], "en", { numeric: true }));
-  const row = (one, label, result) => {
-    const clock = clockOf(one);
-    const counters = replicas.map((replica) =>
-      element("td", { class: clock.get(replica) === own.get(replica) ? null : "differs" }, clock.get(replica) ?? 0),
-    );
-    return element("tr", {}, element("th", { scope: "row" }, label, element("small", {}, result)), counters);
-  };
-  const columns = ["write", ...replicas.map((replica) => `server ${run.replicas[replica]}`)];
+/** Returns a section that shows how an event changes the clock of a server or client. */
+export function stepSection(run, { process, kind, before, received, after }) {
+  const rows = ["start", "get", "died"].includes(kind)
+    ? [{ label: "now", clock: after }]
+    : [
+        { label: "before", clock: before },
+        ...received.map(({ sender, clock }) => ({ label: `from ${run.processes[sender]}`, clock })),
+        { label: "after", clock: after, against: before },
+      ];
   return element(
+    "div",
+    { class: "step vectors" },
+    element("h2", {}, `Vector clock of ${run.processes[process]}`),
+    clockTable(run, "clock", rows, `vector clock of ${run.processes[process]}`),
+    element("p", {}, STEPS[kind]),
+  );
+}
+
+/** Returns the table of every server's and client's clock after an event. */
+export function allClocks(run, number) {
+  const clocks = new Map(
+    run.steps.filter(({ event }) => event <= number).map(({ process, after }) => [process, after]),
+  );
+  const rows = d3.sort(clocks, ([process]) => process).map(([one, clock]) => ({ label: run.processes[one], clock }));
+  return [
+    clockTable(run, "process", rows.slice(0, MAX_PROCESSES), "all vector clocks"),
+    rows.length > MAX_PROCESSES ? element("p", {}, `and ${rows.length - MAX_PROCESSES} more`) : null,
+  ].filter(Boolean);
+}
+
+/** Returns a table with a column per replica. In a row with *against*, the entries that differ from it are marked. */
+function clockTable(run, corner, rows, name) {
+  const counters = (clock) => {
+    const { vector } = run.clocks[clock];
+    return new Map(d3.range(0, vector.length, 2).map((index) => [vector[index], vector[index + 1]]));
+  };
+  const used = new Set(rows.flatMap(({ clock }) => [...counters(clock).keys()]));
+  const replicas = d3.range(run.replicas.length).filter((one) => run.replicas.length <= MAX_COLUMNS || used.has(one));
+  const row = ({ label, remark, clock, against = clock }) => {
+    const [own, other] = [counters(clock), counters(against)];
+    const cells = replicas.map((replica) =>
+      element("td", { class: own.get(replica) === other.get(replica) ? null : "differs" }, own.get(replica) ?? 0),
+    );
+    return element(
+      "tr",
+      {},
+      element("th", { scope: "row" }, label, remark ? element("small", {}, remark) : null),
+      cells,
+    );
+  };
+  const columns = [corner, ...replicas.map((replica) => `server ${run.replicas[replica]}`)];
+  const heads = columns.map((text) => element("th", { scope: "col" }, text));
+  const table = element(
     "table",
     {},
-    element(
-      "thead",
-      {},
-      element(
-        "tr",
-        {},
-        columns.map((name) => element("th", { scope: "col" }, name)),
-      ),
-    ),
-    element(
-      "tbody",
-      {},
-      row(write, shorten(write.value, 16), "selected"),
-      rivals.map((rival) =>
-        row(
-          rival,
-          link(rival, shorten(rival.value, 16)),
-          rival.timestamp > write.timestamp ? "later, wins" : "earlier, loses",
-        ),
-      ),
-    ),
+    element("thead", {}, element("tr", {}, heads)),
+    element("tbody", {}, rows.map(row)),
   );
+  return element("div", { tabindex: 0, role: "group", "aria-label": name }, table);
 }

@@ -1,6 +1,6 @@
 // The side panel, which explains the selected event.
 
-import { clockSection } from "./clocks.js";
+import { allClocks, clockSection, stepSection } from "./clocks.js";
 import { count, duration, element, joined, lineOf, shorten } from "./elements.js";
 import { describeMessage } from "./tooltip.js";
 
@@ -80,7 +80,9 @@ export class Details {
         .map((write) => element("li", {}, this.writeLink(run.writes[write])));
       if (learnt.length > 1) parts.push(element("ul", {}, learnt));
     }
+    if (event.step) parts.push(stepSection(run, event.step));
     for (const write of this.writesOf(event)) parts.push(...this.write(write));
+    if (run.steps.length) parts.push(this.clocks(number));
     parts.push(this.raw(number, operation));
     this.container.replaceChildren(...parts);
     this.container.scrollTop = 0;
@@ -139,6 +141,19 @@ export class Details {
       ...(facts.length ? [list(facts)] : []),
       clockSection(run, run.writes[number], (write, text) => this.writeLink(write, text)),
     ];
+  }
+
+  /** Returns the collapsed section with every process's vector clock. It is filled when it is open. */
+  clocks(number) {
+    const summary = element("summary", {}, "all vector clocks at this moment");
+    const section = element("details", { class: "all-clocks vectors", open: this.areClocksOpen }, summary);
+    const fill = () => {
+      this.areClocksOpen = section.open;
+      if (section.open && section.childElementCount === 1) section.append(...allClocks(this.run, number));
+    };
+    section.addEventListener("toggle", fill);
+    fill();
+    return section;
   }
 
   /** Returns the collapsed section with times, the tracing clock and messages. */

@@ -11,7 +11,7 @@ const MARKS = [
   ["get", "a get that returned a value"],
   ["dependency", "ERR_DEP: the server is behind the client's session"],
   ["missing", "ERR_KEY: no value"],
-  ["learnt", "a server receives writes from another"],
+  ["learnt", "a server receives writes from another, and merges its clock"],
   ["started", "a server starts, or is revived"],
   ["killed", "a server is dead"],
   ["other", "a link is made or cut, a batch is discarded, or stabilize is done"],
@@ -20,7 +20,7 @@ const MARKS = [
 const LINES = [
   ["message operation", "a put or get request"],
   ["message operation answer", "its reply"],
-  ["message moved", "a message that replicated writes"],
+  ["message moved", "a message that replicated writes or changed a clock"],
   ["message lost", "a message dropped by a lossy link"],
   ["followed", "the replication path of the selected write"],
   ["needed", "the missing write that caused an ERR_DEP"],

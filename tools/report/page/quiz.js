@@ -29,7 +29,7 @@ function valuesOf(run, number) {
     if (write.key !== key) return false;
     return write.operation === null ? (write.arrivals[0]?.event ?? 0) < event : write.operation < number;
   });
-  const values = [...new Set(d3.sort(before, (write) => write.timestamp).map(({ value }) => value))];
+  const values = [...new Set(d3.sort(before, (write) => write.rank).map(({ value }) => value))];
   const read = run.operations[number].outcome === "value" ? [run.operations[number].value] : [];
   return [...new Set([...values.slice(-MAX_VALUES), ...read])].sort();
 }

@@ -28,6 +28,8 @@ export async function unpack(text) {
   gather(timeline.asked, timeline.operations, "asked");
   gather(timeline.reasons, timeline.operations, "why", ({ text: reason }) => reason);
   gather(timeline.arrivals, timeline.writes, "arrivals");
+  gather(timeline.received, timeline.steps, "received");
+  for (const step of timeline.steps) timeline.events[step.event].step = step;
   return timeline;
 }
 
@@ -68,9 +70,9 @@ function gather(owned, owners, name, get = (one) => one) {
 /** The event and message filters: [label, enabled by default, tooltip]. */
 export const KINDS = {
   operations: ["puts and gets", true, "client requests and their replies"],
-  exchanges: ["exchanges", true, "messages that replicate writes from one server to another"],
+  exchanges: ["exchanges", true, "messages that bring a server new writes or a newer clock"],
   links: ["links", true, "links between servers being made or broken"],
-  empty: ["empty exchanges", false, "messages between servers that carry no new writes"],
+  empty: ["empty exchanges", false, "messages between servers that change nothing"],
   calls: ["other calls", false, "calls from the master to servers and clients, and their replies"],
 };
 
@@ -101,14 +103,14 @@ export class Run {
     this.ran = this.lines.filter(({ text }) => !text.startsWith("#"));
   }
 
-  /** Flags both the request and the reply of each exchange that replicated writes. */
+  /** Flags both the request and the reply of each exchange that replicated writes or changed a clock. */
   pairExchanges() {
     const asked = new Map();
     this.messages.forEach((message, number) => {
       message.number = number;
       message.moves = false;
       if (message.name !== "pull") return;
-      message.moves = message.writes.length > 0;
+      message.moves = message.merged;
       const [from, to] = this.endsOf(message);
       if (!message.answer) asked.set(`${from} ${to}`, message);
       else if (message.moves && asked.has(`${to} ${from}`)) asked.get(`${to} ${from}`).moves = true;

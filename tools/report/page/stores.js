@@ -43,7 +43,7 @@ export class Stores {
     const rows = shown.slice(0, MAX_KEYS).map((key) => {
       const held = servers.map((server) => stores.get(server).get(key));
       const known = [...stores.values()].map((store) => store.get(key)).filter((write) => write !== undefined);
-      const newest = d3.greatest(known, (write) => run.writes[write].timestamp);
+      const newest = d3.greatest(known, (write) => run.writes[write].rank);
       const cells = held.map((write, index) => this.cell(write, newest, servers[index], running.has(servers[index])));
       return element("tr", {}, element("th", { scope: "row", title: key }, key), cells);
     });
@@ -72,7 +72,7 @@ export class Stores {
   relation(write, newest) {
     const [held, winner] = [this.run.writes[write], this.run.writes[newest]];
     if (held.timestamp === winner.timestamp) return "";
-    return areConcurrent(held, winner) ? "concurrent" : "older";
+    return areConcurrent(this.run, held, winner) ? "concurrent" : "older";
   }
 
   cell(write, newest, server, running) {

@@ -37,9 +37,10 @@ document.addEventListener(
 
 /** Describes an event as lines of text, the first of which is the heading. */
 export function describeEvent(run, number) {
-  const { text, kind, process, time, where, printed } = run.events[number];
+  const { text, kind, process, time, where, printed, new_clock: clock } = run.events[number];
   const place = where ? `, ${lineOf(where)}` : "";
   const lines = [text || kind, `${run.processes[process]}, at ${duration(time)}${place}`];
+  if (clock) lines.push(`its vector clock is now ${clock}`);
   return printed ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
 }
 
