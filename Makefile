@@ -31,7 +31,7 @@ commands: master daadkvs
 
 master daadkvs: .venv/ready scripts/master.sh
 	@env --block-signal=INT true 2>/dev/null && cp scripts/master.sh $@ \
-		|| sed "s/^exec env --block-signal=INT/trap '' INT; exec/" scripts/master.sh > $@
+		|| sed "s/^exec env --block-signal=INT/exec/" scripts/master.sh > $@
 	@chmod +x $@
 
 run: master daadkvs
