@@ -89,6 +89,13 @@ class Cleanup:
         for agent in agents:
             self._check_reachable(agent)
 
+    def report_removal(self, folder: Path) -> None:
+        """Report the outcome of removing a folder that doesn't belong to a run."""
+        if os.path.lexists(folder):
+            self._fail(f"{folder}: it could not be removed")
+        else:
+            _write(1, _line(f"removed {folder}"))
+
     def _check_reachable(self, agent: Agent) -> None:
         """Report an error if an agent's host is unreachable."""
         try:

@@ -19,8 +19,10 @@ ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
 from control.cleanup import Cleanup
+from control.run_directory import search_paths
 from scripts.shared import make_parser
 from scripts.subcommands import PROGRAMS
+from tools.grading.scratch import remove_abandoned
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -38,6 +40,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     commands = [str(ROOT / "scripts" / "subcommands.py")]
     cleanup = Cleanup(options.orphans, commands, PROGRAMS.keys() - {"run"})
     cleanup.run()
+    for folder in remove_abandoned(search_paths()):
+        cleanup.report_removal(folder)
     return 1 if cleanup.failed else 0
 
 

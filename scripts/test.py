@@ -26,12 +26,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
+from setproctitle import setproctitle
 from tqdm import tqdm
 
 from formats.text import printable
-from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, make_parser, run_main
 from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.report import describe, save
@@ -46,7 +46,17 @@ from tools.grading.submissions import Submission, SubmissionError, choose_python
 from tools.grading.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
 from tools.grading.workers import Workers
 
-_STRICT = {"check": "outputs", "order": "sorted", "conflicts": "last put", "durable": True, "client_cache": False}
+_STRICT = {
+    "check": "outputs",
+    "order": "sorted",
+    "conflicts": "last put",
+    "durable": True,
+    "client_cache": False,
+    "allow_err_key": False,
+}
+
+_BUILD_LINES = 20
+"""How much of a failed build's output is shown."""
 
 
 class _Setup(NamedTuple):
@@ -59,18 +69,22 @@ class _Setup(NamedTuple):
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 if the program can't be run."""
     options = _parser(prog).parse_intermixed_args(argv)
-    if not HAS_PROC:
-        return _fail("testing a program requires Linux")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # unwind, so that the workers clean up
+    if sys.platform == "linux":
+        setproctitle("daadkvs test")  # Our arguments would match a Makefile's `pkill -f ./master`.
+    signal.signal(signal.SIGTERM, _terminate)
     try:
         setup = _read_setup(options)
-        with Workers(options.jobs) as workers:
-            runner = TrialRunner(_prepare(options, setup.rules, workers), workers, options.jobs)
+        with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
+            runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
             search, interrupted = _search(options, setup, runner)
     except (SuiteError, SettingError, SubmissionError) as error:
         return _fail(str(error))
     except CannotRunError as error:
-        return _fail(f"the program can't be run: {error}")
+        summary, *output = str(error).split("\n")
+        status = _fail(f"the program can't be run: {summary}")
+        for line in output:
+            print(line, file=sys.stderr)
+        return status
     saved = _print_findings(options, search)
     _print_summary(options, search, interrupted)
     if runner.exceeded_timeout:
@@ -82,11 +96,18 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     return 130 if interrupted else 0
 
 
+def _terminate(signum: int, _: object) -> NoReturn:
+    """Unwind, so that the workers clean up."""
+    signal.signal(signum, signal.SIG_IGN)
+    os.write(2, b"error: stopped by SIGTERM\n")
+    sys.exit(128 + signum)
+
+
 def _parser(prog: str | None) -> argparse.ArgumentParser:
     parser = make_parser(
         prog,
-        "Find bugs in your implementation of the nine commands. This runs a test suite and then random scripts, in a "
-        "sandbox with a copy of the current folder, and shrinks each failure to a short script.",
+        "Find bugs in your implementation of the nine commands. This runs a test suite and then random scripts, with "
+        "your environment and a copy of the current folder, and shrinks each failure to a short script.",
         "daadkvs test --master daadkvs --time 5",
         more="Settings are also read from a tests.toml in the current folder, or in the --tests folder. The exit "
         "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run. `daadkvs assignment "
@@ -97,9 +118,9 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     )
 
     add = parser.add_argument_group("the program").add_argument
-    add("--master", metavar="COMMAND", help="the command that starts it (default: ./master, or else master.py)")
+    add("--master", metavar="COMMAND", help="the shell command that starts it (default: ./master, or else master.py)")
     add("--build", metavar="COMMAND", help="a shell command that builds it first")
-    add("--python", metavar="PYTHON", help="the interpreter for master.py")
+    add("--python", metavar="PYTHON", help="the interpreter for master.py (default: python3)")
     add("--pattern", metavar="REGEX", help="read answers with this expression, which has the groups key and value")
     add(
         "--per-line",
@@ -120,6 +141,12 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         const=False,
         help="a client must not answer from its own cache",
     )
+    add(
+        "--allow-err-key",
+        action="store_const",
+        const=True,
+        help="a get may print ERR_KEY instead of ERR_DEP if its server has no value for the key",
+    )
     add("--strict", action="store_true", help="require Daadkvs's own semantics, not only the guarantees")
 
     add = parser.add_argument_group("the search").add_argument
@@ -129,7 +156,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         type=between(0),
         default=60,
         metavar="SECONDS",
-        help="how long to search; the suite always runs, and shrinking takes extra time (default: 60)",
+        help="how long to run random scripts; the suite and shrinking take extra time (default: 60)",
     )
     add("--scripts", type=at_least(0), metavar="N", help="stop after N random scripts")
     add(
@@ -149,10 +176,10 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     add(
         "--jobs",
         type=at_least(1),
-        default=os.cpu_count() or 1,
         metavar="N",
-        help="scripts to run in parallel (default: one per core)",
+        help="scripts to run in parallel (default: one per core, or 1 without namespaces)",
     )
+    add("--no-namespaces", action="store_true", help="run without Linux namespaces, even if they are available")
     add(
         "--output",
         type=Path,
@@ -166,7 +193,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
 def _read_setup(options: argparse.Namespace) -> _Setup:
     """Read the scripts, and combine tests.toml with the options. Raises SuiteError and SettingError."""
     file = read_settings(options.tests or Path())
-    overrides = _given(options, "pattern", "per_line", "timeout", "durable", "client_cache")
+    overrides = _given(options, "pattern", "per_line", "timeout", "durable", "client_cache", "allow_err_key")
     overrides |= _STRICT if options.strict else {"check": "guarantees"}
     settings = file.defaults.changed(overrides)
 
@@ -196,6 +223,9 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
     python = options.python and choose_python(options.python)
     (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), python)
     if program.problem:
+        lines = [printable(line.expandtabs(), 200) for line in program.built.splitlines() if line.strip()]
+        if program.build_failed and len(lines) > 1:
+            raise CannotRunError("\n  ".join([f"{program.problem}. End of its output:", *lines[-_BUILD_LINES:]]))
         raise CannotRunError(program.problem)
     return program
 

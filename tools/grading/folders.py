@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,6 +20,37 @@ def copy(source: Path, target: Path, exclude: Path | None = None) -> None:
             copy(path, target / path.name, exclude)
 
 
+def anchor_links(copy: Path, source: Path) -> None:
+    """Make the relative links that lead out of a copy of *source* point to their original targets. Raises OSError."""
+    for path, status in walk(copy):
+        if stat.S_ISLNK(status.st_mode):
+            target = os.path.join(os.path.relpath(os.path.dirname(path), copy), os.readlink(path))
+            if Path(os.path.normpath(target)).parts[:1] == ("..",):
+                os.unlink(path)
+                os.symlink(os.path.realpath(source / target), path)
+
+
+def link_entries(source: Path, target: Path) -> None:
+    """Give *target* a link to each entry of *source* that it lacks, except .git: git would take it for a work tree."""
+    with suppress(OSError):  # It is missing or unreadable.
+        for name in {*os.listdir(source)} - {*os.listdir(target), ".git"}:
+            os.symlink(os.path.join(source, name), os.path.join(target, name))
+
+
+def walk(folder: Path) -> Iterator[tuple[str, os.stat_result]]:
+    """Yield the path and `lstat` of a folder and of all that is accessible in it, parents first."""
+    remaining = [str(folder)]
+    while remaining:
+        path = remaining.pop()
+        try:
+            status = os.lstat(path)
+            yield path, status
+            if stat.S_ISDIR(status.st_mode):
+                remaining += [f"{path}/{name}" for name in os.listdir(path)]
+        except OSError:
+            continue
+
+
 def change_owner(folder: Path, uid: int, gid: int) -> None:
     """Give a folder and its contents to a user. Raises OSError."""
     for parent, folders, files in os.walk(folder):
@@ -26,7 +59,10 @@ def change_owner(folder: Path, uid: int, gid: int) -> None:
 
 
 def remove(folder: Path) -> None:
-    """Remove a folder, even if a program has made parts of it inaccessible."""
+    """Remove a folder or a file, even if a program has made parts of it inaccessible."""
+    with suppress(OSError):  # It is a folder.
+        folder.unlink()
+        return
     shutil.rmtree(folder, ignore_errors=True)
     remaining = [folder]
     while remaining:

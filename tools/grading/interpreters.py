@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 import re
 import shutil
 import sys
@@ -15,6 +16,14 @@ from tools.grading.view import shebang
 
 _IMPORT = re.compile(rb"^[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., \t]+))", re.MULTILINE)
 
+_QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\$`])*\"""", re.DOTALL)
+"""Quoted text in which a shell expands nothing."""
+
+_CLASS_PATH = re.compile(r"(?<=\s)(-cp|-classpath|--class-path)\s+[^\s$`~|&;<>()]+")
+"""Java expands the wildcards in its class path itself."""
+
+_SHELL_SYNTAX = re.compile(r"[|&;<>()$`*?\n]|(^|\s)~|^\w+=|^(cd|source|\.|exec|export|time|ulimit)\s")
+
 _MACH_O = (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 
 
@@ -22,6 +31,13 @@ def base_python() -> str:
     """Return the Python from which our virtual environment was created, or our own if there is none."""
     python = Path(sys.base_prefix, "bin", f"python{sys.version_info.major}.{sys.version_info.minor}")
     return str(python) if python.exists() else sys.executable
+
+
+def shell_command(command: str) -> tuple[str, ...]:
+    """Return the arguments that run a command in a shell, or () if it has no shell syntax other than quotes."""
+    if not _SHELL_SYNTAX.search(_CLASS_PATH.sub("", _QUOTED.sub("_", command.strip()))):
+        return ()
+    return shutil.which("bash") or "/bin/sh", "-c", command
 
 
 def own_packages() -> tuple[str, ...]:
@@ -61,6 +77,6 @@ def execution_problem(program: Path) -> str:
         return f"its #! line names {interpreter!r}, which is not on this machine"
     with program.open("rb") as file:
         start = file.read(512)
-    if start.startswith(_MACH_O):
+    if start.startswith(_MACH_O) and platform.system() != "Darwin":
         return "it was built for macOS"
     return "" if b"\0" in start else "it is not a binary, and has no first line such as #!/bin/sh"

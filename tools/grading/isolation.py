@@ -1,5 +1,7 @@
 """The Linux system calls that isolate a run. Each raises OSError on failure.
 
+Other systems have no namespaces, and the functions that merely set a process attribute do nothing there.
+
 | namespace | what it provides |
 |---|---|
 | network | thirty submissions can listen on the same fixed port |
@@ -17,6 +19,7 @@ import os
 import signal
 import socket
 import struct
+import sys
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -71,16 +74,30 @@ def enter() -> None:
 
     After a failure the namespaces may be half set up, so the process should exit.
     """
-    uid, gid = os.geteuid(), os.getegid()
-    _check(_LIBC.unshare(_CLONE_NEWUSER | _CLONE_NEWNS | _CLONE_NEWPID | _CLONE_NEWNET | _CLONE_NEWIPC))
-    for name, text in (("setgroups", "deny"), ("uid_map", f"{uid} {uid} 1"), ("gid_map", f"{gid} {gid} 1")):
-        with open(f"/proc/self/{name}", "w") as file:
-            file.write(text)
-    mount("none", "/", flags=MS_REC | MS_PRIVATE)
+    _unshare(_CLONE_NEWUSER | _CLONE_NEWNET | _CLONE_NEWIPC)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         request = fcntl.ioctl(control, _SIOCGIFFLAGS, struct.pack("16sh22x", b"lo", 0))
         (flags,) = struct.unpack_from("h", request, 16)
         fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sh22x", b"lo", flags | _IFF_UP))
+
+
+def enter_pid_namespace() -> None:
+    """Like `enter`, but keep the network and the files. The mount namespace serves only for a new /proc."""
+    try:
+        _unshare(0)  # Root can do without a user namespace, in which it would lose access to other users' files.
+    except PermissionError:
+        _unshare(_CLONE_NEWUSER)
+
+
+def _unshare(flags: int) -> None:
+    """Enter new mount and PID namespaces, and those in *flags*."""
+    uid, gid = os.geteuid(), os.getegid()
+    _check(_LIBC.unshare(flags | _CLONE_NEWNS | _CLONE_NEWPID))
+    if flags & _CLONE_NEWUSER:
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{uid} {uid} 1"), ("gid_map", f"{gid} {gid} 1")):
+            with open(f"/proc/self/{name}", "w") as file:
+                file.write(text)
+    mount("none", "/", flags=MS_REC | MS_PRIVATE)
 
 
 def mount(
@@ -97,7 +114,8 @@ def mount_proc() -> None:
 
 
 def _prctl(option: int, value: int) -> None:
-    _check(_LIBC.prctl(option, ctypes.c_ulong(value), *[ctypes.c_ulong(0)] * 3))
+    if sys.platform == "linux":
+        _check(_LIBC.prctl(option, ctypes.c_ulong(value), *[ctypes.c_ulong(0)] * 3))
 
 
 def _check(result: int) -> None:

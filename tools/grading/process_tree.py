@@ -4,18 +4,37 @@ An orphan is adopted by its nearest *subreaper* ancestor (prctl(2)). A program t
 and process group therefore still descends from the worker that started it.
 
 Any process may exit while it is being inspected. It then has no children and uses no memory or CPU time.
+
+Without /proc (on macOS), nothing is measured, and `ps` finds the processes to kill. That system has no subreapers, so
+an orphan escapes if it has also left its session.
 """
 
 from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
+import time
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-_KERNEL_LISTS_CHILDREN = os.path.exists(f"/proc/self/task/{os.getpid()}/children")
+
+def _has_proc() -> bool:
+    try:
+        return "stat" in os.listdir("/proc/self")
+    except OSError:
+        return False
+
+
+HAS_PROC = _has_proc()
+
+_KILL_SECONDS = 5.0
+"""How long to keep killing processes that `ps` still lists."""
+
+_KERNEL_LISTS_CHILDREN = HAS_PROC and os.path.exists(f"/proc/self/task/{os.getpid()}/children")
 
 
 class _Stat(NamedTuple):
@@ -64,7 +83,39 @@ def is_busy(pid: int) -> bool:
     return any(_stat(thread).state in b"RD" for thread in _threads(pid))
 
 
-def has_forked(child: int) -> bool:
+def count_threads(pids: Sequence[int]) -> int:
+    """Count the threads of these processes."""
+    return sum(len(_threads(pid)) for pid in pids)
+
+
+def count_all_threads() -> int:
+    """Count the threads on this machine."""
+    return int(_read("loadavg").split()[3].partition(b"/")[2])
+
+
+def open_files(pid: int) -> list[os.stat_result]:
+    """Return the status of each file that a process has open."""
+    files = []
+    with suppress(OSError):
+        for fd in os.listdir(f"/proc/{pid}/fd"):
+            with suppress(OSError):
+                files.append(os.stat(f"/proc/{pid}/fd/{fd}"))
+    return files
+
+
+def reap(child: int, options: int = 0) -> tuple[int, int, bool]:
+    """Like `os.waitpid`, but return the exit code instead of the status, and whether the child ever forked."""
+    forked = True  # if there is no way to tell
+    if sys.platform == "linux" and HAS_PROC:
+        exited = os.waitid(os.P_PID if child > 0 else os.P_ALL, max(child, 0), options | os.WEXITED | os.WNOWAIT)
+        if exited is None:
+            return 0, 0, False
+        child, forked = exited.si_pid, _has_forked(exited.si_pid)
+    pid, status = os.waitpid(child, options)
+    return pid, os.waitstatus_to_exitcode(status), forked
+
+
+def _has_forked(child: int) -> bool:
     """Check whether our only child, which has exited but is not yet reaped, ever started a process.
 
     It has either reaped that process or left it to us. If it ignored SIGCHLD, there is no trace, so assume that it did.
@@ -85,11 +136,14 @@ def has_children(wait: bool = False) -> bool:
         return False
 
 
-def kill_descendants() -> None:
+def kill_descendants(session: int = 0) -> None:
     """Kill and reap all descendants of this process, which must be a subreaper.
 
     Each round stops its processes before killing them, to limit further forks. The next round catches the rest.
+    Without /proc, orphans are found by their session, so pass the *session* of a child that is already reaped.
     """
+    if not HAS_PROC:
+        _kill_sessions(session)
     while has_children():
         pids = descendants(os.getpid())
         for signum in (signal.SIGSTOP, signal.SIGKILL):
@@ -99,13 +153,40 @@ def kill_descendants() -> None:
         has_children(wait=True)
 
 
+def _kill_sessions(session: int) -> None:
+    """Kill our descendants, the members of *session*, and all that descends from them or is in their sessions."""
+    family, deadline = {os.getpid(), session} - {0}, time.monotonic() + _KILL_SECONDS
+    while time.monotonic() < deadline:
+        table, found = _list_with_ps(), set[int]()
+        while new := {pid for pid, relatives in table.items() if relatives & family} - found - {os.getpid()}:
+            found |= new
+            family |= new
+        if not found:
+            return
+        for pid in found:
+            with suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, signal.SIGKILL)
+
+
+def _list_with_ps() -> dict[int, set[int]]:
+    """Map each live process to its parent and the leader of its session."""
+    command = ["/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "stat="]
+    table = {}
+    for line in subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines():
+        pid, parent, state = line.split()
+        with suppress(OSError):  # It has exited, as `ps` itself has.
+            if not state.startswith("Z"):
+                table[int(pid)] = {int(parent), os.getsid(int(pid))}
+    return table
+
+
 def _children(parent: int) -> list[int]:
     return [int(child) for thread in _threads(parent) for child in _read(f"{thread}/children").split()]
 
 
 def _children_by_parent() -> defaultdict[int, list[int]]:
     children: defaultdict[int, list[int]] = defaultdict(list)
-    for name in filter(str.isdigit, os.listdir("/proc")):
+    for name in filter(str.isdigit, os.listdir("/proc") if HAS_PROC else ()):
         children[_stat(name).parent].append(int(name))
     return children
 

@@ -14,9 +14,10 @@ Each process has one job and forks the next:
 Gate and init are forks of the worker that never call exec. Without namespaces, neither exists: the program is the
 worker's child, and the worker, a subreaper, kills its descendants until none is left.
 
-RLIMIT_NPROC counts all of a user's processes and doesn't apply to root, so the worker also counts processes itself, ten
-times per second. It checks resident memory at the same time. RLIMIT_AS and RLIMIT_DATA would count reserved memory too,
-and a Java virtual machine reserves a fraction of the machine's memory however little it needs.
+The worker checks the limits itself, ten times per second, because the kernel's count the wrong things. RLIMIT_NPROC
+counts all of a user's threads and doesn't apply to root, so it only slows a fork bomb down. RLIMIT_AS and RLIMIT_DATA
+count reserved memory, of which Java takes a fraction of the machine's, and RLIMIT_FSIZE counts the holes of sparse
+files, which .NET needs. Without /proc (on macOS), only time, output and disk space are limited.
 """
 
 from __future__ import annotations
@@ -26,25 +27,30 @@ import os
 import pwd
 import resource
 import select
+import shutil
 import signal
+import stat
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from tools.grading import isolation
+from tools.grading import folders, isolation
 from tools.grading.filesystem import enter_private_root
 from tools.grading.process_tree import (
+    HAS_PROC,
+    count_all_threads,
+    count_threads,
     cpu_seconds,
     descendants,
     exceeds_memory,
     has_children,
-    has_forked,
     is_busy,
     kill_descendants,
+    open_files,
     peak_memory,
+    reap,
 )
 from tools.grading.view import View
 
@@ -66,8 +72,8 @@ _MAX_PAUSES = 40
 _HELPERS = 2
 """Gate and init."""
 
-_THREADS_PER_PROCESS = 4
-"""The average that RLIMIT_NPROC allows. The worker's own count normally triggers first, with a clearer message."""
+_THREADS_PER_PROCESS = 16
+"""The limit on threads, as a multiple of the limit on processes."""
 
 _MAX_SHARED = 20
 """How many shared folders init reports, so that its message fits into one atomic write."""
@@ -86,9 +92,10 @@ class Limits(NamedTuple):
     """Per process."""
     processes: int = 256
     output: int = 8 << 20
-    """Also limits each file, but to no less than 64 MiB."""
     total_memory: int | None = None
     """For all processes together."""
+    disk: int = 1 << 30
+    """The disk space of the files that it writes."""
 
 
 EntryPoint = Callable[[Sequence[str]], NoReturn]
@@ -107,6 +114,15 @@ class Program(NamedTuple):
     user: str | None = None
     """Run as this user, which requires root."""
     entry_point: EntryPoint | None = None
+    own_pids: bool = False
+    """Without a `view`, still give it a PID namespace."""
+    folder: Path | None = None
+    """Where it is expected to write. The disk limit applies to this folder and to its open files."""
+
+    @property
+    def has_init(self) -> bool:
+        """Whether it runs below gate and init."""
+        return self.own_pids or self.view is not None
 
 
 class Input(NamedTuple):
@@ -128,7 +144,7 @@ class RunResult(NamedTuple):
     """Only the tail."""
     ending: str
     """One of "ended" (by itself), "failed" (to start), "lost" (its worker died), or the limit that it exceeded: "time",
-    "output", "processes", "memory" or "total memory"."""
+    "output", "processes", "threads", "memory", "total memory" or "disk"."""
     status: int = 0
     """The exit status, the negated signal number, or the errno of a failed start."""
     seconds: float = 0.0
@@ -178,7 +194,11 @@ class _RunningProgram:
 
     def __init__(self, program: Program) -> None:
         self._limits = program.limits
-        self._helpers = _HELPERS if program.view else 0
+        self._helpers = _HELPERS if program.has_init else 0
+        self._folder = program.folder
+        self._free_space = shutil.disk_usage(self._folder).free if self._folder else 0
+        self._started_at = time.time()
+        self._session = 0
         self._child = 0  # the gate or the program; 0 before the fork and after it is reaped
         self._open: set[int] = set()  # our ends of the pipes
         self._stdin = self._stdout = self._stderr = self._reports = -1
@@ -200,7 +220,7 @@ class _RunningProgram:
 
     def start(self, program: Program) -> None:
         """Fork the program."""
-        rlimits = _rlimits(program)
+        rlimits = _rlimits(program.limits)
         stdin, self._stdin = os.pipe()
         self._stdout, stdout = os.pipe()
         self._stderr, stderr = os.pipe()
@@ -209,7 +229,7 @@ class _RunningProgram:
         for fd in self._open:
             os.set_blocking(fd, False)
         try:
-            self._child = os.fork()
+            self._session = self._child = os.fork()
             if self._child == 0:
                 for fd in self._open:
                     os.close(fd)
@@ -244,7 +264,7 @@ class _RunningProgram:
         self._left = self._count_leftovers() if self._left else 0
         if self._helpers and self._child:
             os.kill(self._child, signal.SIGKILL)  # The kernel kills the rest, unless init was only just forked.
-        kill_descendants()
+        kill_descendants(self._session)
         for fd in (self._stdout, self._stderr):
             while fd in self._open and self._read(fd):
                 pass
@@ -346,11 +366,24 @@ class _RunningProgram:
             self._finish("time")
         elif len(programs) > limits.processes:
             self._finish("processes")
+        elif count_threads(programs) > _THREADS_PER_PROCESS * limits.processes:
+            self._finish("threads")
         elif any(peak_memory(pid) > limits.memory for pid in programs):
             self._finish("memory")
         elif limits.total_memory and exceeds_memory(programs, limits.total_memory):
             self._finish("total memory")
+        elif self._exceeds_disk(programs):
+            self._finish("disk")
         self._next_check = time.monotonic() + _CHECK_SECONDS
+
+    def _exceeds_disk(self, pids: Sequence[int]) -> bool:
+        """Check the space that its files take, but only once the disk has lost that much, since that is slow."""
+        if not self._folder or self._free_space - shutil.disk_usage(self._folder).free <= self._limits.disk:
+            return False
+        files = [status for _, status in folders.walk(self._folder)]
+        files += [status for pid in pids for status in open_files(pid)]
+        written = (file for file in files if stat.S_ISREG(file.st_mode) and file.st_ctime > self._started_at)
+        return 512 * sum({(file.st_dev, file.st_ino): file.st_blocks for file in written}.values()) > self._limits.disk
 
     def _deserves_overtime(self, busy: bool) -> bool:
         """Check whether the program would still have time if it had never waited for a CPU.
@@ -364,13 +397,13 @@ class _RunningProgram:
 
     def _reap(self) -> None:
         """Collect our child's exit status if it has exited."""
-        if self._child and os.waitid(os.P_PID, self._child, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-            self._forked |= not self._helpers and has_forked(self._child)
-            _, status = os.waitpid(self._child, 0)
+        pid, status, forked = reap(self._child, os.WNOHANG) if self._child else (0, 0, False)
+        if pid:
+            self._forked |= forked and not self._helpers
             self._child = 0
             if self._reports in self._open:
                 self._read(self._reports)
-            self._finish("ended", os.waitstatus_to_exitcode(status), not self._helpers and has_children())
+            self._finish("ended", status, not self._helpers and has_children())
 
     def _finish(self, ending: str, status: int = 0, has_leftovers: bool = False) -> None:
         """Record why the run is over. The first reason wins."""
@@ -392,26 +425,12 @@ class _RunningProgram:
             os.close(fd)
 
 
-def _rlimits(program: Program) -> dict[int, int]:
-    """Return the limits that the kernel enforces."""
-    limits = program.limits
-    others = _HELPERS if program.view else _count_processes(program.user)
-    return {
-        resource.RLIMIT_FSIZE: max(limits.output, 64 << 20),
-        resource.RLIMIT_NPROC: _THREADS_PER_PROCESS * (limits.processes + others),
-        resource.RLIMIT_CORE: 0,
-    }
-
-
-@lru_cache
-def _count_processes(user: str | None) -> int:
-    """Count the processes of a user (by default the current one), as of the first call."""
-    owner = pwd.getpwnam(user).pw_uid if user else os.geteuid()
-    count = 0
-    for name in os.listdir("/proc"):
-        with suppress(OSError):  # It has just exited.
-            count += name.isdigit() and os.stat(f"/proc/{name}").st_uid == owner
-    return count
+def _rlimits(limits: Limits) -> dict[int, int]:
+    """Return the limits that the kernel enforces. The worker's own count of threads triggers first."""
+    rlimits = {resource.RLIMIT_CORE: 0}
+    if HAS_PROC:
+        rlimits[resource.RLIMIT_NPROC] = count_all_threads() + (_THREADS_PER_PROCESS + 4) * limits.processes
+    return rlimits
 
 
 # -- in the forked processes --------------------------------------------------------------------------------
@@ -424,10 +443,10 @@ def _become_program(program: Program, rlimits: Mapping[int, int], streams: Seque
             os.dup2(fd, number)
             os.close(fd)
         os.setsid()
-        for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGPIPE, signal.SIGXFSZ):
+        for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(signum, signal.SIG_DFL)
         _drop_privileges(program.user)
-        if program.view:
+        if program.has_init:
             _enter_namespaces(program.view, program.limits, reports)
         else:
             isolation.die_with_parent()
@@ -461,14 +480,18 @@ def _drop_privileges(user: str | None) -> None:
     isolation.forbid_new_privileges()
 
 
-def _enter_namespaces(view: View, limits: Limits, reports: int) -> None:
+def _enter_namespaces(view: View | None, limits: Limits, reports: int) -> None:
     """Fork init and the program. Only the program returns."""
-    isolation.enter()
+    if view:
+        isolation.enter()
+    else:
+        isolation.enter_pid_namespace()
     if init := os.fork():
         _run_gate(init)
     isolation.die_with_parent()
     isolation.mount_proc()
-    _report(reports, shared=enter_private_root(view, limits.memory)[:_MAX_SHARED])
+    if view:
+        _report(reports, shared=enter_private_root(view, limits.memory)[:_MAX_SHARED])
     if program := os.fork():
         _run_init(program, reports)
 
@@ -483,15 +506,13 @@ def _run_gate(init: int) -> NoReturn:
 def _run_init(program: int, reports: int) -> NoReturn:
     """Report the program's exit, and reap orphans until the worker kills us."""
     _close_streams()
-    forked = False
+    has_reported = False
     while True:
-        exited = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
-        assert exited
-        if not forked and (forked := exited.si_pid != program or has_forked(program)):
+        pid, status, forked = reap(-1)
+        if not has_reported and (has_reported := forked or pid != program):
             _report(reports, forked=True)
-        pid, status = os.waitpid(exited.si_pid, 0)
         if pid == program:
-            _report(reports, ending="ended", status=os.waitstatus_to_exitcode(status), has_leftovers=has_children())
+            _report(reports, ending="ended", status=status, has_leftovers=has_children())
             while has_children(wait=True):
                 pass
             signal.pause()

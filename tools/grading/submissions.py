@@ -15,14 +15,22 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from glob import glob
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from formats.text import listed
 from tools.grading import folders
 from tools.grading.archives import is_zip
 from tools.grading.crashes import failure_lines
-from tools.grading.interpreters import base_python, execution_problem, imported_packages, interpreter_of, own_packages
+from tools.grading.interpreters import (
+    base_python,
+    execution_problem,
+    imported_packages,
+    interpreter_of,
+    own_packages,
+    shell_command,
+)
 from tools.grading.locator import PROGRAMS, Location, Locator, abbreviate, actual_name
+from tools.grading.platforms import Account
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.settings import SubmissionSettings
 from tools.grading.workers import ROOT, Job, Workers
@@ -62,13 +70,6 @@ class SubmissionError(Exception):
         self.fault = fault
 
 
-class Account(NamedTuple):
-    """A student or a team, as named in a Canvas or Moodle download."""
-
-    name: str
-    id: str
-
-
 @dataclass(frozen=True)
 class Submission:
     """A program to be graded."""
@@ -78,7 +79,7 @@ class Submission:
     """The folder, archive or single file that was handed in."""
     rules: SubmissionSettings = field(default_factory=SubmissionSettings)
     as_is: bool = False
-    """Start in an exact copy of `origin`, without unpacking archives or searching for the program."""
+    """Start it as its author's shell would, in a copy of `origin`, without unpacking or searching for the program."""
     aliases: tuple[str, ...] = ()
     """Other names by which a class list or tests.toml may refer to it."""
     account: Account | None = None
@@ -103,6 +104,7 @@ class Submission:
     """The note about which program was used, if the grader had to search for it."""
     built: str = ""
     """The output of its build."""
+    build_failed: bool = False
     problem: str = ""
     """Why it can't be started, or "" if it can."""
     fault: Fault = Fault.SUBMISSION
@@ -233,6 +235,8 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
             folders.copy(entries[0].resolve(), root / entries[0].name, exclude=scratch)
         else:
             folders.copy(origin.resolve(), root, exclude=scratch)
+        if submission.as_is:
+            folders.anchor_links(root, origin.resolve())
     elif origin.is_file():
         shutil.copy2(origin, root)
     location = Location(root)
@@ -269,7 +273,8 @@ def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
     """Return the job that builds a submission, with limits that suit a compiler."""
     rules = submission.rules
-    limits = limits._replace(seconds=rules.build_timeout, memory=max(limits.memory, 4 << 30), output=256 << 20)
+    memory = max(limits.memory, 4 << 30)
+    limits = limits._replace(seconds=rules.build_timeout, memory=memory, output=256 << 20, disk=16 << 30)
     command = ("/bin/sh", "-c", f"exec 2>&1\n{rules.build}")
     return submission.job(index, Input(()), limits)._replace(command=command, builds=True)
 
@@ -279,13 +284,18 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     submission = replace(submission, built=result.stdout.decode("utf-8", "replace")[-_BUILD_LOG_CHARACTERS:])
     if result.ending == "ended" and result.status == 0:
         return submission
+    submission = replace(submission, build_failed=True)
     if result.ending == "failed":
         raise SubmissionError(f"the build ({build}) can't be started: {os.strerror(result.status)}", Fault.SETUP)
     if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():
         problem = f"the build ({build}) needs {tool[1]}, which is not installed or not accessible"
         return replace(submission, problem=problem, fault=Fault.SETUP)
-    endings = {"ended": f"failed with exit status {result.status}", "time": f"timed out after {result.seconds:.0f} s"}
-    ending = endings.get(result.ending, "exceeded a resource limit")
+    endings = {
+        "ended": f"failed with exit status {result.status}",
+        "time": f"timed out after {result.seconds:.0f} s",
+        "lost": "killed the worker process that supervised it",
+    }
+    ending = endings.get(result.ending, f"exceeded the limit on {result.ending}")
     details = "; ".join(failure_lines(result.stdout))
     return replace(submission, problem=f"its build ({build}) {ending}{details and ': '}{details}")
 
@@ -293,7 +303,10 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
 def _choose_command(submission: Submission, python: str | None) -> Submission:
     assert submission.folder
     cwd = submission.folder / submission.cwd
-    argv = _split(submission.rules.master) if submission.rules.master else ()
+    master = submission.rules.master
+    argv = _split(master) if master else ()
+    if submission.as_is and (in_shell := shell_command(master)):
+        return replace(submission, command=in_shell, packages=() if python else own_packages())
     if argv and ("/" not in argv[0] or os.path.isabs(argv[0])) and not shutil.which(argv[0]):
         hint = f"; did you mean ./{argv[0]}?" if submission.as_is and argv[0] in os.listdir(cwd) else ""
         raise SubmissionError(f"there is no program {argv[0]} on this machine{hint}", Fault.SETUP)
@@ -316,7 +329,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
     path = cwd / program
     problem, is_executable = execution_problem(path), os.access(path, os.X_OK)
     if program.lower().endswith(".py") and (python or problem or not is_executable):
-        return replace(submission, command=(python or base_python(), program, *argv[1:]))
+        default = (submission.as_is and shutil.which("python3")) or base_python()
+        return replace(submission, command=(python or default, program, *argv[1:]))
     if problem:
         raise SubmissionError(f"{program} can't be started: {problem}")
     if not is_executable and path.resolve().is_relative_to(submission.folder or cwd):

@@ -16,25 +16,28 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from formats.text import listed
 from tools.grading import folders
 from tools.grading.isolation import become_subreaper, die_with_parent
-from tools.grading.process_tree import kill_descendants
-from tools.grading.sandbox import RunResult
+from tools.grading.process_tree import HAS_PROC, kill_descendants
+from tools.grading.sandbox import Input, Limits, RunResult
+from tools.grading.scratch import ROOT, scratch_folder
 from tools.grading.view import covering_paths
-from tools.grading.workspace import Job, WorkerConfig, Workspace
+from tools.grading.workspace import NETWORK, Job, WorkerConfig, Workspace
 
 __all__ = ["ROOT", "Job", "Workers"]
 
-ROOT = Path(__file__).resolve().parents[2]
+_STOP_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
 
-_STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+_ENABLE_NAMESPACES = (
+    "User namespaces would avoid that: on Ubuntu, run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; "
+    "in Docker, use --privileged."
+)
 
 _BOOTSTRAP = """
 import sys
@@ -61,39 +64,47 @@ class Workers:
 
     def __init__(
         self,
-        number: int,
+        number: int | None,
         isolate: bool = True,
         user: str | None = None,
         own: str | None = None,
         hidden: Iterable[Path] = (),
+        inherit: bool = False,
     ) -> None:
         """Configure up to *number* workers, which start on demand.
 
+        The default is one per core, but programs that would share the network run one at a time.
         With *isolate*, programs run in namespaces if the kernel allows it, and then can't see the *hidden* paths.
         They run as *user*, if one is given. *own* names the module for `warm` jobs: a worker calls its `preload`
-        once, and its `run_master` in each fork.
+        once, and its `run_master` in each fork. With *inherit*, programs get this process's environment.
         """
         self.user = user
         self.folder = Path()
         """A private temporary folder. It is removed with the workers, even if the grader is killed."""
-        self._number = number
-        self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden))
+        self.jobs = number or os.cpu_count() or 1
+        """How many programs run at a time. Our own master opens no port, so this doesn't limit `warm` jobs."""
+        self._number = self.jobs
+        self._is_automatic = number is None
+        self._cleanup = ExitStack()
+        self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit)
         self._workers: dict[int, _Worker] = {}  # by socket descriptor
         self._shared: set[str] = set()
 
     def __enter__(self) -> Workers:
-        self.folder = Path(tempfile.mkdtemp(prefix="daadkvs-grade-")).resolve()
-        self.folder.chmod(0o711)  # Programs of another user must reach their own folders inside.
-        (self.folder / "root").mkdir()  # Each run assembles its file system here, in its own mount namespace.
-        self._config = self._config._replace(folder=self.folder)
+        with ExitStack() as cleanup:
+            self.folder = cleanup.enter_context(scratch_folder())
+            cleanup.callback(self._stop_workers)
+            self.folder.chmod(0o711)  # Programs of another user must reach their own folders inside.
+            (self.folder / "root").mkdir()  # Each run assembles its file system here, in its own mount namespace.
+            self._config = self._config._replace(folder=self.folder)
+            if self._is_automatic and self._shares_network():
+                self.jobs = 1
+            self._cleanup = cleanup.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
-        for worker in self._workers.values():
-            worker.process.terminate()
-        for fd in [*self._workers]:
-            self._reap(fd)
-        folders.remove(self.folder)
+        with _stop_signals_blocked():  # `timeout` sends two, and an impatient user more.
+            self._cleanup.close()
 
     def run(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, RunResult]]:
         """Run the jobs, and yield each with its result as it finishes."""
@@ -102,8 +113,10 @@ class Workers:
         idle = list(self._workers)
         done: list[tuple[Job, RunResult]] = []
         poller = select.poll()
+        capacity = 1
         while True:
-            while len(running) < self._number and (job := next(waiting, None)) is not None:
+            while len(running) < capacity and (job := next(waiting, None)) is not None:
+                capacity = self._number if job.warm else self.jobs
                 fd = idle.pop() if idle else self._start_worker()
                 running[fd] = job
                 poller.register(fd, select.POLLIN)
@@ -125,20 +138,33 @@ class Workers:
 
     @property
     def sharing(self) -> str:
-        """Describe what the runs have shared, or return "" if they were fully isolated."""
-        shared = listed(sorted(self._shared))
-        return shared and f"note: the runs shared {shared}, so they could affect each other"
+        """Describe what the runs have shared and what that has cost, or return "" if they were fully isolated."""
+        if not self._shared:
+            return ""
+        note = f"note: the runs shared {listed(sorted(self._shared))}, so they could affect each other"
+        if self.jobs < self._number:
+            note += ". They ran one at a time, which is slower, so that their ports can't collide."
+            if self._config.isolate and HAS_PROC:
+                note += f" {_ENABLE_NAMESPACES}"
+        return note
+
+    def _shares_network(self) -> bool:
+        ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
+        self._shared.clear()
+        return NETWORK in result.shared
+
+    def _stop_workers(self) -> None:
+        for worker in self._workers.values():
+            worker.process.terminate()
+        for fd in [*self._workers]:
+            self._reap(fd)
 
     def _start_worker(self) -> int:
         ours, theirs = socket.socketpair()
         arguments = map(str, (ROOT, theirs.fileno(), self.folder, os.getpid()))
         command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
-        mask = signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)  # until the worker has its own handlers
-        try:
+        with theirs, _stop_signals_blocked():  # until the worker has its own handlers
             process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
-        finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-            theirs.close()
         fd = ours.fileno()
         self._workers[fd] = _Worker(process, ours.makefile("rwb"))
         ours.close()  # The descriptor stays open until the stream is closed too.
@@ -150,6 +176,15 @@ class Workers:
         worker.process.wait()
         with suppress(OSError):  # Its last job may still be in the buffer.
             worker.stream.close()
+
+
+@contextmanager
+def _stop_signals_blocked() -> Iterator[None]:
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def serve(fd: int, folder: str, parent: int) -> NoReturn:
@@ -168,7 +203,8 @@ def serve(fd: int, folder: str, parent: int) -> NoReturn:
 
     die_with_parent(signal.SIGTERM)
     become_subreaper()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent handles Ctrl-C.
+    for signum in (signal.SIGHUP, signal.SIGINT):  # The parent handles these, or dies of them.
+        signal.signal(signum, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, shut_down)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _STOP_SIGNALS)
     try:

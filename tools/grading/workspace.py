@@ -1,8 +1,14 @@
 """The folder and the environment in which a worker runs its jobs. Each job gets them afresh.
 
 PID/submission/    a copy of the submission
-PID/tmp/           HOME and TMPDIR
-PID/python/        PYTHONPATH, with a sitecustomize.py
+PID/.tmp/          TMPDIR, and HOME in `grade`
+PID/.python/       PYTHONPATH, with a sitecustomize.py
+
+`grade` hides the teacher's environment. `test` inherits the student's, so that a program finds what it finds in a
+shell. It sees the real home folder if an overlay protects that, and PID/ also has:
+
+PID/.home/         HOME otherwise, with a link to each entry of the real one
+PID/NAME           a link to each neighbour of the submission, for paths that start with `..`
 """
 
 from __future__ import annotations
@@ -11,21 +17,30 @@ import gc
 import os
 import pwd
 import re
+import sys
 from collections.abc import Sequence
 from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tools.grading import folders
+from tools.grading import folders, ports
+from tools.grading.process_tree import HAS_PROC
 from tools.grading.sandbox import EntryPoint, Input, Limits, Program, RunResult, run
 from tools.grading.view import TEMPORARY, Rule, View, shebang, system_files, visibility_rules
+from tools.grading.working_copy import WorkingCopy
+
+NETWORK = "the network"
+"""Appears in `RunResult.shared` if a run had no namespaces."""
 
 _INHERITED = (
     *("PATH", "LANG", "LANGUAGE", "LC_ALL", "LC_CTYPE", "TZ", "LD_LIBRARY_PATH", "JAVA_HOME"),
     *("GOROOT", "GOCACHE", "GOMODCACHE", "RUSTUP_HOME", "CARGO_HOME"),
 )
-"""The environment variables that programs inherit. The others may hold the teacher's secrets."""
+"""The environment variables that graded programs inherit. The others may hold the teacher's secrets."""
+
+_FIXED_CACHES = {"CARGO_HOME": ".cargo", "GOPATH": "go"}
+"""Folders in HOME whose contents are compiled again if they are reached by another path."""
 
 _SITECUSTOMIZE = """\
 import sys
@@ -35,6 +50,18 @@ if hasattr(sys.stdout, "reconfigure"):
 """
 """PYTHONUNBUFFERED saves the answers of a program that has to be killed. But it also makes `print` write a line in
 several chunks, which could interleave with another process's output, so this puts whole lines back together."""
+
+_REUSE_PORTS = """\
+import socket
+def bind(self, address, bind=socket.socket.bind):
+    if self.type == socket.SOCK_STREAM and self.family != socket.AF_UNIX:
+        self.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    bind(self, address)
+socket.socket.bind = bind
+"""
+"""Added to sitecustomize.py if runs share the network; see ports.py."""
+
+_WAITING = "note: waiting up to a minute for a port in TIME_WAIT; a program that sets SO_REUSEADDR needs no such wait"
 
 _JAVA_NOTICE = re.compile(rb"^Picked up JAVA_TOOL_OPTIONS: .*\n", re.MULTILINE)
 
@@ -54,7 +81,7 @@ class Job(NamedTuple):
     warm: bool = False
     """Fork the preloaded master with the command's arguments, instead of executing the command."""
     builds: bool = False
-    """Run without namespaces, to reach the network and shared caches. On success, the copy replaces `folder`."""
+    """Run in `folder` itself, with the machine's network and files."""
     cwd: Path = Path()
     """Relative to `folder`."""
     packages: tuple[str, ...] = ()
@@ -69,6 +96,7 @@ class WorkerConfig(NamedTuple):
     user: str | None
     own: str | None
     hidden: Sequence[str]
+    inherit: bool
 
 
 class Workspace:
@@ -77,48 +105,66 @@ class Workspace:
     def __init__(self, config: WorkerConfig) -> None:
         self._config = config
         self._folder = config.folder / str(os.getpid())
-        self._copy = self._folder / "submission"
-        self._scratch = self._folder / "tmp"
-        self._python_path = self._folder / "python"
+        self._scratch = self._folder / ".tmp"
+        self._python_path = self._folder / ".python"
+        self._private_home = self._folder / ".home" if config.inherit else self._scratch
+        self._owner = (self._account.pw_uid, self._account.pw_gid) if config.user and self._account else None
+        self._copy = WorkingCopy(self._folder / "submission", self._owner)
         self._view = View(self._folder, config.folder / "root")
         self._latest_view: dict[object, View] = {}  # Consecutive jobs usually run the same submission.
-        self._inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        if os.path.isdir(toolchains := os.path.expanduser("~/.rustup")):  # cargo would look for it under the new HOME
-            self._inherited.setdefault("RUSTUP_HOME", toolchains)
+        self._waiting_helps: dict[object, bool] = {}  # by program
+        self._inherited = _inherit_all() if config.inherit else _inherit_toolchains()
 
     def run(self, job: Job) -> RunResult:
-        """Run a job, and remove everything that it has written."""
+        """Run a job. Nothing that it writes reaches the next one."""
         try:
             self._set_up(job)
             if job.builds:
                 return self._build(job)
             if job.warm and self._config.own:
                 return self._run_warm(job)
-            return self._run_test(job)
+            result = self._run_isolated(job) if self._has_namespaces else self._run_when_ports_are_free(job)
+            program = self._copy.path / job.cwd / job.command[0]
+            return result._replace(may_buffer="python" not in (shebang(program) or "") + program.name)
         except OSError as error:
             return RunResult(b"", b"", "failed", error.errno or 1)
-        finally:
-            folders.remove(self._folder)
 
     def _set_up(self, job: Job) -> None:
-        for folder in (self._folder, self._copy, self._scratch, self._python_path):
+        self._folder.mkdir(exist_ok=True)
+        self._folder.chmod(0o700)
+        for path in {*self._folder.iterdir()} - {self._copy.path}:
+            folders.remove(path)
+        for folder in {self._scratch, self._python_path, self._private_home}:
             folder.mkdir(mode=0o700)
         (self._python_path / "sitecustomize.py").write_text(_SITECUSTOMIZE.format(packages=job.packages))
-        if job.folder:
-            folders.copy(job.folder, self._copy)
-        if self._config.user and self._account:
-            folders.change_owner(self._folder, self._account.pw_uid, self._account.pw_gid)
+        if self._owner:
+            os.chown(self._folder, *self._owner)
+            for folder in (self._scratch, self._python_path):
+                folders.change_owner(folder, *self._owner)
+        self._copy.reset(None if job.builds else job.folder)
+        if self._config.inherit and job.origin:
+            if not os.path.lexists(own_name := self._folder / job.origin.name):
+                own_name.symlink_to(self._copy.path)
+            folders.link_entries(job.origin.parent, self._folder)
 
     def _program(self, job: Job, **extra: str) -> Program:
+        cwd = self._copy.path / job.cwd
         variables = self._inherited | {"HOME": str(self._scratch), "TMPDIR": str(self._scratch)} | extra
-        return Program(job.command, self._copy / job.cwd, variables, job.limits, user=self._config.user)
+        if "PWD" in variables:
+            variables["PWD"] = str(cwd)
+        return Program(job.command, cwd, variables, job.limits, user=self._config.user, folder=self._folder)
 
     def _build(self, job: Job) -> RunResult:
-        result = run(self._program(job), job.given)
-        if job.folder and (result.ending, result.status) == ("ended", 0):
-            folders.remove(job.folder)
-            self._copy.rename(job.folder)
-            self._folder.with_suffix(".built").touch()
+        """Build at the path that the runs will have. A PID namespace keeps a `pkill` in a Makefile away from us."""
+        assert job.folder
+        program = self._program(job, HOME=self._inherited.get("HOME", str(self._scratch)))
+        self._copy.discard()
+        job.folder.rename(self._copy.path)
+        if self._owner:
+            folders.change_owner(self._copy.path, *self._owner)
+        result = run(program._replace(own_pids=self._has_namespaces), job.given)
+        self._copy.path.rename(job.folder)
+        self._folder.with_suffix(".built").touch()
         return result
 
     def _run_warm(self, job: Job) -> RunResult:
@@ -126,38 +172,75 @@ class Workspace:
         program = self._program(job, TMPDIR=os.environ.get("TMPDIR", "/tmp"))
         return run(program._replace(entry_point=self._preloaded_master), job.given)
 
-    def _run_test(self, job: Job) -> RunResult:
-        variables = {"PYTHONUNBUFFERED": "1", "PYTHONPATH": str(self._python_path)}
-        is_python = "python" in (shebang(self._copy / job.cwd / job.command[0]) or "") + Path(job.command[0]).name
-        if self._config.isolate and (self._trial.ending, self._trial.status) == ("ended", 0):
-            result = run(self._program(job, **variables)._replace(view=self._view_for(job)), job.given)
-        else:
-            # Java ignores HOME and TMPDIR.
-            variables["JAVA_TOOL_OPTIONS"] = f'-Duser.home="{self._scratch}" -Djava.io.tmpdir="{self._scratch}"'
-            result = run(self._program(job, **variables), job.given)
-            result = result._replace(
-                stdout=_JAVA_NOTICE.sub(b"", result.stdout),
-                stderr=_JAVA_NOTICE.sub(b"", result.stderr),
-                shared=(*TEMPORARY, "the network", "the rest of the file system"),
-            )
-        return result._replace(may_buffer=not is_python)
+    def _run_isolated(self, job: Job) -> RunResult:
+        protected = self._real_home not in self._trial.shared and self._real_home
+        variables = self._test_variables(inherit_home=bool(protected))
+        view = self._view_for(job, protected or str(self._private_home))
+        return run(self._program(job, **variables)._replace(view=view), job.given)
 
-    def _view_for(self, job: Job) -> View:
+    def _run_when_ports_are_free(self, job: Job) -> RunResult:
+        """Run on the machine's network, and again if a closed connection was in the way, unless that never helps."""
+        result = self._run_shared(job)
+        key = job.command, job.folder
+        if self._waiting_helps.get(key, True) and ports.may_be_blocked(result):
+            if not self._waiting_helps:
+                print(_WAITING, file=sys.stderr, flush=True)
+            ports.wait_for_ports()
+            self._set_up(job)
+            result = self._run_shared(job)
+            self._waiting_helps.setdefault(key, not ports.may_be_blocked(result))
+        return result
+
+    def _run_shared(self, job: Job) -> RunResult:
+        variables = self._test_variables(inherit_home=False)
+        java = f'-Duser.home="{self._private_home}" -Djava.io.tmpdir="{self._scratch}"'  # It ignores HOME and TMPDIR.
+        variables["JAVA_TOOL_OPTIONS"] = f"{java} {self._inherited.get('JAVA_TOOL_OPTIONS', '')}".strip()
+        with (self._python_path / "sitecustomize.py").open("a") as file:
+            file.write(_REUSE_PORTS)
+        result = run(self._program(job, **variables), job.given)
+        home = ["the existing entries of your home folder"] if self._config.inherit else []
+        return result._replace(
+            stdout=_JAVA_NOTICE.sub(b"", result.stdout),
+            stderr=_JAVA_NOTICE.sub(b"", result.stderr),
+            shared=(*TEMPORARY, NETWORK, *home, "the rest of the file system"),
+        )
+
+    def _test_variables(self, inherit_home: bool) -> dict[str, str]:
+        """Return the variables that a test run adds, and fill its private home folder if it needs one."""
+        python_path = filter(None, (str(self._python_path), self._inherited.get("PYTHONPATH")))
+        variables = {"PYTHONUNBUFFERED": "1", "PYTHONPATH": os.pathsep.join(python_path)}
+        home = self._inherited.get("HOME")
+        if not home:
+            return variables
+        if inherit_home:
+            return variables | {"HOME": home}
+        folders.link_entries(Path(home), self._private_home)
+        for name, folder in _FIXED_CACHES.items():
+            if name not in self._inherited and os.path.isdir(cache := os.path.join(home, folder)):
+                variables[name] = cache
+        return variables | {"HOME": str(self._private_home)}
+
+    def _view_for(self, job: Job, home: str) -> View:
         key = job.command, job.folder, job.origin
         if key not in self._latest_view:
-            is_private = self._real_home and self._real_home not in self._trial.shared
-            home = self._real_home if is_private else str(self._scratch)
             hidden = [str(self._config.folder), *self._config.hidden]
-            cwd, variables = self._copy / job.cwd, self._inherited.values()
+            cwd, needed = self._copy.path / job.cwd, [*self._inherited.values()]
+            if self._config.inherit and job.origin:
+                targets = map(os.path.realpath, self._copy.links())
+                needed += [str(job.origin.parent), *(path for path in targets if not path.startswith(hidden[0]))]
             # A build may have recorded absolute paths in another worker's folder, as CMake and venv do.
             builders = {marker.with_suffix("") for marker in self._config.folder.glob("*.built")}
             view = self._view._replace(
-                rules=visibility_rules(job.command, cwd, job.origin, variables, hidden, home),
+                rules=visibility_rules(job.command, cwd, job.origin, needed, hidden, home),
                 files=system_files(self._account, home),
                 aliases=sorted(builders - {self._folder}),
             )
             self._latest_view = {key: view}
         return self._latest_view[key]
+
+    @property
+    def _has_namespaces(self) -> bool:
+        return self._config.isolate and HAS_PROC and (self._trial.ending, self._trial.status) == ("ended", 0)
 
     @cached_property
     def _trial(self) -> RunResult:
@@ -176,8 +259,9 @@ class Workspace:
     def _real_home(self) -> str:
         """Return the home folder of the programs' user, or "" for an account such as `nobody` that has none."""
         account = self._account
-        if account and os.path.isdir(account.pw_dir) and os.stat(account.pw_dir).st_uid == account.pw_uid:
-            return os.path.realpath(account.pw_dir).rstrip("/")
+        home = self._inherited.get("HOME") or (account.pw_dir if account else "")
+        if os.path.isdir(home) and os.stat(home).st_uid == (account.pw_uid if account else os.geteuid()):
+            return os.path.realpath(home).rstrip("/")
         return ""
 
     @cached_property
@@ -188,3 +272,14 @@ class Workspace:
         gc.freeze()
         entry_point: EntryPoint = module.run_master
         return entry_point
+
+
+def _inherit_all() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name != "DAADKVS_COMMAND"}  # our launcher's own
+
+
+def _inherit_toolchains() -> dict[str, str]:
+    variables = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+    if os.path.isdir(toolchains := os.path.expanduser("~/.rustup")):  # cargo would look for it under the new HOME
+        variables.setdefault("RUSTUP_HOME", toolchains)
+    return variables

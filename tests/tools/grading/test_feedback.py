@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
@@ -32,7 +33,8 @@ def page(tests: Path, answers: str | bytes) -> Path:
     (tests / "answers.txt").write_text(SCRIPT)
     ann = hand_in(tests.parent / "ann", {"master": "#!/bin/sh\ncat answers\n", "answers": answers})
     done = grade(tests, "--submissions", ann, "--feedback", tests.parent / "pages", "--quiet")
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    assert (done.returncode, done.stdout) == (0, "")
+    assert re.fullmatch("(note: the runs shared .*\n)?", done.stderr)  # on a machine without namespaces
     (path,) = (tests.parent / "pages").iterdir()
     assert path.name == "ann.html"
     return path

@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -175,6 +176,34 @@ def test_kill_cuts_off_only_open_output() -> None:
     assert run_python("import time; time.sleep(100)", limits).cut_off
     assert not run_python("import os, time; os.close(1); time.sleep(100)", limits).cut_off
     assert not run_python("print('a:b')", Limits()).cut_off
+
+
+FILLS_A_FILE = (
+    "import os, time; os.posix_fallocate(os.open('log', os.O_CREAT | os.O_RDWR), 0, 1 << 28); time.sleep(5)"
+)
+SIZES_A_FILE = "import time; open('log', 'w').truncate(1 << 40); time.sleep(0.3)"
+STARTS_THREADS = "import threading, time\nfor _ in range(35): threading.Thread(target=time.sleep, args=[5]).start()"
+
+
+@pytest.mark.parametrize(
+    ("code", "ending"),
+    [(FILLS_A_FILE, "disk"), (SIZES_A_FILE, "ended"), (STARTS_THREADS, "threads")],
+    ids=["disk", "sparse file", "threads"],
+)
+def test_limits_on_disk_space_and_threads(code: str, ending: str) -> None:
+    result = run_python(code, Limits(processes=2, disk=1 << 20))
+    assert (result.ending, result.status) == (ending, 0)
+
+
+def test_other_threads_of_the_user_do_not_count() -> None:
+    code = "import resource; print(resource.getrlimit(resource.RLIMIT_NPROC)[0])"
+    done = threading.Event()
+    try:
+        for _ in range(1_500):
+            threading.Thread(target=done.wait).start()
+        assert int(run_python(code, Limits(processes=2), isolate=False).stdout) > 1_500
+    finally:
+        done.set()
 
 
 def test_only_resident_memory_counts(tests: Path, tmp_path: Path) -> None:

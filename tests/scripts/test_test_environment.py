@@ -1,0 +1,200 @@
+"""A program that works in its author's shell works in `daadkvs test`, with and without namespaces."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+import venv
+from pathlib import Path
+
+import pytest
+from support import elsewhere
+from support.grades import SCRIPT, hand_in, require_namespaces
+
+from rpc import process_table
+from rpc.deadline import Deadline
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.interpreters import shell_command
+from tools.grading.scratch import remove_abandoned
+
+TEST = [str(ROOT / "scripts" / "test.py"), "--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
+
+
+@pytest.fixture(params=["namespaces", "no-namespaces"])
+def mode(request: pytest.FixtureRequest) -> list[str]:
+    if request.param == "namespaces":
+        require_namespaces()
+        return []
+    return ["--no-namespaces"]
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """A folder with a suite of two tests, and a store that passes them and the smoke test."""
+    store = """\
+import sys
+store = {}
+for name, *words in map(str.split, sys.stdin):
+    if name == "put":
+        store[words[1]] = words[2]
+    for key in {"get": words[1:], "printStore": store}.get(name, ()):
+        print(key + ":" + store.get(key, "ERR_KEY"))
+"""
+    files = {"suite/one.txt": SCRIPT, "suite/two.txt": SCRIPT, "store.py": store}
+    return hand_in(tmp_path / "course" / "project", files, executable=False)
+
+
+def run_test(
+    project: Path, *options: str, python: str | Path = sys.executable, status: int = 0, **variables: str
+) -> subprocess.CompletedProcess[str]:
+    done = subprocess.run(
+        [python, *TEST, *options],
+        cwd=project,
+        env=os.environ | variables,
+        capture_output=True,
+        text=True,
+        timeout=5 * LIMIT_SECONDS,
+        check=False,
+    )
+    assert done.returncode == status, done.stdout + done.stderr
+    return done
+
+
+def master(project: Path, code: str) -> None:
+    hand_in(project, {"master.py": f"{code}\nimport store\n"}, executable=False)
+
+
+def test_variables_home_and_virtual_environment(project: Path, tmp_path: Path, mode: list[str]) -> None:
+    home = hand_in(tmp_path / "home", {".tool/cache": "warm", "lib/on_path.py": ""})
+    venv.create(home / "venv", symlinks=True)
+    hand_in(next(home.glob("venv/lib/*/site-packages")), {"installed.py": ""})
+    code = """\
+import os, installed, on_path
+assert open(os.path.expanduser("~/.tool/cache")).read() == os.environ["EXPECTED"]
+open(os.path.expanduser("~/data"), "x")"""
+    master(project, code)
+    variables = {"HOME": str(home), "PYTHONPATH": str(home / "lib"), "PATH": f"{home}/venv/bin:{os.environ['PATH']}"}
+    done = run_test(project, *mode, "--build", "touch ~/built", EXPECTED="warm", **variables)
+    assert sorted(os.listdir(home)) == [".tool", "built", "lib", "venv"]
+    assert ("the existing entries of your home folder" in done.stdout) == bool(mode)
+
+
+def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str]) -> None:
+    hand_in(tmp_path, {"common/linked.py": "", "course/lib/beside.py": ""})
+    (project / "common").symlink_to("../../common")
+    master(project, "import sys; sys.path += ['../lib']; import beside, common.linked; open('../project/data', 'x')")
+    run_test(project, *mode)
+    assert not (project / "data").exists()
+
+
+def test_shell_syntax(project: Path) -> None:
+    hand_in(project, {"bin/master": '#!/bin/sh\necho "$LEVEL" up\nexec python3 ../store.py\n'})
+    run_test(project, "--master", "cd bin && LEVEL=DEBUG ./master | grep -v DEBUG")
+
+
+@pytest.mark.parametrize(
+    "command", ["go run *.go", "X=1 ./master", "cd bin", "./master 2>log", '"$HOME/master"', "python3 ~/master.py"]
+)
+def test_command_that_needs_a_shell(command: str) -> None:
+    assert shell_command(command)[1:] == ("-c", command)
+
+
+@pytest.mark.parametrize(
+    "command", ["", "./master --id=1", "java -cp lib/* Master", "sh -c 'a | $b'", './master "a;b" \\&', "./cd a~"]
+)
+def test_command_that_needs_no_shell(command: str) -> None:
+    assert shell_command(command) == ()
+
+
+@pytest.fixture
+def port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+LEAVES_TIME_WAIT = """\
+import {module} as socket, time
+listener = socket.socket()
+listener.bind(("127.0.0.1", {port}))
+listener.listen(1)
+client = socket.socket()
+client.connect(listener.getsockname())
+socket.socket(fileno=listener._accept()[0]).close()
+client.close()
+time.sleep(0.3)"""
+
+
+def test_fixed_port_without_namespaces(project: Path, port: int) -> None:
+    master(project, LEAVES_TIME_WAIT.format(module="socket", port=port))
+    done = run_test(project, "--no-namespaces")
+    assert (done.stdout.count("They ran one at a time"), done.stderr) == (int(os.cpu_count() != 1), "")
+
+
+@pytest.mark.long
+def test_port_in_time_wait_is_waited_for(project: Path, port: int) -> None:
+    """`_socket` stands for a program in C, for which nobody sets SO_REUSEADDR."""
+    master(project, LEAVES_TIME_WAIT.format(module="_socket", port=port))
+    (project / "suite" / "two.txt").unlink()
+    assert run_test(project, "--no-namespaces").stderr.count("TIME_WAIT") == 1
+
+
+def test_build_cannot_signal_other_processes(project: Path) -> None:
+    require_namespaces()
+    master(project, "")
+    run_test(project, "--build", f"! kill -0 {os.getpid()} && ! test -e /proc/{os.getpid()}")
+
+
+def test_failed_build_shows_its_output(project: Path) -> None:
+    build = "seq 100; echo undefined reference to f >&2; echo 'make: *** Error 1'; exit 2"
+    first, *quoted = run_test(project, "--build", build, status=2).stderr.splitlines()
+    assert first.startswith("error: the program can't be run: its build")
+    assert quoted[-3:] == ["  100", "  undefined reference to f", "  make: *** Error 1"]
+    assert len(quoted) == 20
+
+
+def test_usage_message_means_that_it_cannot_run(project: Path) -> None:
+    master(project, "print('usage: master CONFIG'); raise SystemExit(1)")
+    done = run_test(project, status=2)
+    assert "usage: master CONFIG" in done.stderr and "--pattern" not in done.stdout + done.stderr
+
+
+def test_without_proc(project: Path, tmp_path: Path) -> None:
+    """As on macOS. The program leaves a process behind, which would keep the lock from the next run."""
+    python = elsewhere.environment(tmp_path / "venv") if process_table.HAS_PROC else sys.executable
+    code = f"""\
+import fcntl, subprocess
+lock = open({str(tmp_path / "lock")!r}, "w")
+fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+subprocess.Popen(["sleep", "100"], stdin=lock, process_group=0)"""
+    master(project, code)
+    done = run_test(project, "--build", "true", python=python)
+    assert "the network" in done.stdout and "sysctl" not in done.stdout
+
+
+def start_hanging(project: Path, temporary: Path) -> subprocess.Popen[bytes]:
+    """Start a search in its own process group, and wait until the program runs."""
+    master(project, "import time; open('started', 'w'); time.sleep(100)")
+    variables = os.environ | {"TMPDIR": str(hand_in(temporary, {}))}
+    process = subprocess.Popen([sys.executable, *TEST], cwd=project, env=variables, start_new_session=True)
+    assert Deadline(LIMIT_SECONDS).poll(lambda: any(temporary.glob("*/*/submission/started")), 0.01)
+    return process
+
+
+def test_repeated_sigterm_leaves_no_folder(project: Path, tmp_path: Path) -> None:
+    with start_hanging(project, tmp_path / "tmp") as process:
+        while process.poll() is None:
+            process.terminate()
+    assert not os.listdir(tmp_path / "tmp")
+
+
+def test_only_an_abandoned_folder_is_removed(project: Path, tmp_path: Path) -> None:
+    bases = [str(tmp_path / "tmp")]
+    with start_hanging(project, tmp_path / "tmp") as process:
+        assert not [*remove_abandoned(bases)]
+        os.killpg(process.pid, signal.SIGKILL)
+    foreign = hand_in(tmp_path / "tmp" / "daadkvs-grade-other", {"checkout": "/another/checkout"})
+    assert len([*remove_abandoned(bases)]) == 1
+    assert [*foreign.parent.iterdir()] == [foreign]
