@@ -17,6 +17,7 @@ from rpc import process_table
 from rpc.tracing import read_run
 from tools.dev import workload_benchmarks
 from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
+from tools.dev.batch_benchmarks import batches
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
 from tools.dev.driver import ROOT
 from tools.dev.host_benchmarks import hosts, hosts_100
@@ -473,6 +474,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "programs": programs,
     "many": many,
     "two-connections": workload_benchmarks.two_connections,
+    "batches": batches,
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
     "restarts": workload_benchmarks.restarts,
