@@ -17,9 +17,9 @@ from typing import Any
 import msgpack
 
 from formats.limits import grace_period
-from formats.messages import Operation, Stored, outcome_of, outcome_to_wire, pack_operation
+from formats.messages import Operation, Reply, Stored, outcome_of, outcome_to_wire, pack_operation
 from protocol.batch import SubBatch
-from protocol.session import RefusedError, ServerLostError, Session, Token
+from protocol.session import RefusedError, ServerLostError, Session
 from protocol.shaping import Delivery, LinkChannel, LinkChannels, Shape
 from rpc import delayed_calls, tracing, transport
 from rpc.probe import ProbingRemote
@@ -136,18 +136,19 @@ class _Client(transport.Service):
         """Add operations to the trace, given as columns of keys, values, timestamps and outcomes."""
         *operations, outcomes = columns
         packed = msgpack.packb(list(zip(*operations, strict=True)))
-        tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes))
+        clock = self._session.clock.vector.to_wire()
+        tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes), clock=clock)
 
     def exposed_versions(self, keys: tuple[bytes, ...] | None) -> bytes:
-        """Return the result of `Session.versions`, packed."""
-        packed: bytes = msgpack.packb(self._session.versions(keys))
+        """Return the packed vector clock and the result of `Session.seen_by_key`, packed together."""
+        packed: bytes = msgpack.packb((self._session.clock.vector.pack(), self._session.seen_by_key(keys)))
         return packed
 
     def exposed_undo_group(self) -> None:
         """Forget the last sub-batch, because its batch has been discarded."""
         self._sub_batch.undo()
 
-    def _ask(self, server: int, operation: Operation) -> tuple[Any, Token]:
+    def _ask(self, server: int, operation: Operation) -> Reply:
         """Execute an operation on one server (implements `session.Ask`)."""
         try:
             answered = self._call(server, "execute", pack_operation(operation))
@@ -160,8 +161,7 @@ class _Client(transport.Service):
             raise ServerLostError(may_have_executed=not isinstance(failure, transport.UnreachableError)) from failure
         if isinstance(answered, str):
             raise RefusedError(answered)
-        answer, token = msgpack.unpackb(answered, use_list=False)
-        return answer, token
+        return Reply.unpack(answered)
 
     def _call(self, server: int, name: str, *args: Any) -> Any:
         """Call a server's method. Raises CallError, or CallCancelledError if the master sends another call first."""

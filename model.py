@@ -1,13 +1,13 @@
 """One replica of the store: puts, gets, session guarantees and anti-entropy.
 
-This module does no I/O and no locking. vector_clock.py defines replica, dot, version and context. protocol/peer.py
-decides who pulls from whom, and when.
+This module does no I/O and no locking. vector_clock.py defines replica, dot, vector clock and context.
+protocol/gossip.py decides who pulls from whom, and when.
 
 Theory of operation
 -------------------
-For each key, the store keeps only the write with the largest version that it has received (last-writer-wins). This is
-the key's *current* write. Every replica applies the same total order, so replicas that have received the same writes
-hold the same store, whatever the order of arrival.
+For each key, the store keeps only the latest write that it has received (last-writer-wins). This is the key's *current*
+write. Every replica applies the same total order, so replicas that have received the same writes hold the same store,
+whatever the order of arrival.
 
 Writes spread by *anti-entropy*: replica A *pulls* from replica B. A sends its context, and B answers with its current
 writes that this context does not cover. If the answer contains all of them, B adds its own context.
@@ -16,8 +16,8 @@ writes that this context does not cover. If the answer contains all of them, B a
     | -- PullRequest(A's context, cursor) -------> |   finds the current writes that A is missing,
     | <- PullAnswer(delta, cursor) --------------- |   up to about 1 MiB, in one atomic step
 
-A *delta* is a list of writes with an optional context. A applies the writes and adds their dots to its own context.
-Only then does it merge B's context, if there is one.
+A *delta* is a list of writes, with B's vector clock and an optional context. A applies the writes, adds their dots to
+its own context and merges the clock. Only then does it merge B's context, if there is one.
 
 Why send the context only with a complete answer? Suppose that B accepted k=1 with dot 1 and then k=2 with dot 2. Only
 dot 2 is current, but B's context is {1, 2}. A partial answer might not include dot 2. If A merged the context anyway,
@@ -28,44 +28,39 @@ end, it asks once more from the start, with its updated context. B keeps no stat
 safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of a pull
 depends on how much A is missing and not on the size of the store.
 
-The write-ahead log is a sequence of the same deltas. Recovery applies them as if a peer had sent them.
+The write-ahead log is a sequence of the same deltas. Recovery applies them as if a peer had sent them. Only puts and
+deltas change the replica's vector clock, and both are logged, so a restart restores it exactly.
 
 Session guarantees
 ------------------
 A server may be out of date, but a session must never read a value older than one that it has written (*Read Your
-Writes*) or read (*Monotonic Reads*). The session therefore remembers the largest version that it has seen of each key,
-and sends it with each operation. A server answers a get only if it holds that version or a newer one. Otherwise the
-session tries its next server, and if none can answer, the result is ERR_DEP. Keys are independent of each other.
-
-The remembered version also carries the merged vector clocks of all versions of the key that the session has seen. They
-become the causal past of its next write to that key. To the client all this is an opaque token: the server returns the
-updated token with each answer.
+Writes*) or read (*Monotonic Reads*). The session therefore remembers the largest timestamp that it has seen of each
+key, and sends it with each get. A server answers only if it holds that write or a later one. Otherwise the session
+tries its next server, and if none can answer, the result is ERR_DEP. Keys are independent of each other.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator
-from itertools import islice, takewhile
-from typing import Any, NamedTuple
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
+from itertools import chain, islice, takewhile
+from typing import NamedTuple
 
-import msgpack
-
-from formats.limits import MAX_KEY, MAX_VALUE
-from formats.messages import Missing, Operation, Write, answer_to_get
-from formats.validation import check_bytes, check_versions, checker
+from formats.delta import Delta, pack_delta, take_chunk
+from formats.messages import Missing, Operation, Reply, Write, answer_to_get
 from vector_clock import (
     Context,
     Dot,
+    NodeClock,
     Replica,
+    ReplicaClock,
     Version,
     WireContext,
     WireDot,
     clock_of,
-    dot_of,
     is_older,
-    past_of,
-    past_to_wire,
     supersedes,
 )
 
@@ -77,56 +72,6 @@ SNAPSHOT_CHUNK_BYTES = 32 << 10
 
 MANY_WRITES = 1000
 """The number of missing writes above which a binary search of the index beats scanning it from the newest end."""
-
-
-# -- deltas ------------------------------------------------------------------------------------------------
-
-
-def pack_delta(writes: Iterable[Write], context: Context | None = None) -> bytes:
-    """Serialize a delta, for a log record or the answer to a pull."""
-    packed: bytes = msgpack.packb((list(writes), context.to_wire() if context else None))
-    return packed
-
-
-def unpack_delta(delta: bytes, from_disk: bool = False) -> tuple[list[Write], Context | None]:
-    """Deserialize a delta. Raises ValueError or TypeError if it is malformed.
-
-    A delta *from_disk* is not validated in detail: it was validated on arrival, and a checksum has protected it since.
-    """
-    rows, context = msgpack.unpackb(delta, use_list=False)
-    writes = list(map(Write._make, rows))
-    if not from_disk:
-        check_bytes([write.key for write in writes], MAX_KEY)
-        check_bytes([write.value for write in writes], MAX_VALUE)
-        check_versions([write[2:] for write in writes])
-        if not _is_context(context):
-            raise ValueError("not a context")
-    return writes, Context.from_wire(context) if context else None
-
-
-def largest_number_in(delta: bytes) -> int:
-    """Return the largest timestamp or incarnation in a delta from disk. Raises ValueError or TypeError."""
-    writes, context = unpack_delta(delta, from_disk=True)
-    numbers = [number for write in writes for number in (write.timestamp, write.incarnation)]
-    if context is not None:
-        numbers += [replica.incarnation for replica in (*context.vector, *context.cloud)]
-    return max(numbers, default=0)
-
-
-def _snapshot_deltas(writes: list[Write], context: Context) -> Iterator[bytes]:
-    """Yield the writes in deltas of about `SNAPSHOT_CHUNK_BYTES`. The last delta carries the context."""
-    chunk: list[Write] = []
-    size = 0
-    for write in writes:
-        chunk.append(write)
-        size += write.size
-        if size >= SNAPSHOT_CHUNK_BYTES:
-            yield pack_delta(chunk)
-            chunk, size = [], 0
-    yield pack_delta(chunk, context)
-
-
-_is_context = checker(WireContext | None)
 
 
 class PullRequest(NamedTuple):
@@ -151,17 +96,19 @@ class Decision(NamedTuple):
 
     answers: list[Write | Missing]
     """One per operation. The answer to a put is its write."""
-    seen: list[Version | None]
-    """One per operation: the version of the key that the session has seen afterwards."""
+    reply_clocks: dict[int, NodeClock]
+    """By session: the replica's clock just after the session's last operation."""
     writes: list[Write]
     """The writes of all puts, in order."""
     current: dict[bytes, Write]
     """The writes that will become current, by key, oldest first."""
+    clock: ReplicaClock
+    """The replica's clock after all operations."""
 
-    def single_reply(self) -> tuple[Any, Version | None]:
-        """Return the reply to an operation that ran alone: the answer (None for a put) and the session's new token."""
-        (answer,), (seen,) = self.answers, self.seen
-        return None if self.writes else answer_to_get(answer), seen
+    def single_reply(self) -> Reply:
+        """Return the reply to an operation that ran alone."""
+        (answer,), (clock,) = self.answers, self.reply_clocks.values()
+        return Reply(None if self.writes else answer_to_get(answer), clock)
 
 
 class Model:
@@ -170,10 +117,11 @@ class Model:
     def __init__(self, replica: Replica) -> None:
         self.replica = replica
         self.context = Context()
+        self.clock = ReplicaClock(replica)
         self.largest_timestamp = 0
-        """The largest timestamp of all versions that the replica has received."""
+        """The largest timestamp of all writes that the replica has received or heard of."""
         self.live_bytes = 0
-        """The approximate size of a log that holds only the current writes."""
+        """The approximate size of the current writes in a log, excluding their vector clocks."""
         self._store: dict[bytes, Write] = {}
         """Key -> its current write."""
         self._index: dict[tuple[int, int], dict[int, bytes]] = {}
@@ -185,45 +133,38 @@ class Model:
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def decide(self, operations: Iterable[Operation]) -> Decision:
-        """Compute the results of executing *operations* in order, without changing the replica.
+    def decide(self, operations: Sequence[Operation]) -> Decision:
+        """Compute the results of executing *operations* in order, without changing the replica. Raises LatePutError.
 
         The caller must log the writes and then call `commit`. If logging fails, the writes never existed and their dots
         are free again.
         """
-        answers: list[Write | Missing] = []
-        seen_column: list[Version | None] = []
-        writes: list[Write] = []
-        winners: dict[bytes, Write] = {}
-        latest_seen: dict[tuple[int, bytes], Version | None] = {}  # by (session, key)
-        server, incarnation = self.replica
-        counter = self.context.vector.get(self.replica, 0)
-        for key, value, timestamp, before, session in operations:
-            seen = latest_seen.get((session, key), before)
+        clock = copy(self.clock)
+        answers, reply_clocks, writes, winners, _ = decision = Decision([], {}, [], {}, clock)
+        last_of = {operation.session: operation for operation in operations}
+        for operation in operations:
+            key, value, timestamp, seen, session, client_clock = operation
             current = winners.get(key) or self._store.get(key)
-            answer: Write | Missing
             if value is None:
-                answer = readable(current, seen)
-                if isinstance(answer, Write):
-                    seen = seen_after(seen, answer.version)
+                answers.append(readable(current, seen))
             else:
-                counter += 1
-                past = past_of(seen, server, incarnation, counter)
-                answer = Write(key, value, timestamp, server, incarnation, counter, past)
-                seen = answer.version
-                writes.append(answer)
-                if current is None or supersedes(answer, current):
+                if client_clock is not None:
+                    clock.merge(client_clock)
+                write = Write(key, value, *clock.stamp(timestamp))
+                answers.append(write)
+                writes.append(write)
+                if current is None or supersedes(write, current):
                     winners.pop(key, None)  # so that the newest comes last
-                    winners[key] = answer
-            latest_seen[session, key] = seen
-            seen_column.append(seen)
-            answers.append(answer)
-        return Decision(answers, seen_column, writes, winners)
+                    winners[key] = write
+            if operation is last_of[session]:
+                reply_clocks[session] = clock.read()
+        return decision
 
     def commit(self, decision: Decision) -> None:
         """Apply the latest decision, after its writes have been logged."""
         if decision.writes:
             self.context.vector[self.replica] = decision.writes[-1].counter
+            self.clock = decision.clock
         for write in decision.current.values():
             self._replace(write, self._store.get(write.key))
 
@@ -239,13 +180,13 @@ class Model:
                 total += max(len(current.value) if current else 0, put.get(key, 0))
         return total
 
-    def get(self, key: bytes, seen: Version | None = None) -> Write | Missing:
-        """Return the current write of *key*, unless it is older than the version that the session has *seen*."""
+    def get(self, key: bytes, seen: int | None = None) -> Write | Missing:
+        """Return the current write of *key*, unless it is older than the timestamp that the session has *seen*."""
         return readable(self._store.get(key), seen)
 
-    def put(self, key: bytes, value: bytes, timestamp: int, seen: Version | None = None) -> Write:
+    def put(self, key: bytes, value: bytes, timestamp: int, client_clock: NodeClock | None = None) -> Write:
         """Create a write and apply it immediately. For replicas without a log."""
-        decision = self.decide([Operation(key, value, timestamp, seen)])
+        decision = self.decide([Operation(key, value, timestamp, None, clock=client_clock)])
         self.commit(decision)
         return decision.writes[0]
 
@@ -254,17 +195,10 @@ class Model:
         keys = sorted(self._store) if key is None else [key] if key in self._store else []
         return [self._store[key] for key in keys]
 
-    def snapshot(self) -> Iterator[bytes]:
-        """Return deltas that hold the whole replica as it is now.
-
-        They are packed lazily from a copy, so another thread may consume them while the replica changes.
-        """
-        return _snapshot_deltas(list(self._store.values()), self.context.copy())
-
     # -- updates -------------------------------------------------------------------------------------------
 
-    def apply(self, writes: Iterable[Write], context: Context | None = None) -> None:
-        """Merge writes into the store by last-writer-wins, then merge the sender's *context* if there is one.
+    def apply(self, writes: Iterable[Write], context: Context | None = None, clock: NodeClock | None = None) -> None:
+        """Merge writes into the store by last-writer-wins, then merge the sender's *context* and *clock*, if given.
 
         This is idempotent and commutative: repeating or reordering writes gives the same store.
         """
@@ -275,6 +209,9 @@ class Model:
                 self._replace(write, current)
         if context is not None:
             self.context.join(context)
+        if clock is not None:
+            self.clock.merge(clock)
+            self.largest_timestamp = max(self.largest_timestamp, clock.latest)
 
     def _replace(self, write: Write, superseded: Write | None) -> None:
         """Make *write* the current write of its key, and update the index."""
@@ -292,8 +229,10 @@ class Model:
         self._store[key] = write
         self.largest_timestamp = max(self.largest_timestamp, timestamp)
 
-    def would_change(self, writes: Iterable[Write], context: Context | None) -> bool:
-        """Return whether `apply` would change the store or the context."""
+    def would_change(self, writes: Iterable[Write], context: Context | None, clock: NodeClock | None = None) -> bool:
+        """Return whether `apply` would change the store, the context or the vector clock."""
+        if clock is not None and not clock.vector <= self.clock.read().vector:
+            return True
         if context is not None and not self.context.includes(context):
             return True
         return any(not self.context.covers(write.dot) for write in writes)
@@ -304,16 +243,12 @@ class Model:
         """Answer a peer's pull with the next chunk of the writes that it is missing."""
         theirs, cursor = request
         missing = self.missing_in(Context.from_wire(theirs), Dot.from_wire(cursor) if cursor else None)
-        chunk: list[Write] = []
-        size = 0
-        for write in missing:
-            if size >= CHUNK_BYTES:
-                last = chunk[-1]
-                return PullAnswer(pack_delta(chunk), (last.server, last.incarnation, last.counter))
-            chunk.append(write)
-            size += write.size
+        chunk, clock = take_chunk(missing, CHUNK_BYTES), self.clock.read()
+        if next(missing, None) is not None:
+            last = chunk[-1]
+            return PullAnswer(pack_delta(chunk, None, clock), (last.server, last.incarnation, last.counter))
         is_complete = cursor is None
-        return PullAnswer(pack_delta(chunk, self.context if is_complete else None), None)
+        return PullAnswer(pack_delta(chunk, self.context if is_complete else None, clock), None)
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
         """Yield the current writes that *context* does not cover, in dot order, starting *after* the given dot."""
@@ -326,9 +261,9 @@ class Model:
                     continue
                 if replica == after.replica:
                     known = max(known, after.counter)
-            cloud = context.cloud.get(replica, ())
+            cloud = context.cloud.get(replica)
             for counter, key in self._keys_after(replica, known):
-                if counter not in cloud:
+                if cloud is None or not cloud.has(counter, counter + 1):
                     yield self._store[key]
 
     def _keys_after(self, replica: Replica, counter: int) -> Iterator[tuple[int, bytes]]:
@@ -341,6 +276,39 @@ class Model:
         if len(newest) < MANY_WRITES:  # the usual case, whose cost does not depend on the size of the store
             return ((counter, keys[counter]) for counter in reversed(newest))
         return islice(keys.items(), bisect_right(list(keys), counter), None)
+
+    # -- snapshots and recovery ----------------------------------------------------------------------------
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Return deltas that hold the whole replica as it is now.
+
+        They are packed lazily from a copy, so another thread may consume them while the replica changes.
+        """
+        return _snapshot_deltas(list(self._store.values()), self.context.copy(), self.clock.read())
+
+    def recover(self, deltas: Iterable[Delta], corrupted: bool) -> None:
+        """Replay the deltas from disk. If the files were *corrupted*, ignore contexts: they may cover lost writes."""
+        last_puts: dict[tuple[int, int], Version] = {}  # by incarnation of this server
+        for writes, context, clock in deltas:
+            self.apply(writes, None if corrupted else context, clock)
+            if clock is None and writes:  # the server's own puts, the last of which has its clock at the time
+                version = writes[-1].version
+                last_puts[version.dot.replica] = max(version, last_puts.get(version.dot.replica, version))
+        for version in sorted(last_puts.values(), reverse=True):  # the newest usually covers all the others
+            if not self.clock.read().vector.covers(version.dot):
+                self.clock.merge(NodeClock(clock_of(version), version.timestamp))
+
+
+def _snapshot_deltas(writes: list[Write], context: Context, clock: NodeClock) -> Iterator[bytes]:
+    """Yield the writes in chunks, and then the context. Writes that share a clock stay together, to store it once."""
+    by_past: defaultdict[bytes, list[Write]] = defaultdict(list)
+    for write in writes:
+        by_past[write.past].append(write)
+    remaining = chain.from_iterable(by_past.values())
+    limit = max(SNAPSHOT_CHUNK_BYTES, 16 * len(clock.vector.pack()))  # each chunk repeats the replica's clock
+    while chunk := take_chunk(remaining, limit):
+        yield pack_delta(chunk, None, clock)
+    yield pack_delta([], context, clock)
 
 
 # -- the requesting side of a pull -------------------------------------------------------------------------
@@ -372,21 +340,13 @@ class Pull:
         return delta
 
 
-# -- last-writer-wins and session guarantees ---------------------------------------------------------------
+# -- session guarantees ------------------------------------------------------------------------------------
 
 
-def readable(current: Write | None, seen: Version | None) -> Write | Missing:
-    """Return the *current* write of a key if a session that has *seen* this version may read it, or else why not."""
+def readable(current: Write | None, seen: int | None) -> Write | Missing:
+    """Return the *current* write of a key if a session that has *seen* this timestamp may read it, or else why not."""
     if current is None:
         return Missing.KEY if seen is None else Missing.DEPENDENCY
-    if seen is not None and is_older(current.timestamp, seen.timestamp):
+    if seen is not None and is_older(current.timestamp, seen):
         return Missing.DEPENDENCY
     return current
-
-
-def seen_after(seen: Version | None, version: Version) -> Version:
-    """Return what a session has seen of a key after also reading *version*."""
-    if seen is None or seen == version:
-        return version
-    largest = max(seen, version)
-    return largest._replace(past=past_to_wire(clock_of(seen).merge(clock_of(version)), dot_of(largest)))

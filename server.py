@@ -34,9 +34,10 @@ from typing import Any, Literal
 import msgpack
 
 from formats import messages, output
+from formats.delta import pack_delta
 from formats.messages import Columns, Operation, Write
 from formats.wal import Progress, StorageError
-from model import Model, pack_delta
+from model import Model
 from protocol.batch import Answers, ServerBatch
 from protocol.peer import GossipRequest, Peer, unpack_entries
 from protocol.shaping import Shape
@@ -45,7 +46,7 @@ from rpc.deadline import Deadline
 from rpc.exchanges import Exchanges
 from rpc.server_options import ServerOptions
 from storage import SYNC_SECONDS, Storage
-from vector_clock import Context, Replica
+from vector_clock import Context, LatePutError, Replica
 
 
 class _TimedLog:
@@ -135,9 +136,12 @@ class Server:
             if options.fsync == "interval":
                 transport.start_thread(self._sync_forever)
             if tracing.on:
-                writes = pack_delta(self._peer.model.writes())
                 tracing.event(
-                    "started", incarnation=self._options.incarnation, delta=writes, damages=recovery.corruptions
+                    "started",
+                    incarnation=options.incarnation,
+                    delta=pack_delta(self._peer.model.writes()),
+                    damages=recovery.corruptions,
+                    clock=self._peer.model.clock.read().vector.to_wire(),
                 )
         except (StorageError, transport.ResourceLimitError, MemoryError) as error:
             self.fail(transport.describe_error(error))
@@ -183,12 +187,13 @@ class Server:
                 return reason
             try:
                 decision = self._peer.execute(operations, time.monotonic())
-            except StorageError as error:
+            except (StorageError, LatePutError) as error:
                 return str(error)
             self._after_append()
             if tracing.on:
-                tracing.event("executed", parts=[tracing.operations(operations, decision.answers)])
-        return _pack(decision.single_reply())
+                parts = [tracing.operations(operations, decision.answers)]
+                tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())
+        return decision.single_reply().pack()
 
     def prepare_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> Answers | None:
         """Prepare a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
@@ -214,13 +219,13 @@ class Server:
             return  # only a put that runs alone can report this
         try:
             decision = self._peer.prepare_batch(batch)
-        except StorageError:
+        except (StorageError, LatePutError):
             return
         self._after_append()
         if tracing.on and decision is not None:
             operations = batch.operations()
             parts = [tracing.operations(operations, decision.answers, session) for session in batch.sub_batches]
-            tracing.event("executed", parts=parts)
+            tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())
 
     def commit_batch(self, batch_id: int) -> None:
         """Apply a prepared batch. Raises ValueError if it is not prepared."""
@@ -249,11 +254,12 @@ class Server:
         with self._lock:
             return self._peer.model.writes(key)
 
-    def changes_since(self, context: bytes) -> tuple[bytes, list[Write]]:
-        """Return the replica's packed context, and its current writes that the packed *context* does not cover."""
+    def changes_since(self, context: bytes) -> tuple[bytes, bytes, list[Write]]:
+        """Return the packed context and vector clock, and the current writes that *context* does not cover."""
         with self._lock:
             model = self._peer.model
-            return _pack(model.context.to_wire()), list(model.missing_in(Context.from_wire(msgpack.unpackb(context))))
+            writes = list(model.missing_in(Context.from_wire(msgpack.unpackb(context))))
+            return _pack(model.context.to_wire()), model.clock.read().vector.pack(), writes
 
     # -- links ---------------------------------------------------------------------------------------------
 
@@ -434,11 +440,11 @@ class _Service(transport.Service):
         """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
         return next(messages.timestamped_chunks(self._server.writes(key)), b"")
 
-    def exposed_news(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes]:
-        """Return the server's context and the first chunk of writes not in *context*. `print_more` returns the rest."""
-        known, writes = self._server.changes_since(context)
+    def exposed_news(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes, bytes]:
+        """Return the result of `changes_since`, with only the first chunk of writes. `print_more` returns the rest."""
+        known, clock, writes = self._server.changes_since(context)
         self._chunks = messages.brief_chunks(writes, max_value_bytes)
-        return known, self.exposed_print_more()
+        return known, clock, self.exposed_print_more()
 
     def exposed_print_more(self) -> bytes:
         """Return the next chunk, or b"" after the last."""
@@ -457,7 +463,7 @@ class _Service(transport.Service):
         return self._server.execute(messages.unpack_operation(operation))
 
     def exposed_execute_group(
-        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
+        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes, bytes]
     ) -> Answers | None:
         return self._server.prepare_batch(batch_id, session, members, Columns(*sub_batch))
 

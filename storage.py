@@ -22,6 +22,10 @@ previous generation is deleted. (Compare Bitcask's merge, and Redis's log rewrit
 Because the list is made before the append, it never contains the log's last record, which may be a batch that is
 later discarded.
 
+The model estimates the live data from keys and values alone. Whatever the last snapshot really needed beyond that
+estimate, mostly for vector clocks, is added to it. So however wrong the estimate is, the files of a compacted store are
+below the threshold.
+
 If the process exits before the snapshot is complete, the next start compacts before it serves requests. Otherwise a
 series of short runs would never finish a compaction.
 
@@ -57,6 +61,9 @@ its end, or a file from another generation or store. So are zeros in place of th
 them after a power loss, but they could equally be a lost record. Corruption is reported with file and offset, the file
 is set aside, and a new generation starts. Every readable record is kept, but no stored context is trusted, since it
 might cover lost writes. The peers then resend whatever is missing.
+
+Files of an older format are upgraded by an ordinary compaction at the start, so a crash during it loses nothing. If it
+fails, the server still answers gets, and tries again before each append.
 
 Recovery takes time in proportion to the data, so it advances a `Progress` every few MiB. Only the fsync of a recovered
 file shows no progress. It covers about the last second of writes with "interval", or half a minute with "never".
@@ -190,6 +197,8 @@ class Storage:
             log_size = scans[-1].end if scans else 0
             self._plan = _StartPlan(log_size, [scan.path for scan in scans[:-1]], files.obsolete, [])
         self._generations.number, self._generations.lineage = files.last, lineage
+        self._generations.has_old_format = any(scan.has_old_format for scan in scans)
+        self._generations.underestimate = scans[0].underestimate if scans else 0
         return Recovery((delta for scan in scans for delta in scan.deltas()), corruptions)
 
     def _scan_logs(self, files: StoreFiles) -> tuple[list[Scan], list[str]]:
@@ -225,7 +234,7 @@ class Storage:
             else:
                 self._generations.resume(plan.log_size, plan.sealed, bool(plan.obsolete))
                 self._remove_obsolete()
-                if plan.compaction_unfinished:
+                if plan.compaction_unfinished or self._generations.has_old_format:
                     with suppress(StorageError, OSError):  # a server on a full disk can still answer gets
                         self._generations.compact_now(source)
             self._lock.mark()
@@ -249,8 +258,7 @@ class Storage:
         *source* must not contain the delta yet, because a snapshot of it may be taken. A *batch* number lets
         `cut_batch` remove the delta after a crash. Raises StorageError, with nothing appended.
         """
-        if self._generations.log.failure is not None:
-            self.renew(source)
+        self.renew(source)
         self._generations.make_space(source, len(delta))
         if batch is not None and self._generations.would_block_compaction(source, len(delta)):
             raise StorageError(f"{self._generations.log.path}: {os.strerror(errno.ENOSPC)}")
@@ -272,11 +280,12 @@ class Storage:
                 self._generations.compact_now(source)
 
     def renew(self, source: SnapshotSource) -> None:
-        """Write all of *source* as a new generation if an fsync of the log has failed. Raises StorageError.
+        """Write all of *source* as a new generation if the log must not be continued. Raises StorageError.
 
-        Appends fail until this succeeds, because it is unknown how much of the log is on stable storage.
+        That is so for an older format, and after a failed fsync, when it is unknown how much of the log is on stable
+        storage. Appends fail until this succeeds.
         """
-        if self._generations.log.failure is None:
+        if self._generations.log.failure is None and not self._generations.has_old_format:
             return
         with _as_storage_error(self._folder):
             self._generations.compact_now(source)
@@ -315,6 +324,9 @@ class Generations:
         self.number = 0
         """The newest generation."""
         self.lineage = lineage
+        self.has_old_format = False
+        self.underestimate = 0
+        """How much larger the last snapshot was than the model had estimated, in bytes."""
         self._log: RecordFile | None = None
         self._snapshot: Future[None] | None = None  # the most recent one
         self._sealed_bytes = 0  # in files other than the open log and the snapshot in progress
@@ -329,6 +341,10 @@ class Generations:
     def total_bytes(self) -> int:
         """Return the size of all files, excluding a snapshot in progress."""
         return self._sealed_bytes + self.log.size
+
+    def _live_bytes(self, source: SnapshotSource) -> int:
+        """Return the expected size of a snapshot."""
+        return source.live_bytes + self.underestimate
 
     def resume(self, size: int, sealed: list[Path], removes_files: bool) -> None:
         """Continue the newest log at offset *size*, after the *sealed* files. Raises StorageError, OSError.
@@ -356,11 +372,12 @@ class Generations:
         """
         log = self._new_log()
         try:
-            self._write_snapshot(self.number + 1, source.snapshot())
+            self._write_snapshot(self.number + 1, source.snapshot(), source.live_bytes)
         except (StorageError, OSError):
             log.discard()
             raise
         self._switch_to(log)
+        self.has_old_format = False
 
     def compact_now(self, source: SnapshotSource) -> None:
         """Replace all files by a new generation synchronously. Raises StorageError, OSError."""
@@ -375,7 +392,7 @@ class Generations:
         Raises StorageError if the log could not be synced.
         """
         self._yield_to_snapshot(source, incoming)
-        has_garbage = self.total_bytes() - source.live_bytes > SLACK_BYTES // 4  # enough to be worth a rewrite
+        has_garbage = self.total_bytes() - self._live_bytes(source) > SLACK_BYTES // 4  # enough to be worth a rewrite
         if has_garbage and self._reaches_threshold(source, incoming) and not self._is_compacting():
             self._retry_at = self.total_bytes() + incoming + SLACK_BYTES  # reset if the snapshot succeeds
             self._start_compaction(source)
@@ -383,18 +400,19 @@ class Generations:
 
     def would_block_compaction(self, source: SnapshotSource, incoming: int) -> bool:
         """Check whether an append would make a compaction due, yet might leave no space for its snapshot."""
-        next_snapshot = source.live_bytes + incoming
+        next_snapshot = self._live_bytes(source) + incoming
         return self._reaches_threshold(source, incoming) and not has_free_space(self._folder, incoming + next_snapshot)
 
     def _reaches_threshold(self, source: SnapshotSource, incoming: int) -> bool:
-        return self.total_bytes() + incoming >= max(source.live_bytes * 3 // 2 + SLACK_BYTES, self._retry_at)
+        return self.total_bytes() + incoming >= max(self._live_bytes(source) * 3 // 2 + SLACK_BYTES, self._retry_at)
 
     def _is_compacting(self) -> bool:
         return self._snapshot is not None and not self._snapshot.done()
 
     def _yield_to_snapshot(self, source: SnapshotSource, incoming: int) -> None:
         """Wait for the compaction in progress if an append could take the disk space that it needs."""
-        if self._is_compacting() and not has_free_space(self._folder, source.live_bytes + 2 * incoming + SLACK_BYTES):
+        needed = self._live_bytes(source) + 2 * incoming + SLACK_BYTES
+        if self._is_compacting() and not has_free_space(self._folder, needed):
             self._wait_for_snapshot()
 
     def _start_compaction(self, source: SnapshotSource) -> None:
@@ -406,7 +424,9 @@ class Generations:
             self.log.truncate_tail()
             self._switch_to(self._new_log())
             self._sealed_bytes = total
-            self._snapshot = self._in_background(self._finish_compaction, self.number, source.snapshot())
+            self._snapshot = self._in_background(
+                self._finish_compaction, self.number, source.snapshot(), source.live_bytes
+            )
         except (StorageError, OSError):
             if self.log.failure is not None:
                 raise StorageError(self.log.failure) from None
@@ -441,17 +461,17 @@ class Generations:
         self._log = log
         self.number += 1
 
-    def _finish_compaction(self, generation: int, deltas: Iterator[bytes]) -> None:
+    def _finish_compaction(self, generation: int, deltas: Iterator[bytes], estimate: int) -> None:
         """Write a snapshot, and delete the files that it supersedes. Raises StorageError, OSError."""
-        self._write_snapshot(generation, deltas)
+        self._write_snapshot(generation, deltas, estimate)
         self._remove_obsolete()
 
-    def _write_snapshot(self, generation: int, deltas: Iterator[bytes]) -> None:
+    def _write_snapshot(self, generation: int, deltas: Iterator[bytes], estimate: int) -> None:
         """Write a snapshot and rename it into place. Raises StorageError or OSError, leaving no file."""
         path, part = self._folder / f"snapshot.{generation}", self._folder / f"snapshot.{generation}.part"
         try:
             part.unlink(missing_ok=True)
-            with closing(create_file(part, file_header("snapshot", generation, self.lineage))) as file:
+            with closing(create_file(part, file_header("snapshot", generation, self.lineage, 0, estimate))) as file:
                 count = 0
                 for delta in deltas:
                     file.append(b"D", delta)
@@ -470,6 +490,7 @@ class Generations:
             remove(path)
             raise
         self._sealed_bytes, self._retry_at = file.size, 0
+        self.underestimate = max(0, file.size - estimate)
 
     def _remove_obsolete(self) -> None:
         for path in list_files(self._folder).obsolete:

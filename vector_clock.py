@@ -2,54 +2,51 @@
 
 This module does no I/O. The wall clock is passed in.
 
+Three mechanisms share the work. *Vector clocks* tell causality from conflict. *Timestamps* pick the winner among writes
+and enforce the session guarantees. *Version vectors* tell gossip what a replica is missing.
+
+Vector clocks
+-------------
+A *replica* is one *incarnation* of one server: its id, plus a unique timestamp that the master issues with each
+joinServer. A replica numbers the puts that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
+called a *dot*. A dot identifies one write and is never reused.
+
+A *vector clock* maps replicas to counters. Every server and every client has one, across all keys, which counts the
+puts that it has heard of. To *merge* two clocks is to take the larger counter in each entry.
+
+1. A put carries its client's clock. The server merges it, increments its own entry, and gives the result to the write.
+2. Every reply to a client carries the server's clock, which the client merges.
+3. So does every answer to a pull, and the server that pulls merges it.
+4. Nothing else changes a clock. The requests of gets and pulls carry none.
+
+Write A *happened before* write B if A's clock is at most B's in every entry. If neither happened before the other, they
+are *concurrent*. `VectorClock.compare` decides which.
+
 The order of writes
 -------------------
-A *replica* is one *incarnation* of one server: its id, plus a unique timestamp that the master issues with each
-joinServer. A replica numbers the writes that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
-called a *dot*. A dot identifies one write and is never reused. (A running server also starts a new incarnation if a
-retried put reaches it out of order; see protocol/batch.py.)
+Conflicts are resolved by *last-writer-wins*. If one write to a key happened before another, the later one wins. Among
+concurrent writes, the one with the larger timestamp wins. A write that happened before another also has the smaller
+timestamp, so comparing timestamps applies both rules (`supersedes`). Replicas converge because they all apply this one
+total order, no matter when each write arrives, and even if a clock were wrong.
 
-A *vector clock* maps replicas to counters. It *covers* a dot if its counter for that replica is at least as large.
-Write A *happened before* write B if B's clock covers A's dot. If neither clock covers the other write's dot, the two
-writes are *concurrent*.
-
-Every write has a *version*:
-
-    (timestamp, server, incarnation, counter, past)
-                '--------- the dot --------'
-
-`past` is the write's vector clock. It covers the versions of the key that the writing session had seen, the write's own
-dot, and all earlier dots of the same replica. Two writes accepted by one replica are therefore never concurrent. For
-writes of other replicas, the clock records what the *session* had seen, regardless of what the server held. So a write
-does not inherit the clocks of other sessions' writes to its replica, and a causal chain through one goes unrecorded.
-
-Conflicts are resolved by *last-writer-wins*: versions compare as tuples, so the larger timestamp wins. If one write
-happened before another, it also has the smaller timestamp, so this total order extends happened-before. Replicas
-converge because they all apply this order, no matter when each write arrives. Two dots share a timestamp only if a
-client failed over and two servers stored the same put; the larger dot is then kept.
-
-The store itself never needs to compare vector clocks. They travel with the writes so that tests can check that the
-order never contradicts them, and so that the HTML report can show which writes were concurrent.
-
-Every incarnation can add an entry to a clock, so repeated restarts would make clocks grow without limit. A clock with
-more than `MAX_ENTRIES` entries is therefore *pruned*: it drops past incarnations, oldest first, but never its own dot.
-A write may then appear concurrent with a very old write that it really followed. The opposite error cannot occur, and
-the order of versions is unaffected.
+Two dots share a timestamp only if a client failed over and two servers stored the same put. They are one write, and the
+larger dot is kept.
 
 What a replica knows
 --------------------
 A replica summarizes the writes that it knows about in its *context*, so that a peer can send just the rest. A context
 is a set of dots, stored in two parts. The *version vector* holds, for each replica, a counter up to which all writes
-are known. The *dot cloud* holds individual dots beyond a gap. When the gap closes, they move into the vector:
+are known. The *dot cloud* holds the ranges of dots beyond a gap. When the gap closes, they move into the vector:
 
-    A's writes 1, 2, 3 and 5 are known       vector {A: 3}   cloud {A: {5}}
-    A's write 4 arrives                      vector {A: 5}   cloud {}
+    A's writes 1 to 3 and 5 to 9 are known       vector {A: 3}   cloud {A: 5 to 9}
+    A's write 4 arrives                          vector {A: 9}   cloud {}
 
 The safety of replication rests on one invariant:
 
     If a replica's context covers a dot, the replica holds that write or one that supersedes it.
 
-A replica may therefore merge a peer's context into its own only after it has received all of that peer's writes.
+A replica may therefore merge a peer's context into its own only after it has received all of that peer's writes. A
+replica's vector clock has no such invariant: it may count writes that the replica has heard of but does not hold.
 
 The master's clock
 ------------------
@@ -61,13 +58,14 @@ issues a timestamp, and the next master starts above it. The bound is reserved w
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
-from itertools import pairwise
+from functools import lru_cache
+from operator import lt
 from typing import Any, NamedTuple, Protocol
 
-MAX_ENTRIES = 20
-"""The size above which a vector clock is pruned. The newest entry of each server is always kept."""
+import msgpack
 
 RESERVE_AHEAD = 10_000_000
 """How far ahead of the current timestamp the master's clock reserves its bound, in microseconds."""
@@ -113,113 +111,134 @@ class Causality(Enum):
 
 
 class VectorClock:
-    """An immutable, hashable map from replicas to counters. A missing entry counts as 0.
+    """An immutable, hashable map from replicas to counters. A missing entry counts as 0."""
 
-    The entries are a sorted tuple. Most clocks have one to five, for which a tuple is smaller and faster than a dict.
-    """
+    __slots__ = ("_counters", "_packed")
 
-    __slots__ = ("entries",)
-    entries: tuple[Dot, ...]
-
-    def __init__(self, counters: Mapping[Replica, int] | Iterable[tuple[Replica, int]] = ()) -> None:
+    def __init__(self, counters: Mapping[Replica, int] | Iterable[tuple[tuple[int, int], int]] = ()) -> None:
         """Create a clock. Raises ValueError if a counter is below 1."""
-        pairs: dict[Replica, int] = dict(counters)
-        if any(counter < 1 for counter in pairs.values()):
+        self._counters: dict[Any, int] = dict(counters)  # by replica; a plain pair is faster to build, and equal
+        self._packed: bytes | None = None
+        if min(self._counters.values(), default=1) < 1:
             raise ValueError("the counters of a vector clock begin at 1")
-        self.entries = tuple(sorted(Dot(replica, counter) for replica, counter in pairs.items()))
 
-    @classmethod
-    def _from_sorted(cls, entries: tuple[Dot, ...]) -> VectorClock:
-        clock = cls.__new__(cls)
-        clock.entries = entries
-        return clock
-
-    @classmethod
-    def from_wire(cls, numbers: Sequence[int]) -> VectorClock:
-        """Build a clock from the result of `to_wire`."""
-        entries = zip(numbers[0::3], numbers[1::3], numbers[2::3], strict=True)
-        return cls._from_sorted(tuple([Dot.from_wire(entry) for entry in entries]))
-
-    def to_wire(self) -> tuple[int, ...]:
-        """Flatten the clock for messages and the log: server, incarnation, counter, server, and so on."""
-        return tuple([number for replica, counter in self.entries for number in (*replica, counter)])
+    @property
+    def entries(self) -> tuple[Dot, ...]:
+        """Each replica with its counter, sorted by replica."""
+        return tuple(Dot(Replica(*replica), counter) for replica, counter in sorted(self._counters.items()))
 
     def counter(self, replica: Replica) -> int:
-        """Return how many writes of *replica* the clock covers."""
-        for known, counter in self.entries:
-            if known == replica:
-                return counter
-        return 0
+        """Return how many puts of *replica* the clock counts."""
+        return self._counters.get(replica, 0)
 
     def covers(self, dot: Dot) -> bool:
-        """Return whether *dot* is in this clock's causal past, which includes the clock's own write."""
+        """Return whether the clock counts the put with this dot."""
         return self.counter(dot.replica) >= dot.counter
 
-    def with_dot(self, dot: Dot) -> VectorClock:
-        """Return the smallest clock that covers both this clock and *dot*, pruned if it is too large."""
-        entries = self.entries
-        if not entries or (len(entries) == 1 and entries[0] <= dot and entries[0].replica == dot.replica):
-            return VectorClock._from_sorted((dot,))
-        return self.merge(VectorClock._from_sorted((dot,)))
-
     def merge(self, other: VectorClock) -> VectorClock:
-        """Return the entry-wise maximum of both clocks, pruned if it is too large."""
-        if not other.entries or self.entries == other.entries:
+        """Return the entry-wise maximum of both clocks. If it equals one of them, that object is reused."""
+        if other <= self:
             return self
-        counters: dict[Replica, int] = dict(self.entries)
-        for replica, counter in other.entries:
-            if counters.get(replica, 0) < counter:
-                counters[replica] = counter
-        return VectorClock._from_sorted(_pruned(tuple(sorted(Dot(r, c) for r, c in counters.items()))))
+        if self <= other:
+            return other
+        mine = self._counters
+        ahead = {replica: counter for replica, counter in other._counters.items() if counter > mine.get(replica, 0)}
+        return VectorClock(mine | ahead)
+
+    def with_dot(self, dot: Dot) -> VectorClock:
+        """Return the smallest clock that covers both this clock and *dot*."""
+        return self if self.covers(dot) else VectorClock(self._counters | {dot.replica: dot.counter})
 
     def __le__(self, other: VectorClock) -> bool:
-        counters: dict[Replica, int] = dict(other.entries)
-        return all(counters.get(replica, 0) >= counter for replica, counter in self.entries)
+        theirs = other._counters
+        return self is other or all(counter <= theirs.get(replica, 0) for replica, counter in self._counters.items())
 
     def compare(self, other: VectorClock) -> Causality:
-        """Return whether this clock is before, after, equal to or concurrent with *other*."""
+        """Return whether the write with this clock happened before, after or concurrently with the *other*."""
         below, above = self <= other, other <= self
         if below:
             return Causality.EQUAL if above else Causality.BEFORE
         return Causality.AFTER if above else Causality.CONCURRENT
 
+    def to_wire(self) -> tuple[int, ...]:
+        """Flatten the clock: server, incarnation, counter, server, and so on, sorted by replica."""
+        return tuple([number for replica, counter in sorted(self._counters.items()) for number in (*replica, counter)])
+
+    @classmethod
+    def from_wire(cls, numbers: Sequence[int]) -> VectorClock:
+        """Build a clock from the result of `to_wire`. Raises ValueError if it is malformed."""
+        if numbers and ({*map(type, numbers)} != {int} or min(numbers) < 0 or max(numbers) >= 1 << 63):
+            raise ValueError("not a vector clock")
+        return cls(zip(zip(numbers[0::3], numbers[1::3], strict=True), numbers[2::3], strict=True))
+
+    def pack(self) -> bytes:
+        """Return `to_wire` as msgpack, the form in which clocks are sent and stored."""
+        if self._packed is None:
+            self._packed = msgpack.packb(self.to_wire())
+        return self._packed
+
+    @staticmethod
+    @lru_cache(maxsize=16)  # a clock usually arrives many times before it changes
+    def unpack(packed: bytes) -> VectorClock:
+        """Build a clock from the result of `pack`. Raises ValueError or TypeError if it is malformed."""
+        numbers = msgpack.unpackb(packed)
+        if type(numbers) is not list:
+            raise ValueError("not a vector clock")
+        clock = VectorClock.from_wire(numbers)
+        clock._packed = packed
+        return clock
+
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, VectorClock) and self.entries == other.entries
+        return isinstance(other, VectorClock) and self._counters == other._counters
 
     def __hash__(self) -> int:
-        return hash(self.entries)
+        return hash(frozenset(self._counters.items()))
 
     def __repr__(self) -> str:
         inner = ", ".join(f"{server}/{incarnation}: {counter}" for (server, incarnation), counter in self.entries)
         return f"VectorClock({{{inner}}})"
 
 
-def _pruned(entries: tuple[Dot, ...]) -> tuple[Dot, ...]:
-    """Drop the oldest past incarnations from a clock that has more than `MAX_ENTRIES` entries."""
-    surplus = len(entries) - MAX_ENTRIES
-    if surplus <= 0:
-        return entries
-    ended = [dot for dot, following in pairwise(entries) if dot.replica.server == following.replica.server]
-    dropped = set(sorted(ended, key=lambda dot: dot.replica.incarnation)[:surplus])
-    return tuple(dot for dot in entries if dot not in dropped)
+WireClock = tuple[bytes, int]
+"""A `NodeClock` in a message or on disk."""
+
+
+class NodeClock(NamedTuple):
+    """The vector clock of a server or client, as it is sent and stored."""
+
+    vector: VectorClock = VectorClock()
+    latest: int = 0
+    """The largest timestamp of the puts that the vector clock counts."""
+
+    def merge(self, other: NodeClock) -> NodeClock:
+        """Return the clock of a node that has heard of the puts of both clocks."""
+        return NodeClock(self.vector.merge(other.vector), max(self.latest, other.latest))
+
+    def to_wire(self) -> WireClock:
+        """Encode the clock for messages and the log."""
+        return self.vector.pack(), self.latest
+
+    @classmethod
+    def from_wire(cls, wire: Sequence[Any]) -> NodeClock:
+        """Build a clock from the result of `to_wire`. Raises ValueError or TypeError if it is malformed."""
+        packed, latest = wire
+        if type(latest) is not int or not 0 <= latest < 1 << 63:
+            raise ValueError("not a timestamp")
+        return cls(VectorClock.unpack(packed), latest)
 
 
 # -- versions ----------------------------------------------------------------------------------------------
 
 
 class Version(NamedTuple):
-    """The version of a write. Versions compare as tuples, and the larger one wins.
-
-    A session uses the same type to remember a key: the largest version that it has seen, with the merged clocks of all
-    versions that it has seen as `past`.
-    """
+    """The timestamp, the dot and the vector clock of a write."""
 
     timestamp: int
     server: int
     incarnation: int
     counter: int
-    past: tuple[int, ...]
-    """The vector clock in wire form, or () if its only entry is the write's own dot."""
+    past: bytes
+    """The packed vector clock, in which the write's own entry may lag behind its dot. See `clock_of`."""
 
     @property
     def dot(self) -> Dot:
@@ -227,27 +246,54 @@ class Version(NamedTuple):
         return Dot(Replica(self.server, self.incarnation), self.counter)
 
 
-def dot_of(version: Version) -> Dot:
-    """Return the dot of a version."""
-    return Dot(Replica(version.server, version.incarnation), version.counter)
-
-
 def clock_of(version: Version) -> VectorClock:
-    """Return the vector clock of a version."""
-    return VectorClock.from_wire(version.past) if version.past else VectorClock([dot_of(version)])
+    """Return the vector clock of a write.
+
+    Taking the write's own entry from its dot lets consecutive writes of a replica share one `past`.
+    """
+    return VectorClock.unpack(version.past).with_dot(version.dot)
 
 
-def past_of(seen: Version | None, server: int, incarnation: int, counter: int) -> tuple[int, ...]:
-    """Return `Version.past` for a new write with this dot, by a session that has *seen* that version of the key."""
-    if seen is None or (seen.server == server and seen.incarnation == incarnation and not seen.past):
-        return ()  # the dot already covers the earlier writes of its own replica
-    dot = Dot(Replica(server, incarnation), counter)
-    return past_to_wire(clock_of(seen).with_dot(dot), dot)
+class LatePutError(Exception):
+    """A put has arrived after the server heard of a later one. Nobody waits for it: the master has moved on."""
+
+    def __init__(self) -> None:
+        super().__init__("the put arrived after a later one")
 
 
-def past_to_wire(clock: VectorClock, dot: Dot) -> tuple[int, ...]:
-    """Encode *clock* as `Version.past` for the write with this dot."""
-    return () if clock.entries == (dot,) else clock.to_wire()
+class ReplicaClock:
+    """A replica's vector clock, which stamps the puts that the replica accepts."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._counter = 0  # the replica's own entry
+        self._past = VectorClock()  # the clock as of the last merge that changed it
+        self._latest = 0
+        self._vector: VectorClock | None = self._past  # both parts together, computed on demand
+
+    def read(self) -> NodeClock:
+        """Return the current value."""
+        if self._vector is None:
+            self._vector = self._past.with_dot(Dot(self._replica, self._counter))
+        return NodeClock(self._vector, self._latest)
+
+    def merge(self, other: NodeClock) -> None:
+        """Merge the clock of a client or of another replica."""
+        before = self.read()
+        self._vector, self._latest = before.merge(other)
+        if self._vector is not before.vector:
+            self._past = self._vector
+
+    def stamp(self, timestamp: int) -> Version:
+        """Increment the replica's own entry, and return the version of a new write.
+
+        Raises LatePutError if the write would happen after one with a larger timestamp, and yet lose to it.
+        """
+        if is_older(timestamp, self._latest):
+            raise LatePutError
+        self._counter += 1
+        self._latest, self._vector = timestamp, None
+        return Version(timestamp, *self._replica, self._counter, self._past.pack())
 
 
 # -- the order of writes -----------------------------------------------------------------------------------
@@ -281,8 +327,37 @@ def supersedes(write: Versioned, other: Versioned) -> bool:
 # -- what a replica knows ----------------------------------------------------------------------------------
 
 
+class Ranges:
+    """A set of counters, whose size depends only on the number of gaps."""
+
+    __slots__ = ("bounds",)
+
+    def __init__(self, bounds: Iterable[int] = ()) -> None:
+        self.bounds = list(bounds)
+        """The start and the exclusive stop of each range, in ascending order: [5, 10, 12, 13] is 5 to 9, and 12."""
+
+    def __iter__(self) -> Iterator[tuple[int, int]]:
+        return zip(self.bounds[0::2], self.bounds[1::2], strict=True)
+
+    def has(self, start: int, stop: int) -> bool:
+        """Return whether all counters from *start* up to, but excluding, *stop* are in the set."""
+        after = bisect_right(self.bounds, start)
+        return after % 2 == 1 and stop <= self.bounds[after]
+
+    def add(self, start: int, stop: int) -> None:
+        """Add the counters from *start* up to, but excluding, *stop*."""
+        first, last = bisect_left(self.bounds, start), bisect_right(self.bounds, stop)
+        # An odd position lies within an existing range, whose bound then serves instead of the new one.
+        self.bounds[first:last] = [start] * (first % 2 == 0) + [stop] * (last % 2 == 0)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Ranges) and self.bounds == other.bounds
+
+    __hash__ = None  # type: ignore[assignment]
+
+
 WireContext = tuple[list[WireDot], list[tuple[int, int, list[int]]]]
-"""A context in a message or on disk: the version vector, and the cloud as (server, incarnation, counters)."""
+"""A context in a message or on disk: the version vector, and the cloud as (server, incarnation, `Ranges.bounds`)."""
 
 
 class Context:
@@ -292,76 +367,85 @@ class Context:
 
     def __init__(self) -> None:
         self.vector: dict[Replica, int] = {}
-        self.cloud: dict[Replica, set[int]] = {}
+        self.cloud: dict[Replica, Ranges] = {}
 
     def covers(self, dot: Dot) -> bool:
         """Return whether *dot* is in the set."""
         replica, counter = dot
-        return counter <= self.vector.get(replica, 0) or counter in self.cloud.get(replica, ())
+        return self._covers_range(replica, counter, counter + 1)
+
+    def _covers_range(self, replica: Replica, start: int, stop: int) -> bool:
+        # A gap separates the vector from the cloud, so a range that is covered lies in only one of them.
+        return stop <= self.vector.get(replica, 0) + 1 or (
+            replica in self.cloud and self.cloud[replica].has(start, stop)
+        )
+
+    def count(self) -> int:
+        """Return the number of dots."""
+        return sum(self.vector.values()) + sum(stop - start for ranges in self.cloud.values() for start, stop in ranges)
 
     def includes(self, other: Context) -> bool:
         """Return whether this context covers every dot that *other* covers."""
-        for replica, counter in other.vector.items():
-            known = self.vector.get(replica, 0)
-            if known < counter and not self.cloud.get(replica, set()).issuperset(range(known + 1, counter + 1)):
-                return False
-        return all(
-            self.covers(Dot(replica, counter)) for replica, counters in other.cloud.items() for counter in counters
+        return all(counter <= self.vector.get(replica, 0) for replica, counter in other.vector.items()) and all(
+            self._covers_range(*span) for span in other._cloud_unless_in(self)
         )
+
+    def _cloud_unless_in(self, other: Context) -> Iterator[tuple[Replica, int, int]]:
+        """Yield the ranges of the cloud, except for replicas whose cloud is the same in *other*."""
+        for replica, ranges in self.cloud.items():
+            if ranges != other.cloud.get(replica):
+                yield from ((replica, start, stop) for start, stop in ranges)
 
     def add(self, dot: Dot) -> None:
         """Add one dot."""
         replica, counter = dot
-        known = self.vector.get(replica, 0)
-        if counter == known + 1:
-            self.vector[replica] = counter
-            if replica in self.cloud:
-                self._compact(replica)
-        elif counter > known:
-            self.cloud.setdefault(replica, set()).add(counter)
+        self._add_range(replica, counter, counter + 1)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""
         for replica, counter in other.vector.items():
-            if self.vector.get(replica, 0) < counter:
-                self.vector[replica] = counter
-        for replica, counters in other.cloud.items():
-            self.cloud.setdefault(replica, set()).update(counters)
-        for replica, counters in list(self.cloud.items()):
-            known = self.vector.get(replica, 0)
-            if known and (replica in other.vector or replica in other.cloud):
-                self.cloud[replica] = {counter for counter in counters if counter > known}
-            self._compact(replica)
+            if counter > self.vector.get(replica, 0):
+                self._add_range(replica, 1, counter + 1)
+        for span in other._cloud_unless_in(self):
+            self._add_range(*span)
 
-    def _compact(self, replica: Replica) -> None:
-        """Move the dots that continue the version vector out of the cloud, in time proportional to their number."""
-        cloud = self.cloud[replica]
-        while (counter := self.vector.get(replica, 0) + 1) in cloud:
-            cloud.remove(counter)
-            self.vector[replica] = counter
-        if not cloud:
-            del self.cloud[replica]
+    def _add_range(self, replica: Replica, start: int, stop: int) -> None:
+        known = self.vector.get(replica, 0)
+        if start > known + 1:
+            self.cloud.setdefault(replica, Ranges()).add(start, stop)
+        elif replica in self.cloud:  # the range may close the gap
+            cloud = self.cloud[replica]
+            cloud.add(1, stop)
+            self.vector[replica] = max(known, cloud.bounds[1] - 1)
+            del cloud.bounds[:2]
+            if not cloud.bounds:
+                del self.cloud[replica]
+        elif stop - 1 > known:
+            self.vector[replica] = stop - 1
 
     def to_wire(self) -> WireContext:
         """Encode the context for messages and the log. The lists are sorted, so equal contexts encode equally."""
         vector = [(server, incarnation, counter) for (server, incarnation), counter in sorted(self.vector.items())]
-        cloud = [(server, incarnation, sorted(dots)) for (server, incarnation), dots in sorted(self.cloud.items())]
+        cloud = [(*replica, list(self.cloud[replica].bounds)) for replica in sorted(self.cloud)]
         return vector, cloud
 
     @classmethod
     def from_wire(cls, wire: Sequence[Any]) -> Context:
-        """Build a context from the result of `to_wire`."""
+        """Build a context from the result of `to_wire`. Raises ValueError if the ranges of its cloud are malformed."""
         context = cls()
         vector, cloud = wire
         context.vector = {Replica(server, incarnation): counter for server, incarnation, counter in vector}
-        context.cloud = {Replica(server, incarnation): set(dots) for server, incarnation, dots in cloud}
+        for server, incarnation, bounds in cloud:
+            if not bounds or len(bounds) % 2 or not all(map(lt, bounds, bounds[1:])):
+                raise ValueError("not a context")
+            context.cloud[Replica(server, incarnation)] = Ranges(bounds)
         return context
 
     def copy(self) -> Context:
         """Return an independent copy."""
         clone = Context()
         clone.vector = dict(self.vector)
-        clone.cloud = {replica: set(dots) for replica, dots in self.cloud.items()}
+        clone.cloud = {replica: Ranges(ranges.bounds) for replica, ranges in self.cloud.items()}
         return clone
 
     def __eq__(self, other: object) -> bool:

@@ -21,10 +21,10 @@ import msgpack
 
 from control.cluster import Cluster
 from control.membership import Overview
-from formats.messages import Command, Outcome, Stored, Value
-from model import unpack_delta
+from formats.delta import unpack_delta
+from formats.messages import Command, NoValue, Outcome, Stored, Unsatisfied, Value
 from rpc import tracing
-from vector_clock import Context, Version, clock_of
+from vector_clock import Context, VectorClock, Version, clock_of
 
 MAX_VALUE_BYTES = 100
 """Longer values are truncated."""
@@ -45,10 +45,12 @@ class _Baseline:
     pids: dict[int, int] = field(default_factory=dict)
     """The process of each server and client. A new process is reported in full."""
     contexts: dict[int, bytes] = field(default_factory=dict)
+    clocks: dict[int, VectorClock] = field(default_factory=dict)
+    """The vector clock of each server and client."""
     trace_offsets: dict[str, int] = field(default_factory=dict)
     dirty_servers: set[int] = field(default_factory=set)
     dirty_keys: dict[int, set[bytes]] = field(default_factory=lambda: defaultdict(set))
-    """The keys that each client has written or read."""
+    """The keys that each client has written or asked for."""
     may_have_replicated: bool = True
 
 
@@ -71,7 +73,7 @@ class SnapshotTracker:
             self._baseline.may_have_replicated = True
         if isinstance(outcome, Stored):
             self._baseline.dirty_servers.add(outcome.server)
-        if isinstance(outcome, Stored | Value):
+        if isinstance(outcome, Stored | Value | NoValue | Unsatisfied):  # any reply may change the client's clock
             self._baseline.dirty_keys[command.ids[0]].add(command.key)
 
     def note_failure(self) -> None:
@@ -89,7 +91,13 @@ class SnapshotTracker:
         may_have_replicated = baseline.may_have_replicated or cluster.gossips
         if may_have_replicated:
             baseline.dirty_servers.update(overview.servers)
+        reported = dict(baseline.clocks)
         fields = {**_stores(cluster, overview, baseline), "sessions": _sessions(cluster, overview, baseline)}
+        fields["node_clocks"] = [
+            {"id": node_id, "clock": _clock(clock)}
+            for node_id, clock in sorted(baseline.clocks.items())
+            if clock != reported.get(node_id)
+        ]
         if may_have_replicated or overview.shapes:
             fields |= self._messages(overview, baseline)
         status = self._describe(cluster.overview())
@@ -100,22 +108,29 @@ class SnapshotTracker:
         return {name: value for name, value in fields.items() if value}
 
     def _messages(self, overview: Overview, baseline: _Baseline) -> Json:
-        """Return the fields `told`, `exchanges` and `lost`."""
-        told, exchanges, lost = [], [], []
+        """Return the fields `told`, `exchanges`, `empty_exchanges` and `lost`."""
+        told, exchanges, empty, lost = [], [], [], []
         for node_id, event in sorted(_new_events(overview, baseline), key=lambda pair: pair[1].time):
             time, details = max(0, event.time - self._start), event.details
             if event.name == "learnt":
-                writes, _ = unpack_delta(details["delta"], from_disk=True)
-                vector, _ = details["context"]
+                writes = unpack_delta(details["delta"], from_disk=True).writes
                 hop = {"time": time, "from": details["neighbour"], "to": node_id}
-                told.append({**hop, "keys": [_decode(write.key) for write in writes]})
-                versions = [_version(write.key, write.version) for write in writes]
-                exchanges.append({**hop, "vector": vector, "versions": versions})
+                exchange = hop | {
+                    "vector": details["context"][0],
+                    "versions": [_version(write.key, write.version) for write in writes],
+                    "clock": _clock(VectorClock.from_wire(details["carried"])),
+                    "merged": _clock(VectorClock.from_wire(details["clock"])),
+                }
+                if writes:
+                    told.append({**hop, "keys": [_decode(write.key) for write in writes]})
+                    exchanges.append(exchange)
+                else:
+                    empty.append(exchange)
             else:
                 peer_id = int(details["peer"].removeprefix("server "))
                 sender, receiver = (node_id, peer_id) if details["way"] == "call" else (peer_id, node_id)
                 lost.append({"time": time, "from": sender, "to": receiver})
-        return {"told": told, "exchanges": exchanges, "lost": lost}
+        return {"told": told, "exchanges": exchanges, "empty_exchanges": empty, "lost": lost}
 
 
 def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
@@ -124,8 +139,9 @@ def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
     new = {server_id for server_id, pid in pids.items() if baseline.pids.get(server_id) != pid}
     known = {server_id: EMPTY_CONTEXT if server_id in new else baseline.contexts[server_id] for server_id in pids}
     stores, clocks = [], []
-    for server_id, (context, rows) in sorted(cluster.changes_since(known, MAX_VALUE_BYTES).items()):
+    for server_id, (context, clock, rows) in sorted(cluster.changes_since(known, MAX_VALUE_BYTES).items()):
         baseline.pids[server_id], baseline.contexts[server_id] = pids[server_id], context
+        baseline.clocks[server_id] = clock
         baseline.dirty_servers.remove(server_id)
         if rows or server_id in new:
             entries = [
@@ -145,11 +161,13 @@ def _sessions(cluster: Cluster, overview: Overview, baseline: _Baseline) -> list
     new = {client_id for client_id, pid in pids.items() if baseline.pids.get(client_id) != pid}
     used = {client_id: tuple(sorted(keys)) for client_id, keys in baseline.dirty_keys.items()}
     sessions = []
-    for client_id, seen in sorted(cluster.sessions({**used, **dict.fromkeys(new)}).items()):
-        baseline.pids[client_id] = pids[client_id]
+    for client_id, (clock, seen) in sorted(cluster.sessions({**used, **dict.fromkeys(new)}).items()):
+        baseline.pids[client_id], baseline.clocks[client_id] = pids[client_id], clock
         baseline.dirty_keys.pop(client_id, None)
-        versions = [_version(key, version) for key, version in seen]
-        sessions.append({"id": client_id, **({"whole": True} if client_id in new else {}), "versions": versions})
+        if seen or client_id in new:
+            entries = _clock(clock)
+            versions = [{"key": _decode(key), "timestamp": timestamp, "clock": entries} for key, timestamp in seen]
+            sessions.append({"id": client_id, **({"whole": True} if client_id in new else {}), "versions": versions})
     return sessions
 
 
@@ -168,8 +186,11 @@ def _new_events(overview: Overview, baseline: _Baseline) -> Iterator[tuple[int, 
 
 
 def _version(key: bytes, version: Version) -> Json:
-    clock = [[*replica, counter] for replica, counter in clock_of(version).entries]
-    return {"key": _decode(key), "timestamp": version.timestamp, "clock": clock}
+    return {"key": _decode(key), "timestamp": version.timestamp, "clock": _clock(clock_of(version))}
+
+
+def _clock(clock: VectorClock) -> list[list[int]]:
+    return [[*replica, counter] for replica, counter in clock.entries]
 
 
 def _decode(data: bytes, is_truncated: bool = False) -> str:

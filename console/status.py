@@ -220,7 +220,7 @@ def count_missing(overview: Overview, server: int, partition: Iterable[int]) -> 
         return None
     reachable = _joined(overview.contexts[other] for other in partition if other in overview.contexts)
     everything = _joined(overview.contexts.values())
-    return MissingWrites(_count(reachable) - _count(own), _count(everything) - _count(reachable))
+    return MissingWrites(reachable.count() - own.count(), everything.count() - reachable.count())
 
 
 def _joined(contexts: Iterable[Context]) -> Context:
@@ -228,11 +228,6 @@ def _joined(contexts: Iterable[Context]) -> Context:
     for context in contexts:
         joined.join(context)
     return joined
-
-
-def _count(context: Context) -> int:
-    """Count the writes that a context covers."""
-    return sum(context.vector.values()) + sum(map(len, context.cloud.values()))
 
 
 # -- clients -----------------------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from itertools import takewhile
 from pathlib import Path
-from typing import Any, assert_never
+from typing import assert_never
 
 import msgpack
 
@@ -42,6 +42,8 @@ from formats.messages import (
     Outcome,
     PrintedStore,
     Refusal,
+    ServerChanges,
+    SessionState,
     Store,
     UncertainPut,
     Unsatisfied,
@@ -54,7 +56,7 @@ from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
 from rpc.deadline import Deadline
-from vector_clock import Context, HybridClock, Version
+from vector_clock import Context, HybridClock, VectorClock
 
 
 class Cluster:
@@ -440,15 +442,15 @@ class Cluster:
             found[server_id] = next(((value, timestamp) for _, value, timestamp in entries), None)
         return found
 
-    def sessions(self, keys: Mapping[int, tuple[bytes, ...] | None]) -> dict[int, list[tuple[bytes, Version]]]:
-        """Return the versions that clients have seen. *keys* maps each client to the keys of interest (None for all).
+    def sessions(self, keys: Mapping[int, tuple[bytes, ...] | None]) -> dict[int, SessionState]:
+        """Return what clients have seen. *keys* maps each client to the keys of interest (None for all).
 
         A client that is dead or does not answer within `PROBE_SECONDS` is left out, and is not killed.
         """
         clients = [client for client in self._members.clients.values() if client.id in keys]
         sent = send({client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote})
         return {
-            client_id: [(key, Version(*version)) for key, version in msgpack.unpackb(packed, use_list=False)]
+            client_id: SessionState.unpack(packed)
             for client_id, packed in gather(sent, Deadline(PROBE_SECONDS)).answers.items()
         }
 
@@ -457,24 +459,23 @@ class Cluster:
         """Whether gossip is on, so that stores can change between commands."""
         return self._settings.gossip_interval > 0
 
-    def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, tuple[bytes, list[Any]]]:
-        """Fetch each server's current writes that its packed context in *known* does not cover.
-
-        For each server that answers, return its new context and the rows of `messages.brief_chunks`.
-        """
+    def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, ServerChanges]:
+        """Fetch each server's current writes that its packed context in *known* does not cover, if it answers."""
         calls = {server_id: ("news", context, max_value_bytes) for server_id, context in known.items()}
         (answers,) = self._supervisor.ask_without_killing(calls)
-        found: dict[int, tuple[bytes, list[Any]]] = {}
-        for server_id, (context, chunk) in answers.items():
-            found[server_id] = context, msgpack.unpackb(chunk) if chunk else []
-        more = {server_id for server_id, (_, entries) in found.items() if entries}
+        found: dict[int, ServerChanges] = {}
+        for server_id, (context, clock, chunk) in answers.items():
+            found[server_id] = ServerChanges(
+                context, VectorClock.unpack(clock), msgpack.unpackb(chunk) if chunk else []
+            )
+        more = {server_id for server_id, changes in found.items() if changes.rows}
         while more:
             (chunks,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)))
             for server_id in more - chunks.keys():
                 del found[server_id]  # it timed out; the next call fetches all of this again
             more = {server_id for server_id, chunk in chunks.items() if chunk}
             for server_id in more:
-                found[server_id][1].extend(msgpack.unpackb(chunks[server_id]))
+                found[server_id].rows.extend(msgpack.unpackb(chunks[server_id]))
         return found
 
 

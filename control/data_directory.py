@@ -24,9 +24,9 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from urllib.parse import quote, unquote
 
+from formats.delta import largest_number_in
 from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
 from formats.wal import Scan, StorageError, printable
-from model import largest_number_in
 
 LARGEST_CLOCK = 1 << 60
 """The largest valid bound. Microseconds since 1970 reach it in the year 38,500."""

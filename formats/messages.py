@@ -7,12 +7,12 @@ A put or get takes several forms on its way from the master to a replica and bac
     master                 client                 server                replica
     | -- one Command ----> | -- Operation ------> | -- Operation -----> |
     | -- or Columns -----> | -- Columns --------> | -- Operations ----> |
-    | <- answers to gets - | <- answers, seen --- | <- Write, Missing - |
+    | <- answers to gets - | <- answers, clock -- | <- Write, Missing - |
 
 A *command* is a line of the script. A batch of puts and gets travels as *columns* (keys, values, timestamps, and the
-versions that the session has seen), so that each process unpacks only what it needs. An *operation* is one row of these
-columns. The server returns an answer for each get, and the session's updated versions. The *outcome* is the final
-result of a command, after any fail-over to other servers. Keys and values are arbitrary bytes, and may be empty.
+timestamps that the session has seen), so that each process unpacks only what it needs. An *operation* is one row of
+these columns. The server returns an answer for each get, and its vector clock. The *outcome* is the final result of a
+command, after any fail-over to other servers. Keys and values are arbitrary bytes, and may be empty.
 
 A store travels to the master in *chunks*, which keeps messages small however large the store is.
 
@@ -33,11 +33,11 @@ import msgpack
 
 from formats.commands import Command as Command
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.validation import check_bytes, check_numbers, check_versions, checker
-from vector_clock import Dot, Replica, Version
+from formats.validation import check_bytes, check_numbers, checker
+from vector_clock import Dot, NodeClock, Replica, VectorClock, Version, WireClock
 
 WRITE_OVERHEAD_BYTES = 64
-"""The approximate size of a write in the log, excluding its key and value."""
+"""The approximate size of a write in the log, excluding its key, value and vector clock."""
 
 STORE_CHUNK_BYTES = 4 << 20
 """The approximate size of one chunk of a store."""
@@ -55,11 +55,11 @@ class Write(NamedTuple):
     server: int
     incarnation: int
     counter: int
-    past: tuple[int, ...]
+    past: bytes
 
     @property
     def version(self) -> Version:
-        """The version that orders this write among the writes to its key."""
+        """The timestamp, the dot and the vector clock."""
         return Version._make(self[2:])
 
     @property
@@ -69,22 +69,41 @@ class Write(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The approximate size of the write in the log, in bytes."""
+        """The approximate size of the write in the log, in bytes, excluding the clock that it may share."""
         return len(self.key) + len(self.value) + WRITE_OVERHEAD_BYTES
 
 
 class Operation(NamedTuple):
-    """A put, or a get if *value* is None.
-
-    *seen* is the version of the key that the session had seen before the batch. *session* tells the sessions of a batch
-    apart.
-    """
+    """A put, or a get if *value* is None."""
 
     key: bytes
     value: bytes | None
     timestamp: int
-    seen: Version | None
+    seen: int | None
+    """The largest timestamp of the key that the session had seen before this operation, or before its batch."""
     session: int = 0
+    """Tells the sessions of a batch apart."""
+    clock: NodeClock | None = None
+    """The client's clock, for a put. In a batch it goes with the first put only: the rest adds nothing to it."""
+
+
+class Reply(NamedTuple):
+    """A server's reply to an operation that ran alone."""
+
+    answer: Any
+    """The result of `answer_to_get`, or None for a put."""
+    clock: NodeClock
+
+    def pack(self) -> bytes:
+        """Serialize the reply."""
+        packed: bytes = msgpack.packb((self.answer, self.clock.to_wire()))
+        return packed
+
+    @classmethod
+    def unpack(cls, packed: bytes) -> Reply:
+        """Deserialize the result of `pack`."""
+        answer, clock = msgpack.unpackb(packed, use_list=False)
+        return cls(answer, NodeClock.from_wire(clock))
 
 
 class Missing(Enum):
@@ -107,24 +126,31 @@ class Columns(NamedTuple):
     payload: bytes
     """`[[value or nil for a get, …], [timestamp, …]]`."""
     seen: bytes
-    """What the session has seen of each key: `[version or nil, …]`."""
+    """What the session has seen of each key: `[timestamp or nil, …]`."""
+    clock: bytes
+    """The client's clock: `NodeClock.to_wire`."""
 
     def operations(self, session: int = 0) -> list[Operation]:
         """Unpack and validate the rows. Raises ValueError or TypeError if any is malformed."""
-        keys, (values, timestamps), seen = [msgpack.unpackb(column, use_list=False) for column in self]
+        keys, (values, timestamps), seen, clock = [msgpack.unpackb(column, use_list=False) for column in self]
         if not {type(keys), type(values), type(timestamps), type(seen)} == {tuple} or not keys:
             raise ValueError("not columns")
         check_bytes(keys, MAX_KEY)
         check_bytes([value for value in values if value is not None], MAX_VALUE)
         check_numbers(timestamps)
-        check_versions([version for version in seen if version is not None])
-        seen = [version and Version._make(version) for version in seen]
-        return list(map(Operation._make, zip(keys, values, timestamps, seen, [session] * len(keys), strict=True)))
+        check_numbers([timestamp for timestamp in seen if timestamp is not None])
+        clocks: list[NodeClock | None] = [None] * len(values)
+        first_put = next((row for row, value in enumerate(values) if value is not None), None)
+        if first_put is not None:
+            clocks[first_put] = NodeClock.from_wire(clock)
+        rows = zip(keys, values, timestamps, seen, [session] * len(keys), clocks, strict=True)
+        return list(map(Operation._make, rows))
 
 
 def pack_operation(operation: Operation) -> bytes:
     """Pack an operation that runs alone, for which columns would only add overhead."""
-    packed: bytes = msgpack.packb((operation.key, operation.value, operation.timestamp, operation.seen))
+    key, value, timestamp, seen, _, clock = operation
+    packed: bytes = msgpack.packb((key, value, timestamp, seen, clock and clock.to_wire()))
     return packed
 
 
@@ -133,20 +159,20 @@ def unpack_operation(packed: bytes) -> Operation:
     row = msgpack.unpackb(packed, use_list=False)
     if not _is_operation(row):
         raise ValueError("not an operation")
-    key, value, timestamp, token = row
-    seen = None if token is None else Version._make(token)
-    if len(key) > MAX_KEY or len(value or b"") > MAX_VALUE or (seen is not None and len(seen.past) % 3):
+    key, value, timestamp, seen, clock = row
+    if len(key) > MAX_KEY or len(value or b"") > MAX_VALUE:
         raise ValueError("not an operation")
-    return Operation(key, value, timestamp, seen)
+    return Operation(key, value, timestamp, seen, clock=clock and NodeClock.from_wire(clock))
 
 
-_is_operation = checker(tuple[bytes, bytes | None, int, Version | None])
+_is_operation = checker(tuple[bytes, bytes | None, int, int | None, WireClock | None])
 
 
 def pack_columns(operations: Sequence[Operation]) -> Columns:
-    """Pack one or more operations into columns."""
-    keys, values, timestamps, seen, _ = zip(*operations, strict=True)
-    return Columns(*map(msgpack.packb, (keys, (values, timestamps), seen)))
+    """Pack one or more operations of one session into columns."""
+    keys, values, timestamps, seen, _, clocks = zip(*operations, strict=True)
+    clock = next(filter(None, clocks), NodeClock())
+    return Columns(*map(msgpack.packb, (keys, (values, timestamps), seen, clock.to_wire())))
 
 
 def answer_to_get(found: Write | Missing) -> Any:
@@ -275,6 +301,33 @@ class PullProgress(NamedTuple):
     """The neighbours that returned an error, each with its message."""
 
 
+# -- snapshots of the cluster ------------------------------------------------------------------------------
+
+
+class ServerChanges(NamedTuple):
+    """What a server holds beyond an earlier context."""
+
+    context: bytes
+    """Its present context, packed."""
+    clock: VectorClock
+    rows: list[Any]
+    """The new writes, as in `brief_chunks`."""
+
+
+class SessionState(NamedTuple):
+    """What a client has seen."""
+
+    clock: VectorClock
+    seen: list[tuple[bytes, int]]
+    """Keys, each with the largest timestamp that the client has read or written."""
+
+    @classmethod
+    def unpack(cls, packed: bytes) -> SessionState:
+        """Deserialize a client's reply."""
+        clock, seen = msgpack.unpackb(packed)
+        return cls(VectorClock.unpack(clock), seen)
+
+
 # -- a store in chunks -------------------------------------------------------------------------------------
 
 
@@ -301,7 +354,7 @@ def in_chunks(writes: Iterable[Write]) -> Iterator[list[Write]]:
     size = 0
     for write in writes:
         chunk.append(write)
-        size += write.size
+        size += write.size + len(write.past)
         if size >= STORE_CHUNK_BYTES:
             yield chunk
             chunk, size = [], 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import reduce
-from itertools import chain
 from operator import call
 from types import GenericAlias, NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
@@ -95,17 +94,6 @@ def check_numbers(column: Sequence[Any]) -> None:
     """Raise ValueError unless every item is an integer from 0 to `MAX_NUMBER`."""
     if column and (set(map(type, column)) != {int} or min(column) < 0 or max(column) > MAX_NUMBER):
         raise ValueError("not numbers")
-
-
-def check_versions(versions: Sequence[Any]) -> None:
-    """Raise ValueError or TypeError unless every item has the fields of a `Version`."""
-    if not versions:
-        return
-    *numbers, pasts = zip(*versions, strict=True)
-    if len(numbers) != 4 or set(map(type, pasts)) != {tuple} or any(len(past) % 3 for past in filter(None, pasts)):
-        raise ValueError("not versions")
-    for column in (*numbers, list(chain.from_iterable(pasts))):
-        check_numbers(column)
 
 
 def unpack(packed: bytes, is_expected: Check, unicode_errors: str = "strict") -> Any:

@@ -15,15 +15,18 @@ Because the header CRC covers the offset, a value that contains a copy of a reco
     | kind | body                                                                                    |
     |------|-----------------------------------------------------------------------------------------|
     | 'H'  | first in each file: msgpack ["daadkvs log" or "daadkvs snapshot", format, generation,   |
-    |      | size of the previous log or 0, lineage]. The lineage identifies the store: it is the    |
-    |      | incarnation that wrote the store's first file                                           |
-    | 'D'  | a delta (model.py): [writes, context or nil], with all that was acknowledged together   |
+    |      | size of the previous log or 0, lineage, estimate]. The lineage identifies the store: it |
+    |      | is the incarnation that wrote the store's first file. The estimate is what the model    |
+    |      | gave as the size of a snapshot's writes (see storage.py), and 0 in a log                |
+    | 'D'  | a delta (formats/delta.py), with all that was acknowledged together                     |
     | 'G'  | the delta of a batch (protocol/batch.py), after the batch's number (8 bytes)            |
     | 'E'  | last in a snapshot: its number of deltas, as msgpack                                    |
 
 A scan keeps every record with valid checksums, even after a corrupt region, and reports the rest by offset. Only the
 end of a log may be incomplete without being corrupt: a crash during a write leaves a *torn* record, which was never
 acknowledged.
+
+Format 1 has no estimate and another encoding of deltas. It is read, but never written or appended to.
 """
 
 from __future__ import annotations
@@ -41,7 +44,8 @@ import msgpack
 
 from formats.files import open_file, remove, sync, write_all
 
-FORMAT = 1
+FORMAT = 2
+READABLE_FORMATS = (1, 2)
 MAGIC = b"\x9bDkr"
 HEADER = struct.Struct("<4sIII")
 _OFFSET = struct.Struct("<Q")
@@ -91,9 +95,10 @@ def _header_crc(offset: int, length: int, payload_crc: int) -> int:
     return zlib.crc32(_OFFSET.pack(offset) + HEADER.pack(MAGIC, length, payload_crc, 0)[:12])
 
 
-def file_header(what: str, generation: int, lineage: int, previous_log_size: int = 0) -> bytes:
+def file_header(what: str, generation: int, lineage: int, previous_log_size: int = 0, estimate: int = 0) -> bytes:
     """Encode the body of the 'H' record of a "log" or a "snapshot"."""
-    packed: bytes = msgpack.packb(FileHeader(f"daadkvs {what}", FORMAT, generation, previous_log_size, lineage))
+    header = FileHeader(f"daadkvs {what}", FORMAT, generation, previous_log_size, lineage, estimate)
+    packed: bytes = msgpack.packb(header)
     return packed
 
 
@@ -126,6 +131,7 @@ class FileHeader(NamedTuple):
     generation: int
     previous_log_size: int
     lineage: int | None = None
+    estimate: int | None = None
 
 
 class Scan:
@@ -253,7 +259,7 @@ class Scan:
             return None
         fields = msgpack.unpackb(self._body(self.records[0]))
         _, version, *_ = fields
-        if version != FORMAT:
+        if version not in READABLE_FORMATS:
             raise StorageError(f"{self.path}: written by another version, in format {version} instead of {FORMAT}")
         return FileHeader(*fields[: len(FileHeader._fields)])
 
@@ -266,6 +272,16 @@ class Scan:
     def previous_log_size(self) -> int | None:
         """The size of the previous log when this one was created, if known."""
         return (self._header.previous_log_size or None) if self._header else None
+
+    @property
+    def has_old_format(self) -> bool:
+        """Whether an earlier release wrote the file."""
+        return self._header is not None and self._header.format != FORMAT
+
+    @property
+    def underestimate(self) -> int:
+        """How much larger a snapshot is than the model estimated, in bytes; 0 for a log."""
+        return max(0, self.size - self._header.estimate) if self._header and self._header.estimate else 0
 
     @property
     def end(self) -> int:

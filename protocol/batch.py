@@ -8,13 +8,13 @@ On its own, a command costs two round trips: master to client, and client to ser
 consecutive puts and gets together if they are already waiting on its standard input.
 
 The commands of a *batch* get consecutive timestamps. Those of one client form its *sub-batch*, which travels as columns
-(formats/messages.py). The client adds the versions that it has seen and sends the sub-batch to its first running
-server. A batch takes effect on all its servers or on none, by two-phase commit:
+(formats/messages.py). The client adds what it has seen, and sends the sub-batch to its first running server.
+A batch takes effect on all its servers or on none, by two-phase commit:
 
     master                clients                server
     | -- sub-batches ---> | -- sub-batch ------> |   waits for all members,
     |                     |                      |   decides and logs everything at once
-    | <- answers -------- | <- answers, seen --- |
+    | <- answers -------- | <- answers, clock -- |
     | -- commit or discard --------------------> |   applies the writes, or truncates its log
 
 1. *Prepare.* A server waits for the sub-batches of all its *members*, the clients that use it in this batch. It decides
@@ -48,6 +48,7 @@ from formats.messages import Columns, Missing, Operation, OperationOutcome, Stor
 from formats.output import answer_line
 from model import Decision
 from protocol.session import Session
+from vector_clock import NodeClock
 
 BATCH_BYTES = 1 << 20
 """The approximate maximum size of the keys and values in a batch."""
@@ -60,18 +61,24 @@ ANSWER_BYTES = 16 << 20
 
 
 Answers = tuple[bytes, bytes]
-"""A server's reply to a session, as two packed lists: the answers to its gets, and a token for each operation."""
+"""A server's reply to a session, in two packed parts: the answers to its gets, and what the session has now seen.
+
+That is a timestamp or nil for each operation, and the server's clock as of the session's last operation.
+"""
 
 
 def pack_answers(operations: list[Operation], decision: Decision) -> dict[int, Answers]:
     """Split a decision into the replies to each session."""
-    answers: dict[int, tuple[list[Any], list[Any]]] = {operation.session: ([], []) for operation in operations}
-    for (_, value, _, _, session), answer, seen in zip(operations, decision.answers, decision.seen, strict=True):
-        gets, tokens = answers[session]
-        tokens.append(seen)
+    replies: dict[int, tuple[list[Any], list[int | None]]] = {session: ([], []) for session in decision.reply_clocks}
+    for (_, value, _, before, session, _), answer in zip(operations, decision.answers, strict=True):
+        gets, seen = replies[session]
+        seen.append(before if isinstance(answer, Missing) else answer.timestamp)
         if value is None:
             gets.append(answer_to_get(answer))
-    return {session: (msgpack.packb(gets), msgpack.packb(tokens)) for session, (gets, tokens) in answers.items()}
+    return {
+        session: (msgpack.packb(gets), msgpack.packb((seen, decision.reply_clocks[session].to_wire())))
+        for session, (gets, seen) in replies.items()
+    }
 
 
 class ServerBatch:
@@ -140,19 +147,22 @@ class SubBatch:
     """One session's share of a batch."""
 
     def __init__(self, session: Session, keys: bytes, payload: bytes) -> None:
-        """Add the session's tokens to the columns from the master. Only the keys are unpacked."""
+        """Add what the session has seen to the columns from the master. Only the keys are unpacked."""
         self._session = session
         self._keys: list[bytes] = msgpack.unpackb(keys)
-        self._before = session.tokens(self._keys)
-        self.columns = Columns(keys, payload, msgpack.packb(self._before))
+        self._seen, self._clock = session.seen(self._keys), session.clock
+        self.columns = Columns(keys, payload, msgpack.packb(self._seen), msgpack.packb(self._clock.to_wire()))
 
     def commit(self, seen: bytes) -> None:
-        """Store the tokens from the server's reply in the session."""
-        self._session.remember(self._keys, msgpack.unpackb(seen, use_list=False))
+        """Update the session from the second part of the server's reply."""
+        timestamps, clock = msgpack.unpackb(seen)
+        self._session.remember(self._keys, timestamps)
+        self._session.clock = self._clock.merge(NodeClock.from_wire(clock))
 
     def undo(self) -> None:
         """Restore the session to its state before the batch."""
-        self._session.remember(self._keys, self._before)
+        self._session.remember(self._keys, self._seen)
+        self._session.clock = self._clock
 
 
 # -- the master's side -------------------------------------------------------------------------------------

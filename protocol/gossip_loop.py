@@ -47,7 +47,7 @@ class GossipLoop:
         """
         if answer is None or answer.pull is None or answer.pull.cursor is None:
             return
-        if all(self._peer.model.context.covers(write.dot) for write in answer.writes):
+        if all(self._peer.model.context.covers(write.dot) for write in answer.delta.writes):
             raise RedundantExchangeError
 
     def done(self, exchange: Exchange) -> None:

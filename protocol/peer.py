@@ -50,8 +50,9 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
 from formats import validation
-from formats.messages import Operation, Write
-from model import Decision, Model, Pull, PullAnswer, PullRequest, pack_delta, unpack_delta
+from formats.delta import Delta, pack_delta, unpack_delta
+from formats.messages import Operation
+from model import Decision, Model, Pull, PullAnswer, PullRequest
 from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, pack_answers
 from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
@@ -128,13 +129,12 @@ class WireAnswer(NamedTuple):
 
 
 class GossipAnswer(NamedTuple):
-    """A received `WireAnswer`, plus the unpacked contents of its delta."""
+    """A received `WireAnswer`, plus its unpacked delta."""
 
     pull: PullAnswer | None
     epoch: int
     entries: list[TableEntry]
-    writes: list[Write]
-    context: Context | None
+    delta: Delta
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> GossipAnswer:
@@ -142,9 +142,9 @@ class GossipAnswer(NamedTuple):
         pull, epoch, rows = validation.unpack(packed, _is_answer)
         entries = list(map(TableEntry._make, rows))
         if pull is None:
-            return cls(None, epoch, entries, [], None)
+            return cls(None, epoch, entries, Delta([]))
         pull = PullAnswer(*pull)
-        return cls(pull, epoch, entries, *unpack_delta(pull.delta))
+        return cls(pull, epoch, entries, unpack_delta(pull.delta))
 
 
 def unpack_entries(packed: bytes) -> list[TableEntry]:
@@ -189,7 +189,6 @@ class Peer:
         self._seed = seed
         self._channels: dict[int, LinkChannels | None] = {}  # by neighbour; these outlast a cut
         self._log: Log
-        self._last_put = 0  # the timestamp of the last put that this server accepted
 
     # -- start ---------------------------------------------------------------------------------------------
 
@@ -198,9 +197,7 @@ class Peer:
 
         If the files were *corrupted*, stored contexts are ignored, because they may cover writes that were lost.
         """
-        for delta in deltas:
-            writes, context = unpack_delta(delta, from_disk=True)
-            self.model.apply(writes, None if corrupted else context)
+        self.model.recover((unpack_delta(delta, from_disk=True) for delta in deltas), corrupted)
 
     def start(self, log: Log) -> None:
         """Append all changes to *log* from now on."""
@@ -211,14 +208,9 @@ class Peer:
     def execute(self, operations: Sequence[Operation], now: float) -> Decision:
         """Execute one or more operations in order, with a single append to the log.
 
-        Raises ExchangesPausedError or an error from the log, in which case the store is unchanged.
+        Raises ExchangesPausedError, LatePutError or an error from the log, in which case the store is unchanged.
         """
         self.check_not_paused()
-        first = operations[0]
-        if first.value is not None and first.timestamp < self._last_put:
-            # The master gave up on this put, and it arrives after later ones. The next dot would claim that it
-            # happened after them, so it starts a new incarnation, named by its own unique timestamp.
-            self.model.replica = Replica(self.router.server, first.timestamp)
         decision = self._decide_and_log(operations, None)
         self._apply(decision, now)
         return decision
@@ -232,7 +224,6 @@ class Peer:
     def _apply(self, decision: Decision, now: float) -> None:
         if decision.writes:
             self.model.commit(decision)
-            self._last_put = decision.writes[-1].timestamp
             self.gossip.schedule(now)
 
     def renew_log(self) -> bool:
@@ -250,7 +241,7 @@ class Peer:
     def prepare_batch(self, batch: ServerBatch) -> Decision | None:
         """Decide and log a complete batch from `batches.open`, without applying it, and fill in its answers.
 
-        The batch is aborted if its answers would be too large, which returns None, or if the log raises.
+        The batch is aborted if its answers would be too large, which returns None, or if this raises as `execute` does.
         """
         batch.close()
         operations = batch.operations()
@@ -355,9 +346,9 @@ class Peer:
         Raises ExchangesPausedError or an error from the log, in which case nothing has changed.
         """
         self.check_not_paused()
-        if answer.pull is not None and self.model.would_change(answer.writes, answer.context):
+        if answer.pull is not None and self.model.would_change(*answer.delta):
             self._log.append(answer.pull.delta, self.model)
-            self.model.apply(answer.writes, answer.context)
+            self.model.apply(*answer.delta)
             self.gossip.schedule(now)
         self.update_membership(answer.entries, now)
 

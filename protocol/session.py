@@ -1,4 +1,4 @@
-"""A client's session: its connections, fail-over between them, and the versions that it has seen.
+"""A client's session: its connections, fail-over between them, its vector clock, and the timestamps that it has seen.
 
 Every put and get starts at the first connection. It fails over to the next one if the server is down, or cannot answer
 without violating a session guarantee (see model.py). A restarted server keeps its position in the order.
@@ -9,23 +9,21 @@ This module does no I/O: client.py passes in the function that calls a server.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any
 
 from formats.messages import (
     Missing,
     Operation,
     OperationOutcome,
     Refusal,
+    Reply,
     Stored,
     UncertainPut,
     Unsatisfied,
     Unusable,
+    Value,
     outcome_of,
 )
-from vector_clock import Version
-
-Token = tuple[Any, ...] | None
-"""The fields of the `Version` that a session has seen of a key, as a server returned them; None if it has seen none."""
+from vector_clock import NodeClock
 
 
 class RefusedError(Exception):
@@ -43,20 +41,21 @@ class ServerLostError(Exception):
         self.may_have_executed = may_have_executed
 
 
-Ask = Callable[[int, Operation], tuple[Any, Token]]
+Ask = Callable[[int, Operation], Reply]
 """A blocking call that executes an operation on a server.
 
-It returns the answer to a get (see `messages.answer_to_get`) and the version that the session has seen afterwards. It
-raises RefusedError or ServerLostError if there is no answer.
+It raises RefusedError or ServerLostError if there is no reply.
 """
 
 
 class Session:
-    """One client's connections and the versions that it has seen. Only `execute` may block."""
+    """One client's connections and what it has seen. Only `execute` may block."""
 
     def __init__(self) -> None:
         self._servers: dict[int, bool] = {}  # id -> whether it is up, in connection order
-        self._seen: dict[bytes, Token] = {}
+        self._seen: dict[bytes, int | None] = {}  # key -> the largest timestamp read or written
+        self.clock = NodeClock()
+        """The client's vector clock: the merge of the clocks of all replies."""
 
     # -- connections ---------------------------------------------------------------------------------------
 
@@ -75,7 +74,7 @@ class Session:
         self._servers[server] = True
 
     def disconnect(self, server: int) -> None:
-        """Remove a connection, if it exists. The session still remembers the versions that it saw there."""
+        """Remove a connection, if it exists. The session still remembers what it saw there."""
         self._servers.pop(server, None)
 
     def mark(self, server: int, up: bool) -> None:
@@ -83,24 +82,19 @@ class Session:
         if server in self._servers:
             self._servers[server] = up
 
-    # -- versions seen -------------------------------------------------------------------------------------
+    # -- timestamps seen -----------------------------------------------------------------------------------
 
-    def seen(self, key: bytes) -> Version | None:
-        """Return the largest version of *key* that the session has read or written, if any."""
-        token = self._seen.get(key)
-        return None if token is None else Version._make(token)
-
-    def tokens(self, keys: Iterable[bytes]) -> list[Token]:
-        """Return the tokens to send with operations on these keys."""
+    def seen(self, keys: Iterable[bytes]) -> list[int | None]:
+        """Return the largest timestamp that the session has read or written of each key, if any."""
         return list(map(self._seen.get, keys))
 
-    def versions(self, keys: Iterable[bytes] | None) -> list[tuple[bytes, Version]]:
-        """Return the version that the session has seen of each of these keys, or of all keys. Omit unseen keys."""
-        return [(key, seen) for key in (self._seen if keys is None else keys) if (seen := self.seen(key))]
+    def seen_by_key(self, keys: Iterable[bytes] | None) -> list[tuple[bytes, int]]:
+        """Return each of these keys, or of all keys, with its largest timestamp. Omit unseen keys."""
+        return [(key, seen) for key in (self._seen if keys is None else keys) if (seen := self._seen.get(key))]
 
-    def remember(self, keys: Iterable[bytes], tokens: Iterable[Token]) -> None:
-        """Store the tokens that a server has returned for these keys."""
-        self._seen.update(zip(keys, tokens, strict=True))
+    def remember(self, keys: Iterable[bytes], timestamps: Iterable[int | None]) -> None:
+        """Set the largest timestamps of these keys."""
+        self._seen.update(zip(keys, timestamps, strict=True))
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
@@ -109,11 +103,11 @@ class Session:
 
         A put that fails over keeps its timestamp, because it is still the same write.
         """
-        operation = Operation(key, value, timestamp, self.seen(key))
+        operation = Operation(key, value, timestamp, self._seen.get(key), clock=None if value is None else self.clock)
         may_have_executed = unsatisfied = False
         for server in self.usable:
             try:
-                answer, seen = ask(server, operation)
+                answer, clock = ask(server, operation)
             except RefusedError as refusal:
                 if may_have_executed and value is not None:  # a server that failed earlier may have stored it
                     return UncertainPut(timestamp)
@@ -122,9 +116,12 @@ class Session:
                 self.mark(server, False)
                 may_have_executed = may_have_executed or loss.may_have_executed
             else:
+                self.clock = self.clock.merge(clock)
                 if answer != Missing.DEPENDENCY.value:
-                    self._seen[key] = seen
-                    return Stored(server, timestamp) if value is not None else outcome_of(answer, server)
+                    outcome = Stored(server, timestamp) if value is not None else outcome_of(answer, server)
+                    if isinstance(outcome, Stored | Value):
+                        self._seen[key] = outcome.timestamp
+                    return outcome
                 unsatisfied = True
         if unsatisfied:
             return Unsatisfied()

@@ -25,11 +25,12 @@ import msgpack
 
 from formats.messages import PullProgress
 from protocol.gossip_loop import GossipLoop, RedundantExchangeError
-from protocol.peer import Exchange, GossipAnswer, Link, NotLinkedError, Peer
+from protocol.peer import Exchange, GossipAnswer, GossipRequest, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
 from router import FEW_NEIGHBOURS
 from rpc import delayed_calls, tracing, transport
 from rpc.delayed_calls import AT_ONCE, CallScheduler
+from vector_clock import VectorClock
 
 MAX_IDLE_CONNECTIONS = FEW_NEIGHBOURS
 """The most connections that a server keeps open between gossip rounds."""
@@ -167,13 +168,26 @@ class Exchanges:
                 self._wait_for_release()
                 if is_gossip:
                     self._gossip.check_not_redundant(answer)
+                before = self._peer.model.clock.read().vector
                 exchange.receive(answer, time.monotonic())
                 self._after_append()
-                if tracing.on and answer is not None and answer.pull is not None and answer.writes:
-                    tracing.event(
-                        "learnt", neighbour=exchange.neighbour, delta=answer.pull.delta, context=request.pull.context
-                    )
+                if tracing.on and answer is not None:
+                    self._trace(exchange.neighbour, request, answer, before)
             yield AT_ONCE
+
+    def _trace(self, neighbour: int, request: GossipRequest, answer: GossipAnswer, before: VectorClock) -> None:
+        """Record an answer if it brought writes, or changed the vector clock from *before*."""
+        writes, _, carried = answer.delta
+        clock = self._peer.model.clock.read().vector
+        if answer.pull is not None and carried is not None and (writes or clock != before):
+            tracing.event(
+                "learnt",
+                neighbour=neighbour,
+                delta=answer.pull.delta,
+                context=request.pull.context,
+                carried=carried.vector.to_wire(),
+                clock=clock.to_wire(),
+            )
 
     def _send(self, channel: LinkChannel, losses: int) -> Delivery:
         """Decide the delivery of a message on a shaped link (implements `delayed_calls.Send`)."""

@@ -33,17 +33,19 @@ process. The details are a map:
 |          |         | (formats/causes.py). The event "warning" has the same form                                 |
 | killed   | master  | server: the id of a server that killServer stopped or that was found dead                  |
 | stable   | master  | a stabilize has finished                                                                   |
-| started  | server  | incarnation; delta: the recovered data (model.pack_delta); damages: any corruption found   |
+| started  | server  | incarnation; delta: the recovered data (formats/delta.py); damages: any corruption found;  |
+|          |         | clock: the recovered vector clock                                                          |
 | linked   | server  | neighbours: the links of a server that has just started; or neighbour: one restored link,  |
 |          |         | which both ends record                                                                     |
 | unlinked | server  | neighbour                                                                                  |
 | executed | server  | parts: [[client or nil, packed operations, packed answers], …]. An operation is [key,      |
-|          |         | value or nil for a get, timestamp, version seen by the session or nil]. A put's answer is  |
-|          |         | its dot; a get's is [value, timestamp, dot, past], "ERR_KEY" or "ERR_DEP"                  |
-| learnt   | server  | a delta was applied. neighbour: its sender; delta; context: the [vector, cloud] that this  |
-|          |         | server had sent (since release 0.3.0)                                                      |
+|          |         | value or nil for a get, timestamp, timestamp seen by the session or nil]. A put's answer   |
+|          |         | is [*dot, past], where past is nil if it equals that of the part's previous put. A get's   |
+|          |         | is [value, timestamp, dot], "ERR_KEY" or "ERR_DEP". clock: the vector clock afterwards     |
+| learnt   | server  | an answer brought writes or changed the clock. neighbour: its sender; delta; context: the  |
+|          |         | [vector, cloud] that this server had sent; carried: the sender's clock; clock: afterwards  |
 | operated | client  | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
-|          |         | of messages.outcome_to_wire                                                                |
+|          |         | of messages.outcome_to_wire; clock: the vector clock afterwards                            |
 | call     | any     | a call is sent. name: the method                                                           |
 | called   | any     | a call is received. name; by: the sender; number: the send event                           |
 | answer   | any     | a reply is sent. name: the method                                                          |
@@ -58,9 +60,12 @@ by its timestamp, which is the same in every process. If a process is killed or 
 process's trace), the last event may be incomplete and is ignored. A later process with the same name truncates it and
 appends to the file.
 
+Vector clocks of writes, servers and clients have the form of `VectorClock.to_wire`.
+
 Servers and clients record a batch when they prepare it, so only the master's `discarded` shows that it had no effect.
 
-Releases up to 0.3.0 store commands and errors only as text; control/trace_events.py reads both forms.
+Releases up to 0.3.0 store commands and errors only as text; control/trace_events.py reads both forms. They
+record no `clock`, and only the dot of a put; tools/report/executed.py rebuilds the clocks that their writes had.
 In older formats, a client records `undone` when its share of a batch is rolled back, and both ends record every link,
 even when a server starts. The oldest format stores the whole vector clock, {process name: event number, …}, in place of
 the number; `read` extracts the process's own entry.
@@ -183,6 +188,7 @@ def operations(requested: list[Operation], answers: list[Write | Missing], sessi
     """Encode operations and answers for the event `executed`, optionally for one *session* only."""
     encoded: list[Any] = []
     encoded_answers: list[Any] = []
+    past = None
     for operation, answer in zip(requested, answers, strict=True):
         if session is not None and operation.session != session:
             continue
@@ -191,9 +197,11 @@ def operations(requested: list[Operation], answers: list[Write | Missing], sessi
             encoded_answers.append(answer.value)
             continue
         dot = [answer.server, answer.incarnation, answer.counter]
-        encoded_answers.append(
-            dot if operation.value is not None else [answer.value, answer.timestamp, dot, answer.past]
-        )
+        if operation.value is None:
+            encoded_answers.append([answer.value, answer.timestamp, dot])
+        else:
+            encoded_answers.append([*dot, None if answer.past == past else msgpack.unpackb(answer.past)])
+            past = answer.past
     return [session, msgpack.packb(encoded), msgpack.packb(encoded_answers)]
 
 

@@ -18,9 +18,10 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from support.versions import version_of
 
 import model
+from formats.delta import pack_delta, unpack_delta
 from formats.messages import Missing, Operation, Write, pack_columns
-from model import Decision, Model, Pull, pack_delta, unpack_delta
-from vector_clock import Context, Dot, Replica, VectorClock, Version, clock_of, dot_of
+from model import Model, Pull
+from vector_clock import Context, Dot, LatePutError, NodeClock, Replica, VectorClock, Version, clock_of
 
 KEYS = [b"a", b"", b"c", b"d"]
 
@@ -37,9 +38,9 @@ def wire(message: Any) -> Any:
 def step(receiver: Model, sender: Model, pull: Pull) -> list[Write]:
     """Send one request, apply the answer, and return its writes."""
     delta = pull.receive(wire(sender.answer(wire(pull.request()))))
-    writes, context = unpack_delta(delta)
-    receiver.apply(writes, context)
-    return writes
+    unpacked = unpack_delta(delta)
+    receiver.apply(*unpacked)
+    return unpacked.writes
 
 
 def answers(receiver: Model, sender: Model, limit: int = 2000) -> Iterator[list[Write]]:
@@ -97,10 +98,11 @@ def test_last_writer_wins() -> None:
     assert store(m) == {b"k": b"new"}
 
 
-def test_older_put_loses() -> None:
+def test_late_put_is_refused() -> None:
     m = replica(0)
     m.put(b"k", b"new", 2)
-    m.put(b"k", b"old", 1)
+    with pytest.raises(LatePutError):
+        m.put(b"k", b"old", 1)
     assert store(m) == {b"k": b"new"}
 
 
@@ -118,10 +120,10 @@ def test_empty_store() -> None:
 
 def test_put_version() -> None:
     m = replica(4, 7)
-    first, second = m.put(b"k", b"v", 5), m.put(b"k", b"w", 6, seen=Version(1, 1, 1, 3, ()))
-    assert first == (b"k", b"v", 5, 4, 7, 1, ())
+    first, second = m.put(b"k", b"v", 5), m.put(b"k", b"w", 6, NodeClock(VectorClock({Replica(1, 1): 3}), 1))
+    assert first[:-1] == (b"k", b"v", 5, 4, 7, 1)
     assert clock_of(first.version) == VectorClock({Replica(4, 7): 1})
-    assert dot_of(second.version) == Dot(Replica(4, 7), 2)
+    assert second.dot == Dot(Replica(4, 7), 2)
     assert clock_of(second.version) == VectorClock({Replica(1, 1): 3, Replica(4, 7): 2})
 
 
@@ -145,17 +147,17 @@ def test_session_guarantees(current: Version | None, seen: Version | None, answe
     m = replica(9)
     if current:
         m.apply([Write(b"k", b"v", *current)])
-    got = m.get(b"k", seen)
+    timestamp = seen and seen.timestamp
+    got = m.get(b"k", timestamp)
     assert got == answer if isinstance(answer, Missing) else isinstance(got, Write) and got.version == answer
-    seen_afterwards = got.version if isinstance(got, Write) else seen
-    assert m.decide([Operation(b"k", None, 99, seen)]) == Decision([got], [seen_afterwards], [], {})
+    assert m.decide([Operation(b"k", None, 99, timestamp)]).answers == [got]
 
 
 def test_guarantees_are_per_key() -> None:
     m = replica(0)
     m.put(b"k", b"v", 1)
     assert m.get(b"other") is Missing.KEY
-    assert m.get(b"k", OLD) is not Missing.DEPENDENCY
+    assert m.get(b"k", OLD.timestamp) is not Missing.DEPENDENCY
 
 
 def test_error_names() -> None:
@@ -164,27 +166,28 @@ def test_error_names() -> None:
 
 
 def test_duplicate_put_satisfies_session() -> None:
-    taken_first, taken_again = Dot(Replica(0, 1), 1), Dot(Replica(1, 1), 1)
+    taken_first = Dot(Replica(0, 1), 1)
     m = replica(2)
     write = write_of(b"k", b"v", 5, taken_first)
     m.apply([write])
-    assert m.get(b"k", version_of(5, taken_again)) == write
+    assert m.get(b"k", 5) == write
 
 
 # -- decide and commit -------------------------------------------------------------------------------------
 
 OPERATIONS = st.lists(
-    st.tuples(st.sampled_from(KEYS[:2]), st.one_of(st.none(), st.binary(max_size=2)), st.integers(1, 20)), max_size=8
-)
+    st.tuples(st.sampled_from(KEYS[:2]), st.one_of(st.none(), st.binary(max_size=2)), st.integers(10, 20)), max_size=8
+).map(lambda rows: sorted(rows, key=lambda row: row[2]))
 
 
 @given(OPERATIONS)
 def test_decide_changes_nothing(operations: list[tuple[bytes, bytes | None, int]]) -> None:
     m = replica(0)
     m.put(b"a", b"before", 10)
-    before = state(m)
-    decision = m.decide([Operation(key, value, timestamp, None) for key, value, timestamp in operations])
-    assert state(m) == before
+    before = state(m), m.clock.read()
+    heard = NodeClock(VectorClock({Replica(1, 1): 3}), 1)
+    decision = m.decide([Operation(key, value, timestamp, None, clock=heard) for key, value, timestamp in operations])
+    assert (state(m), m.clock.read()) == before
     assert len(decision.writes) == sum(value is not None for _, value, _ in operations)
 
 
@@ -226,41 +229,54 @@ def test_put_answers_with_write() -> None:
     assert decision.answers == [decision.writes[0], decision.writes[0]]
 
 
-def test_sessions_in_batch_are_separate() -> None:
-    m = replica(0)
-    operations = [
-        Operation(b"k", b"v", 1, None, session=1),
-        Operation(b"k", b"w", 2, None, session=2),
-        Operation(b"k", None, 3, None, session=2),
-        Operation(b"k", b"x", 4, None, session=1),
-        Operation(b"k", None, 5, None, session=3),
-        Operation(b"k", b"y", 6, None, session=3),
-    ]
-    answers, seen, writes, _ = m.decide(operations)
-    assert [answer.value for answer in answers if isinstance(answer, Write)] == [b"v", b"w", b"w", b"x", b"x", b"y"]
-    assert [write.counter for write in writes] == [1, 2, 3, 4]
-    v, w, x, y = (clock_of(write.version) for write in writes)
-    assert v <= x <= y
-    assert w.covers(dot_of(writes[1].version))
-    assert seen == [answer.version for answer in answers if isinstance(answer, Write)]
+def test_clocks_in_a_batch() -> None:
+    """A put brings its client's clock, and each reply has the clock as of that client's last operation."""
+    own, other = Replica(0, 1), Replica(7, 1)
+    decision = replica(0).decide(
+        [
+            Operation(b"k", b"v", 2, None, session=1),
+            Operation(b"k", None, 3, None, session=2),
+            Operation(b"j", b"w", 4, None, session=3, clock=NodeClock(VectorClock({other: 3}), 1)),
+            Operation(b"k", b"x", 5, None, session=1),
+        ]
+    )
+    v, w, x = (clock_of(write.version) for write in decision.writes)
+    assert (v, w, x) == (VectorClock({own: 1}), VectorClock({own: 2, other: 3}), VectorClock({own: 3, other: 3}))
+    assert decision.reply_clocks == {1: (x, 5), 2: (v, 2), 3: (w, 4)}
 
 
-def test_batch_keeps_causal_past() -> None:
-    m, past = replica(0), Dot(Replica(7, 1), 3)
-    seen = version_of(1, past)
-    first, second = m.decide([Operation(b"k", b"v", 5, seen, 1), Operation(b"k", b"w", 6, seen, 1)]).writes
-    assert clock_of(first.version) == VectorClock([past, dot_of(first.version)])
-    assert clock_of(second.version) == VectorClock([past, dot_of(second.version)])
-    (other,) = m.decide([Operation(b"other", b"v", 7, None, 1)]).writes
-    assert clock_of(other.version) == VectorClock([dot_of(other.version)])
+def test_pull_without_writes_merges_the_clock() -> None:
+    loser, winner = replica(0), replica(1)
+    loser.put(b"k", b"old", 1)
+    winner.put(b"k", b"new", 2)
+    pull(loser, winner)
+    assert winner.clock.read().vector == VectorClock({winner.replica: 1}), "a request carries no clock"
+    assert pull(winner, loser) == []
+    assert winner.clock.read() == (VectorClock({loser.replica: 1, winner.replica: 1}), 2)
+
+
+def test_every_chunk_carries_the_clock(small_chunks: None) -> None:
+    a, b = replica(0), replica(1)
+    for timestamp in range(1, 10):
+        b.put(b"%d" % timestamp, b"v", timestamp)
+    assert len(pull(a, b, cut=1)) < 9
+    assert a.clock.read() == b.clock.read()
+
+
+def test_chunks_count_long_clocks() -> None:
+    a, b = replica(0), replica(1)
+    for timestamp in range(1, 300):
+        heard = VectorClock({Replica(server, 1 << 50): timestamp for server in range(2, 600)})
+        b.put(b"%d" % timestamp, b"v", timestamp, NodeClock(heard))
+    assert len(b.answer(Pull(a).request()).delta) < 1.1 * model.CHUNK_BYTES
 
 
 def test_refused_dots_are_reused() -> None:
     """Otherwise there would be a gap, above which all later dots would stay in clouds forever."""
     m = replica(0)
     (refused,) = m.decide([Operation(b"k", b"v", 1, None)]).writes
-    assert not m.context.covers(dot_of(refused.version))
-    assert dot_of(m.put(b"k", b"v", 2).version) == dot_of(refused.version)
+    assert not m.context.covers(refused.dot)
+    assert m.put(b"k", b"v", 2).dot == refused.dot
 
 
 def test_refusal_keeps_context_small() -> None:
@@ -316,7 +332,7 @@ def test_larger_dot_breaks_tie() -> None:
         m.put(b"k", b"v", 7)
     for receiver, sender in ((observer, again), (observer, first), (first, observer), (again, first)):
         pull(receiver, sender)
-    kept = {dot_of(m.writes()[0].version) for m in (first, again, observer)}
+    kept = {m.writes()[0].dot for m in (first, again, observer)}
     assert kept == {Dot(Replica(1, 1), 1)}
 
 
@@ -324,7 +340,7 @@ def test_live_bytes() -> None:
     m = replica(0)
     for timestamp, length in enumerate((10, 500, 0, 3), 1):
         m.put(b"k", b"x" * length, timestamp)
-        m.put(b"other", b"y", 100 + timestamp)
+        m.put(b"other", b"y", timestamp)
         assert m.live_bytes == sum(write.size for write in m.writes())
 
 
@@ -336,15 +352,21 @@ WRITES = st.builds(
     lambda key, value, version: Write(key, value, *version), st.binary(max_size=4), st.binary(max_size=4), VERSIONS
 )
 OPERATION = st.builds(
-    Operation, st.binary(max_size=4), st.none() | st.binary(max_size=4), st.integers(0, 2**60), st.none() | VERSIONS
+    Operation,
+    st.binary(max_size=4),
+    st.none() | st.binary(max_size=4),
+    st.integers(0, 2**60),
+    st.none() | st.integers(0, 2**60),
+    clock=st.none(),
 )
 
 
 @given(st.lists(OPERATION, min_size=1, max_size=5), st.integers(0, 10**18))
 def test_columns_round_trip(operations: list[Operation], session: int) -> None:
-    assert pack_columns(operations).operations(session) == [
-        operation._replace(session=session) for operation in operations
-    ]
+    clock = NodeClock(VectorClock({Replica(1, 2): 3}), 4)
+    unpacked = pack_columns([operation._replace(clock=clock) for operation in operations]).operations(session)
+    assert [operation[:5] for operation in unpacked] == [(*operation[:4], session) for operation in operations]
+    assert [operation.clock for operation in unpacked if operation.value is not None][:1] in ([], [clock])
 
 
 @given(st.lists(WRITES), st.none() | st.lists(DOTS, max_size=4))
@@ -354,7 +376,17 @@ def test_delta_round_trip(writes: list[Write], dots: list[Dot] | None) -> None:
         context = Context()
         for dot in dots:
             context.add(dot)
-    assert unpack_delta(pack_delta(writes, context)) == (writes, context)
+    clock = NodeClock(VectorClock(dots), 9) if dots else None
+    assert unpack_delta(pack_delta(writes, context, clock)) == (writes, context, clock)
+
+
+def test_writes_share_a_clock() -> None:
+    m = replica(0)
+    heard = NodeClock(VectorClock({Replica(server, 1 << 50): 1 for server in range(1, 100)}))
+    writes = [m.put(b"%d" % timestamp, b"v", timestamp, heard) for timestamp in range(1, 100)]
+    assert pack_delta(writes).count(heard.vector.pack()) == 1
+    one_by_one = [unpack_delta(pack_delta([write])).writes[0] for write in writes]
+    assert len({id(write.past) for write in one_by_one}) == 1
 
 
 @given(some_writes(), some_writes())
@@ -498,7 +530,7 @@ def test_lost_disk_is_refilled() -> None:
     again = replica(0, 2)
     pull(again, b)
     assert store(again) == {b"k": b"v"}
-    assert dot_of(again.put(b"k", b"w", 2).version) == Dot(Replica(0, 2), 1)
+    assert again.put(b"k", b"w", 2).dot == Dot(Replica(0, 2), 1)
     pull(b, again)
     assert store(b) == {b"k": b"w"}
 
@@ -546,12 +578,11 @@ class ReplicaMachine(RuleBasedStateMachine):
         twice=st.none() | st.sampled_from(SERVERS),
     )
     def put(self, server: int, key: bytes, author: int, twice: int | None) -> None:
-        """Read a key on *author* and write it on *server*; with *twice*, also on a second server, as in a fail-over."""
+        """Get a reply from *author* and write on *server*; with *twice*, also on a second server, as in a fail-over."""
         self.time += 1
-        read = self.models[author].get(key)
-        seen = read.version if isinstance(read, Write) else None
+        heard = self.models[author].clock.read()
         for origin in {server, server if twice is None else twice}:
-            write = self.models[origin].put(key, b"%d" % self.time, self.time, seen)
+            write = self.models[origin].put(key, b"%d" % self.time, self.time, heard)
             assert write.dot not in self.made
             self.made[write.dot] = write
 
@@ -571,7 +602,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         pending = self.pulls.setdefault((receiver, sender), Pull(self.models[receiver]))
         request = wire(pending.request())
         answer = wire(self.models[sender].answer(request))
-        writes, _ = unpack_delta(answer.delta)
+        writes = unpack_delta(answer.delta).writes
         theirs = Context.from_wire(request.context)
         assert not any(theirs.covers(write.dot) for write in writes), "only what is missing is sent"
         assert len(writes) <= 2, "two writes pass the mark"

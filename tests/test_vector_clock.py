@@ -6,7 +6,6 @@ Clocks are checked against plain dicts of counters, and contexts against plain s
 from __future__ import annotations
 
 from collections.abc import Iterable
-from functools import reduce
 from itertools import pairwise, permutations
 
 import msgpack
@@ -16,20 +15,21 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from support.versions import version_of
 
-from model import seen_after
 from vector_clock import (
-    MAX_ENTRIES,
     RESERVE_AHEAD,
     Causality,
     Context,
     Dot,
     HybridClock,
+    LatePutError,
+    NodeClock,
+    Ranges,
     Replica,
+    ReplicaClock,
     VectorClock,
     Version,
     clock_of,
-    dot_of,
-    past_of,
+    supersedes,
 )
 
 # Few replicas and small counters, so that clocks often are equal or one above the other.
@@ -194,94 +194,100 @@ def test_clock_round_trip(clock: VectorClock) -> None:
     assert all(type(number) is int for number in numbers)
     assert len(numbers) == 3 * len(clock.entries)
     assert VectorClock.from_wire(numbers) == clock
+    assert VectorClock.unpack(clock.pack()) == clock
+    assert NodeClock.from_wire(NodeClock(clock, 7).to_wire()) == (clock, 7)
+
+
+@pytest.mark.parametrize(
+    "numbers", [[0, 1], [0, 1, 0], [-1, 1, 1], [0, 1, 1 << 63], [0, 1, True], [0, 1, 1.0], b"abc", 0]
+)
+def test_malformed_clock(numbers: object) -> None:
+    with pytest.raises(ValueError, match=r"vector clock|zip"):
+        VectorClock.unpack(msgpack.packb(numbers))
 
 
 def test_clock_repr() -> None:
     assert repr(VectorClock({Replica(7, 2): 3, Replica(0, 1): 1})) == "VectorClock({0/1: 1, 7/2: 3})"
 
 
-# -- the order of versions ---------------------------------------------------------------------------------
+# -- a replica's clock -------------------------------------------------------------------------------------
+
+A, B = Replica(0, 1), Replica(1, 1)
+
+
+def test_only_puts_tick() -> None:
+    clock = ReplicaClock(A)
+    clock.merge(NodeClock(VectorClock({B: 2}), 5))
+    assert clock.read() == (VectorClock({B: 2}), 5)
+    version = clock.stamp(6)
+    assert (version.timestamp, version.dot) == (6, Dot(A, 1))
+    assert clock.read() == (clock_of(version), 6) == (VectorClock({A: 1, B: 2}), 6)
+
+
+def test_consecutive_writes_share_their_past() -> None:
+    clock = ReplicaClock(A)
+    clock.merge(NodeClock(VectorClock({B: 2}), 5))
+    first = clock.stamp(6)
+    clock.merge(clock.read())  # a client returns the clock of the reply
+    second = clock.stamp(7)
+    assert second.past is first.past
+    assert clock_of(second) == VectorClock({A: 2, B: 2})
+
+
+def test_late_put_is_refused() -> None:
+    clock = ReplicaClock(A)
+    clock.merge(NodeClock(VectorClock({B: 2}), 5))
+    with pytest.raises(LatePutError):
+        clock.stamp(4)
+    assert clock.stamp(5).dot == Dot(A, 1), "a put that fails over may find that its first copy is known"
+
+
+def test_clocks_are_never_pruned() -> None:
+    versions, heard = [], NodeClock()
+    for incarnation in range(1, 101):
+        clock = ReplicaClock(Replica(0, incarnation))
+        clock.merge(heard)
+        versions.append(clock.stamp(incarnation))
+        heard = clock.read()
+    assert {clock_of(version).compare(heard.vector) for version in versions[:-1]} == {Causality.BEFORE}
+
+
+# -- the order of writes -----------------------------------------------------------------------------------
 
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[Version]:
-    """Draw versions as replicas issue them, with increasing timestamps and some earlier versions seen."""
-    versions: list[Version] = []
-    counters: dict[Replica, int] = {}
+    """Draw versions as replicas issue them, with increasing timestamps and some merges in between."""
+    clocks = [ReplicaClock(Replica(server, 1)) for server in range(3)]
+    versions = []
     for timestamp in range(1, draw(st.integers(2, 8)) + 1):
-        replica = draw(REPLICAS)
-        counters[replica] = counters.get(replica, 0) + 1
-        seen = reduce(seen_after, draw(st.lists(st.sampled_from(versions), max_size=2)) if versions else (), None)
-        past = past_of(seen, *replica, counters[replica])
-        versions.append(Version(timestamp, *replica, counters[replica], past))
+        clock, other = draw(st.sampled_from(clocks)), draw(st.sampled_from(clocks))
+        clock.merge(other.read())
+        versions.append(clock.stamp(timestamp))
     return versions
 
 
 @given(histories())
-def test_versions_extend_happened_before(versions: list[Version]) -> None:
-    for one in versions:
-        for other in versions:
-            if clock_of(one).compare(clock_of(other)) is Causality.BEFORE:
-                assert one < other
+def test_order_extends_happened_before(versions: list[Version]) -> None:
+    for one, other in permutations(versions, 2):
+        if clock_of(one).compare(clock_of(other)) is Causality.BEFORE:
+            assert supersedes(other, one)
 
 
-@given(st.none() | VERSIONS, REPLICAS, st.integers(1, 2))
-def test_write_covers_its_past(seen: Version | None, replica: Replica, later: int) -> None:
-    before = clock_of(seen) if seen else VectorClock()
-    dot = Dot(replica, before.counter(replica) + later)
-    version = Version(9, *replica, dot.counter, past_of(seen, *replica, dot.counter))
-    assert dot_of(version) == dot
-    assert clock_of(version) == before.with_dot(dot)
-    assert (version.past == ()) == (clock_of(version).entries == (dot,)), "what the dot says already is not repeated"
-
-
-@given(st.lists(VERSIONS, min_size=3, max_size=3))
-def test_version_order_is_total(versions: list[Version]) -> None:
-    a, b, c = versions
-    assert [a < b, a == b, a > b].count(True) == 1
-    assert not (a <= b <= c) or a <= c
-    assert (a[:4] < b[:4]) <= (a < b), "the past decides nothing between two writes"
+@given(VERSIONS, VERSIONS, VERSIONS)
+def test_order_of_writes_is_total(a: Version, b: Version, c: Version) -> None:
+    assert [supersedes(a, b), a[:4] == b[:4], supersedes(b, a)].count(True) == 1
+    assert not (supersedes(a, b) and supersedes(b, c)) or supersedes(a, c)
 
 
 def test_timestamp_decides_first() -> None:
-    assert version_of(1, Dot(Replica(9, 9), 9)) < version_of(2, Dot(Replica(0, 1), 1))
+    assert supersedes(version_of(2, Dot(Replica(0, 1), 1)), version_of(1, Dot(Replica(9, 9), 9)))
 
 
 def test_dot_breaks_ties() -> None:
     dots = [Dot(Replica(0, 1), 2), Dot(Replica(0, 2), 1), Dot(Replica(1, 1), 1), Dot(Replica(1, 1), 2)]
     versions = [version_of(5, dot, past) for dot, past in zip(dots, ([Dot(Replica(9, 9), 9)], [], [], []), strict=True)]
-    assert versions == sorted(versions)
-    assert len(set(versions)) == len(dots)
-
-
-def test_pruning_drops_oldest_incarnations() -> None:
-    """One server restarts a hundred times, while another keeps running."""
-    steady = Dot(Replica(0, 1), 1)
-    clock = VectorClock().with_dot(steady)
-    for incarnation in range(2, 102):
-        clock = clock.with_dot(Dot(Replica(1, incarnation), 1))
-        assert clock.covers(steady)
-        assert clock.covers(Dot(Replica(1, incarnation), 1))
-    assert len(clock.entries) == MAX_ENTRIES
-    assert clock.covers(Dot(Replica(1, 101 - MAX_ENTRIES + 2), 1))
-    assert not clock.covers(Dot(Replica(1, 2), 1))
-
-
-def test_pruning_keeps_every_server() -> None:
-    clock = VectorClock()
-    for server in range(3 * MAX_ENTRIES):
-        clock = clock.with_dot(Dot(Replica(server, 1), 1))
-    assert len(clock.entries) == 3 * MAX_ENTRIES
-
-
-def test_pruning_never_reverses_order() -> None:
-    clocks = [VectorClock().with_dot(Dot(Replica(1, 1), 1))]
-    for incarnation in range(2, 3 * MAX_ENTRIES):
-        clocks.append(clocks[-1].with_dot(Dot(Replica(1, incarnation), 1)))
-    for earlier, later in pairwise(clocks):
-        assert earlier.compare(later) in (Causality.BEFORE, Causality.CONCURRENT)
-    assert clocks[0].compare(clocks[MAX_ENTRIES - 1]) is Causality.BEFORE
-    assert clocks[0].compare(clocks[-1]) is Causality.CONCURRENT
+    assert all(supersedes(later, earlier) for earlier, later in pairwise(versions))
 
 
 # -- contexts: each is compared with a plain set -----------------------------------------------------------
@@ -305,6 +311,7 @@ def covered(context: Context) -> set[Dot]:
 @given(st.lists(THEIR_DOTS))
 def test_context_covers_added_dots(dots: list[Dot]) -> None:
     assert covered(context_of(dots)) == set(dots)
+    assert context_of(dots).count() == len(set(dots))
 
 
 @given(st.lists(THEIR_DOTS).flatmap(lambda dots: st.tuples(st.just(dots), st.permutations(dots))))
@@ -375,9 +382,9 @@ def test_no_cloud_without_gaps() -> None:
 
 def test_gap_creates_cloud() -> None:
     context = context_of(Dot(THREE_REPLICAS[0], counter) for counter in (1, 3, 5, 6))
-    assert context.to_wire() == ([(0, 1, 1)], [(0, 1, [3, 5, 6])])
+    assert context.to_wire() == ([(0, 1, 1)], [(0, 1, [3, 4, 5, 7])])
     context.add(Dot(THREE_REPLICAS[0], 2))
-    assert context.to_wire() == ([(0, 1, 3)], [(0, 1, [5, 6])])
+    assert context.to_wire() == ([(0, 1, 3)], [(0, 1, [5, 7])])
 
 
 def test_add_does_not_rebuild_cloud() -> None:
@@ -387,13 +394,24 @@ def test_add_does_not_rebuild_cloud() -> None:
     cloud = context.cloud[replica]
     context.add(Dot(replica, 1))
     assert context.cloud[replica] is cloud
-    assert cloud == {5, 6}
+    assert cloud == Ranges([5, 7])
+
+
+def test_size_of_cloud_depends_on_gaps() -> None:
+    context = context_of(Dot(A, counter) for counter in range(2, 10_000))
+    assert context.to_wire() == ([], [(0, 1, [2, 10_000])])
+
+
+@pytest.mark.parametrize("bounds", [[], [3], [3, 3], [5, 3], [3, 5, 5, 7]])
+def test_malformed_cloud(bounds: list[int]) -> None:
+    with pytest.raises(ValueError, match="not a context"):
+        Context.from_wire(([], [(0, 1, bounds)]))
 
 
 def test_join_compacts_cloud() -> None:
     context = context_of(Dot(THREE_REPLICAS[0], counter) for counter in (2, 4, 6))
     context.join(context_of(Dot(THREE_REPLICAS[0], counter) for counter in (1, 2, 3)))
-    assert context.to_wire() == ([(0, 1, 4)], [(0, 1, [6])])
+    assert context.to_wire() == ([(0, 1, 4)], [(0, 1, [6, 7])])
 
 
 def test_includes_respects_gaps() -> None:

@@ -7,18 +7,17 @@ schedule is shown to the user after it has reproduced its output here.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from checking.outcomes.knowledge import Chain, Projection, ScheduledExchange
 from checking.outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
 from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from control.stabilize import stabilize
-from formats.messages import NoValue, Operation, OperationOutcome, Unsatisfied, Value, answer_to_get
+from formats.messages import NoValue, Operation, OperationOutcome, Reply, Unsatisfied, Value
 from formats.output import store_lines
 from protocol.peer import Exchange, GossipAnswer, Peer
 from protocol.session import Session
-from vector_clock import Replica, Version
+from vector_clock import Replica
 
 STEPS = 50_000
 """The budget of the search for a shorter schedule."""
@@ -105,11 +104,10 @@ class _Replay:
     def _operate(self, step: Put | Get) -> None:
         asked = iter(step.asks if isinstance(step, Get) else ())
 
-        def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
+        def ask(server: int, operation: Operation) -> Reply:
             if isinstance(step, Get):
                 self._exchange_until(next(asked).time)
-            decision = self._cluster.peers[server].execute([operation], 0.0)
-            return answer_to_get(decision.answers[0]), decision.seen[0]
+            return self._cluster.peers[server].execute([operation], 0.0).single_reply()
 
         value = step.value if isinstance(step, Put) else None
         outcome = self._sessions[step.client].execute(step.key, value, self._number(), ask)

@@ -6,7 +6,7 @@ It is maintained outside the store and shares none of its logic, so that it cann
 from __future__ import annotations
 
 from formats.messages import Write
-from vector_clock import Dot, Replica, Version, clock_of
+from vector_clock import Dot, Replica, Version
 
 
 class InvariantError(AssertionError):
@@ -54,10 +54,6 @@ class GhostState:
             raise InvariantError(f"{write} was issued with the timestamp {self.issued[write.value]}")
         if (server, timestamp) in self._executed:
             raise InvariantError(f"server {server} has executed the put of {write} twice")
-        clock = clock_of(write.version)
-        for dot, other in self.writes.items():
-            if other.timestamp > timestamp and clock.covers(dot):
-                raise InvariantError(f"the vector clock of {write} covers {other}, which has a later timestamp")
         self._executed.add((server, timestamp))
 
     def acknowledge(self, client: int, server: int, key: bytes, timestamp: int) -> None:

@@ -20,7 +20,7 @@ from formats.messages import (
     Value,
     Write,
 )
-from vector_clock import Version, dot_of
+from vector_clock import Version
 
 
 class Invariants:
@@ -76,7 +76,7 @@ class Invariants:
             for key, version in before.get(server.id, {}).items():
                 if key not in store or store[key].version < version:
                     raise InvariantError(f"server {server.id} held {version} of {key!r}; now all hold {store.get(key)}")
-                last = self._ghost.issued[self._ghost.writes[dot_of(version)].value]
+                last = self._ghost.issued[self._ghost.writes[version.dot].value]
                 if self._ghost.issued[store[key].value] < last:
                     raise InvariantError(f"{store[key]} has won over a later put, which server {server.id} held")
             self.check_acknowledged(server)

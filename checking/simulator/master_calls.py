@@ -16,7 +16,7 @@ from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import World
-from formats.messages import Write
+from formats.messages import Command, Write
 from formats.wal import StorageError
 from protocol.batch import MemberAnswer, ServerBatch, SubBatch
 from protocol.peer import ExchangesPausedError
@@ -73,7 +73,10 @@ class SentSubBatch(NamedTuple):
 class SimulatedBatchCalls:
     """The implementation of `protocol.batch.Calls` for one simulated batch."""
 
-    def __init__(self, world: World, interleaving: Interleaving, server_of: dict[int, int]) -> None:
+    def __init__(
+        self, world: World, interleaving: Interleaving, server_of: dict[int, int], commands: list[Command]
+    ) -> None:
+        self._commands = commands
         self._server_of = server_of
         self._world = world
         self._interleaving = interleaving
@@ -181,6 +184,11 @@ class SimulatedBatchCalls:
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         self.stores = {server: self._world.servers[server].store() for server in servers}
         self._world.ghost.end_batch(commits=True)
+        for command in self._commands:  # as if they had run one at a time
+            client, server = command.ids[0], self._server_of[command.ids[0]]
+            if (write := self._world.ghost.write_of(command.value)) is not None:
+                self._world.causality.put(client, server, write)
+            self._world.causality.reply(server, client)
         for server in servers:
             if self._reaches(server):
                 self._world.peers[server].commit_batch(batch_id, self._world.now)

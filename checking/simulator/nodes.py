@@ -11,10 +11,12 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from checking.simulator.causality import CausalHistory
 from checking.simulator.ghost_state import GhostState
+from formats.delta import unpack_delta
 from formats.messages import Operation, Write
 from formats.wal import HEADER, Progress, StorageError
-from model import Model, unpack_delta
+from model import Model
 from protocol.peer import Peer
 from protocol.session import Session
 from storage import Storage, list_files
@@ -105,7 +107,7 @@ class SimulatedServer:
         self.failing_calls: tuple[str, ...] = ()
         """The functions of `os` that will fail when it next removes a discarded batch from its log."""
         self.stray_put: Operation | None = None
-        """A put that will arrive while its next batch is prepared."""
+        """A put that will arrive while its next batch is prepared, or else at the next tick."""
         self.unsynced: dict[Path, bytes] = {}
         """Log -> its content before a truncation that was not synced, and that a power loss would undo."""
         self.asked: dict[int, PendingRequest] = {}
@@ -123,12 +125,15 @@ class SimulatedServer:
 class FaultyDisk:
     """A real log that can be made to fill up or crash its server. It reports every append to the ghost state."""
 
-    def __init__(self, server: SimulatedServer, log: Storage, background: Background, ghost: GhostState) -> None:
+    def __init__(
+        self, server: SimulatedServer, log: Storage, background: Background, ghost: GhostState, causality: CausalHistory
+    ) -> None:
         """Wrap *log*, whose snapshots *background* writes."""
         self._server = server
         self._log = log
         self.background = background
         self._ghost = ghost
+        self._causality = causality
 
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
         """Append a record as `Storage.append` does. Raises StorageError, or CrashError at a planned crash point."""
@@ -138,7 +143,8 @@ class FaultyDisk:
         if crash_point is None or crash_point % 3 == 2:
             self._log.append(delta, source, batch)
             record = self._ghost.logged if batch is None else self._ghost.prepared
-            record(self._server.peer.model.replica, unpack_delta(delta)[0])
+            record(self._server.peer.model.replica, unpack_delta(delta).writes)
+            self._causality.answer_received(self._server.id, delta)
         elif crash_point % 3 == 1:
             self._tear(delta, source, crash_point)
         if crash_point is not None:

@@ -30,7 +30,7 @@ failures shrink well.
 | freeze S WHEN   | in its next batch the server hangs (see master_calls.py)                                    |
 | unsync S WHEN   | an fsync of the server's log fails, now or in its next batch                                |
 | jam S HOW       | truncating the server's log fails at the next discard; if HOW is odd, so does replacing it  |
-| stray S K       | a put of key K that the master gave up on arrives while the server's next batch is prepared |
+| stray S K       | a put of key K that the master gave up on arrives in the server's next batch, or next tick  |
 | outage S        | the server loses power, which undoes any truncation of its log that was not synced          |
 | tick N          | time passes: snapshots are written, and gossip that is due starts                           |
 | shape S T       | shapeConnection between two servers; T also selects one of the shapes in world.py           |
@@ -39,8 +39,8 @@ failures shrink well.
 | lose N          | drop a message; its exchange later times out                                                |
 | stabilize N     | stabilize, interleaved with gossip if N is odd                                              |
 
-world.py holds the state of the cluster. After every step, invariants.py compares it with the record in ghost_state.py.
-At the end, gossip alone must make every partition converge.
+world.py holds the state of the cluster. After every step, invariants.py compares it with the record in ghost_state.py,
+and causality.py checks the vector clocks. At the end, gossip alone must make every partition converge.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ from __future__ import annotations
 import re
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -61,10 +61,11 @@ from checking.simulator.master_calls import Interleaving, SimulatedBatchCalls, S
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
 from control.stabilize import stabilize
-from formats.messages import Command, Operation, Stored, Unsatisfied, pack_operation, unpack_operation
+from formats.messages import Command, Operation, Reply, Stored, Unsatisfied, pack_operation, unpack_operation
 from formats.wal import StorageError
 from protocol.batch import Batch, Committed, Route
-from protocol.session import RefusedError, ServerLostError, Session, Token
+from protocol.session import RefusedError, ServerLostError, Session
+from vector_clock import LatePutError
 
 # -- schedules ----------------------------------------------------------------------------------------------
 
@@ -138,6 +139,7 @@ class Simulation(World):
         self.kill(server)
         shutil.rmtree(server.folder, ignore_errors=True)
         self.ghost.forget_disk(server.id)
+        self.causality.forget(server.id)
 
     def _step_damage(self, number: int, where: int) -> None:
         server = self._server(number)
@@ -150,6 +152,7 @@ class Simulation(World):
                 data[-1 - where * 7 % len(data)] ^= 0xFF
                 path.write_bytes(data)
                 self.ghost.forget_disk(server.id)
+                self.causality.may_forget(server.id)
                 self.corrupted.add(server.id)
 
     def _step_full(self, number: int, _: int) -> None:
@@ -182,6 +185,7 @@ class Simulation(World):
             if path.exists():
                 path.write_bytes(content)
                 self.ghost.forget_disk(server.id)
+                self.causality.may_forget(server.id)
 
     def _step_restart(self, back: int, _: int) -> None:
         self.restart(back * 1000)
@@ -216,6 +220,11 @@ class Simulation(World):
     # -- steps about time and messages ---------------------------------------------------------------------
 
     def _step_tick(self, count: int, _: int) -> None:
+        for server in self.servers.values():
+            stray, server.stray_put = server.stray_put, None
+            if stray is not None and server.running:
+                with suppress(LatePutError, RefusedError, ServerLostError):
+                    self._execute(None, server, stray)
         self.tick((count % 8 + 1) * GOSSIP_INTERVAL / 4)
 
     def _step_deliver(self, which: int, _: int) -> None:
@@ -273,19 +282,11 @@ class Simulation(World):
         timestamp = self._issue(value)
         accepted_by: list[int] = []
 
-        def ask(server_id: int, operation: Operation) -> tuple[Any, Token]:
-            operation = unpack_operation(pack_operation(operation))
-            server = self.servers[server_id]
-            self.touched.add(server)
-            try:
-                decision = server.peer.execute([operation], self.now)
-            except CrashError as crash:
-                self.kill(server)
-                raise ServerLostError(may_have_executed=True) from crash
-            except StorageError as error:
-                raise RefusedError(str(error)) from error
+        def ask(server_id: int, operation: Operation) -> Reply:
+            reply = self._execute(client.id, self.servers[server_id], operation)
             accepted_by.append(server_id)
-            return decision.single_reply()
+            self.causality.reply(server_id, client.id)
+            return reply
 
         outcome = client.session.execute(key, value, timestamp, ask)
         if value is None:
@@ -294,6 +295,22 @@ class Simulation(World):
             self.ghost.acknowledge(client.id, accepted_by[-1], key, timestamp)
         else:
             self.invariants.check_failed_put(client, asked, outcome)
+
+    def _execute(self, client: int | None, server: SimulatedServer, operation: Operation) -> Reply:
+        """Deliver an operation to a server. Raises LatePutError, RefusedError or ServerLostError."""
+        self.touched.add(server)
+        known = len(self.ghost.writes)
+        try:
+            decision = server.peer.execute([unpack_operation(pack_operation(operation))], self.now)
+        except CrashError as crash:
+            self.kill(server)
+            raise ServerLostError(may_have_executed=True) from crash
+        except StorageError as error:
+            raise RefusedError(str(error)) from error
+        finally:  # a server that crashes may have logged the put
+            for write in list(self.ghost.writes.values())[known:]:
+                self.causality.put(client, server.id, write)
+        return Reply.unpack(decision.single_reply().pack())
 
     # -- batches -------------------------------------------------------------------------------------------
 
@@ -310,9 +327,9 @@ class Simulation(World):
         commands = self._batch_commands([self.clients[client] for client in routes], key, 2 + count % 6)
         for command in commands:
             batch.add(command.ids[0], command.key, command.value or None)
-        sessions = {client: self.clients[client].session.versions(None) for client in routes}
+        sessions = {client: self.clients[client].session.seen_by_key(None) for client in routes}
         server_of = {client: route.server for client, route in routes.items()}
-        calls = SimulatedBatchCalls(self, Interleaving(self, key, count), server_of)
+        calls = SimulatedBatchCalls(self, Interleaving(self, key, count), server_of, commands)
         first = self._issue_all(commands)
         batch.start(calls, self.next_timestamp(), first, batch.routes() or {})
         result = batch.finish(calls)
@@ -326,7 +343,7 @@ class Simulation(World):
         else:
             for client_id, versions in sessions.items():
                 client = self.clients[client_id]
-                if client not in calls.lost and client.session.versions(None) != versions:
+                if client not in calls.lost and client.session.seen_by_key(None) != versions:
                     raise InvariantError(f"a discarded batch has changed the session of {client_id}")
         if paused := [server for server, peer in self.peers.items() if peer.batches.exchanges_paused]:
             raise InvariantError(f"servers {paused} are still prepared after the batch")
@@ -349,6 +366,7 @@ class Simulation(World):
     def _replace(self, client: SimulatedClient) -> None:
         """Restart a dead client with a new session and the same servers."""
         self.ghost.forget_session(client.id)
+        self.causality.forget(client.id)
         client.session = Session()
         client.late = None
         client.connections = self._running_servers(client)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import router
+from checking.simulator.causality import CausalHistory
 from checking.simulator.cluster import GOSSIP_INTERVAL, SimulatedCluster
 from checking.simulator.ghost_state import GhostState, InvariantError
 from checking.simulator.invariants import Invariants
@@ -45,6 +46,7 @@ class World(SimulatedCluster):
         super().__init__()
         self.ghost = GhostState()
         self.invariants = Invariants(self.ghost)
+        self.causality = CausalHistory(self.ghost.writes)
         self.now = 1000.0
         self.servers = {
             server_id: SimulatedServer(server_id, folder / f"server-{server_id}") for server_id in range(SERVERS)
@@ -88,6 +90,7 @@ class World(SimulatedCluster):
         self._clock = self._new_clock()
         for client in self.clients:
             self.ghost.forget_session(client)
+            self.causality.forget(client)
         self._start_all()
 
     def next_timestamp(self, count: int = 1) -> int:
@@ -120,7 +123,8 @@ class World(SimulatedCluster):
         self.corrupted.discard(server.id)
         peer.recover(recovery.deltas, bool(recovery.corruptions))
         log.start(peer.model)
-        server.peer, server.disk, server.crash_point = peer, FaultyDisk(server, log, background, self.ghost), None
+        server.peer, server.crash_point = peer, None
+        server.disk = FaultyDisk(server, log, background, self.ghost, self.causality)
         server.freeze, server.fsync_fails, server.asked = None, False, {}
         server.failing_calls, server.stray_put, server.unsynced = (), None, {}
         for server_id, shape in self._shapes_of(server.id):
@@ -130,6 +134,7 @@ class World(SimulatedCluster):
         self.start(peer, server.disk)
         self._clock.observe(peer.model.largest_timestamp)
         self.invariants.check_recovery(server)
+        self.causality.check_recovery(server.id, peer.model.clock.read().vector, peer.model.writes())
         self.touched.add(server)
         for client in self.clients.values():
             client.session.mark(server.id, True)
@@ -282,6 +287,8 @@ class World(SimulatedCluster):
         answer = server.peer.answer_pull(GossipRequest.from_bytes(message.body), self.now)
         if answer is not None and not self.links.are_linked(message.sender.router.server, server.id):
             raise InvariantError(f"server {server.id} has answered a server that it has no link to")
+        if answer is not None and answer.pull is not None:
+            self.causality.answer_sent(server.id, answer.pull.delta)
         link = message.sender.link(server.id)
         channel = link.channels.answers if link is not None and link.channels is not None else None
         self._send(server.peer, message.sender, message.number, False, answer, channel)
@@ -293,11 +300,26 @@ class World(SimulatedCluster):
         if exchange is None or message.number != server.asked[neighbour].number:
             if answer is not None and self._link_is_intact(message):
                 server.peer.apply_answer(answer, self.now)  # a duplicate or late answer must be harmless
+                self._received(server.id, answer)
             return
         try:
             self.answered(server.id, exchange, answer)
+            self._received(server.id, answer)
         except NotLinkedError:
             self.failed(server.id, exchange)
+
+    def fetch(self, server: int, neighbour: int) -> None:
+        exchange = self.peers[server].exchange(neighbour)
+        while not exchange.done:
+            answer = self.answer(exchange)
+            if answer is not None and answer.pull is not None:
+                self.causality.answer_sent(neighbour, answer.pull.delta)
+            exchange.receive(answer, self.now)
+            self._received(server, answer)
+
+    def _received(self, server: int, answer: GossipAnswer | None) -> None:
+        if answer is not None and answer.pull is not None:
+            self.causality.answer_received(server, answer.pull.delta)
 
     # -- stores --------------------------------------------------------------------------------------------
 
@@ -309,10 +331,13 @@ class World(SimulatedCluster):
         }
 
     def check_touched(self) -> None:
-        """Check all servers whose state may have changed."""
+        """Check all servers whose state may have changed, and the clocks of the clients."""
         for server in self.touched:
             if server.running:
                 self.invariants.check_state(server)
+                self.causality.check(server.id, server.peer.model.clock.read().vector)
+        for client in self.clients.values():
+            self.causality.check(client.id, client.session.clock.vector)
         self.touched.clear()
 
     def check_convergence(self, before: dict[int, dict[bytes, Version]]) -> None:

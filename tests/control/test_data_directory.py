@@ -9,8 +9,9 @@ import pytest
 from support.incarnations import OPEN, Incarnation, data_file, flip, run_python
 
 from control.data_directory import CorruptClockError, DataDirectory
+from formats.delta import largest_number_in
 from formats.wal import StorageError
-from model import Model, largest_number_in
+from model import Model
 from vector_clock import Replica
 
 

@@ -19,7 +19,7 @@ from protocol.gossip_loop import GossipLoop
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer
 from protocol.shaping import NO_SHAPE, Shape
 from router import MembershipTable
-from vector_clock import Causality, Replica, clock_of
+from vector_clock import LatePutError, Replica
 
 
 class FillableLog:
@@ -100,14 +100,13 @@ def test_log_renewal_waits_for_commit() -> None:
     assert disk.renewed == 2
 
 
-def test_late_put_starts_new_incarnation() -> None:
-    server, _ = peer(0)
-    later, retried, next_retried = (
-        server.execute([Operation(b"k", b"v", timestamp, None)], 0.0).writes[0] for timestamp in (30, 10, 20)
-    )
-    assert clock_of(later.version).compare(clock_of(retried.version)) is Causality.CONCURRENT
-    assert clock_of(retried.version).compare(clock_of(next_retried.version)) is Causality.BEFORE
+def test_late_put_is_not_logged() -> None:
+    server, log = peer(0)
+    later = server.execute([Operation(b"k", b"v", 30, None)], 0.0).writes[0]
+    with pytest.raises(LatePutError):
+        server.execute([Operation(b"other", b"v", 10, None)], 0.0)
     assert server.model.writes() == [later]
+    assert len(log.deltas) == 1
 
 
 @given(st.dictionaries(st.binary(), st.binary()))

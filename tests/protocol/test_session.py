@@ -2,24 +2,19 @@
 
 from __future__ import annotations
 
-from functools import reduce
-from typing import Any
-
 import msgpack
-from hypothesis import given, settings
+from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule
-from support.versions import version_of
 
-from formats.messages import Missing, Operation, Refusal, UncertainPut, Unusable, Write, pack_columns
-from model import Decision, Model, Pull, seen_after, unpack_delta
+from formats.delta import unpack_delta
+from formats.messages import Missing, Operation, Refusal, Reply, UncertainPut, Unusable, Write
+from model import Decision, Model, Pull
 from protocol.batch import SubBatch, pack_answers
 from protocol.session import RefusedError, ServerLostError, Session
-from vector_clock import Dot, Replica, VectorClock, Version, clock_of
+from vector_clock import NodeClock, Replica, VectorClock
 
 KEYS = [b"a", b"b"]
-DOTS = st.builds(Dot, st.builds(Replica, st.integers(0, 3), st.integers(1, 2)), st.integers(1, 4))
-VERSIONS = st.builds(version_of, st.integers(1, 9), DOTS, st.lists(DOTS, max_size=2))
 
 
 # -- connections -------------------------------------------------------------------------------------------
@@ -87,14 +82,13 @@ def test_disconnect_while_down() -> None:
 
 def test_undo_sub_batch() -> None:
     session = Session()
-    session.remember([b"k"], [(1, 1, 1, 1, ())])
-    before = {key: session.seen(key) for key in (b"k", b"new")}
+    session.remember([b"k"], [1])
+    clock = NodeClock(VectorClock({Replica(1, 1): 3}), 3)
     sub_batch = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
-    sub_batch.commit(msgpack.packb([(2, 1, 1, 2, ()), (3, 1, 1, 3, ()), (2, 1, 1, 2, ())]))
-    assert [session.seen(key) for key in before] == [(2, 1, 1, 2, ()), (3, 1, 1, 3, ())]
+    sub_batch.commit(msgpack.packb([(2, 3, 2), clock.to_wire()]))
+    assert (session.seen([b"k", b"new"]), session.clock) == ([2, 3], clock)
     sub_batch.undo()
-    assert {key: session.seen(key) for key in before} == before
-    assert session.seen(b"new") is None
+    assert (session.seen([b"k", b"new"]), session.clock) == ([1, None], NodeClock())
 
 
 class ConnectionMachine(RuleBasedStateMachine):
@@ -144,44 +138,36 @@ TestConnectionMachine.settings = settings(max_examples=40, stateful_step_count=2
 
 
 def test_new_session_is_empty() -> None:
-    assert Session().seen(b"k") is None
+    assert Session().seen([b"k"]) == [None]
 
 
 def test_keys_are_independent() -> None:
     session = Session()
-    session.remember([b"k"], [(1, 0, 1, 1, ())])
-    assert session.seen(b"other") is None
+    session.remember([b"k"], [1])
+    assert session.seen([b"other"]) == [None]
 
 
-def test_disconnect_keeps_versions() -> None:
+def test_disconnect_keeps_timestamps() -> None:
     session = Session()
     session.connect(1)
-    session.remember([b"k"], [(1, 1, 1, 1, ())])
+    session.remember([b"k"], [1])
     session.disconnect(1)
-    assert session.seen(b"k") == (1, 1, 1, 1, ())
+    assert session.seen([b"k"]) == [1]
 
 
-@given(st.lists(VERSIONS, min_size=1))
-def test_seen_merges_clocks(versions: list[Version]) -> None:
-    seen = reduce(seen_after, versions, None)
-    merged = VectorClock()
-    for version in versions:
-        merged = merged.merge(clock_of(version))
-    assert seen is not None
-    assert seen[:4] == max(versions)[:4]
-    assert clock_of(seen) == merged
+def test_every_reply_is_merged() -> None:
+    """That includes the reply of a server that is behind. Only a put carries the result."""
+    session, sent = Session(), []
 
+    def ask(server: int, operation: Operation) -> Reply:
+        sent.append(operation.clock)
+        return Reply("ERR_KEY" if server else "ERR_DEP", NodeClock(VectorClock({Replica(server, 1): 1}), 5 - server))
 
-@given(VERSIONS, VERSIONS)
-def test_seen_is_commutative(one: Version, other: Version) -> None:
-    assert seen_after(one, other) == seen_after(other, one)
-
-
-@given(st.lists(VERSIONS, min_size=1, max_size=3))
-def test_seen_round_trip(versions: list[Version]) -> None:
-    seen = reduce(seen_after, versions, None)
-    (operation,) = pack_columns([Operation(b"k", None, 1, seen)]).operations()
-    assert operation.seen == seen
+    session.connect(0)
+    session.connect(1)
+    session.execute(b"k", None, 8, ask)
+    session.execute(b"k", b"v", 9, ask)
+    assert sent[:3] == [None, None, (VectorClock({Replica(0, 1): 1, Replica(1, 1): 1}), 5)]
 
 
 # -- guarantees --------------------------------------------------------------------------------------------
@@ -240,7 +226,7 @@ class SessionMachine(RuleBasedStateMachine):
     def run_alone(self, client: int, server: int, key: bytes, value: bytes | None) -> None:
         """Run a single put or get."""
 
-        def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
+        def ask(server: int, operation: Operation) -> Reply:
             return self.execute(client, server, [operation]).single_reply()
 
         self.time += 1
@@ -313,23 +299,16 @@ TestSessionMachine.settings = settings(max_examples=100, stateful_step_count=40)
 
 def test_stale_server_refuses_until_updated() -> None:
     ahead, behind, session = Model(Replica(0, 1)), Model(Replica(1, 1)), Session()
-    session.remember([b"k"], [ahead.put(b"k", b"v", 1).version])
-    assert behind.get(b"k", session.seen(b"k")) is Missing.DEPENDENCY
+    session.remember([b"k"], [ahead.put(b"k", b"v", 1).timestamp])
+    assert behind.get(b"k", *session.seen([b"k"])) is Missing.DEPENDENCY
     behind.apply(ahead.writes())
-    assert behind.get(b"k", session.seen(b"k")) == ahead.get(b"k")
-
-
-def test_put_follows_earlier_read() -> None:
-    one, other, session = Model(Replica(0, 1)), Model(Replica(1, 1)), Session()
-    session.remember([b"k"], [one.put(b"k", b"v", 1).version])
-    write = other.put(b"k", b"w", 2, session.seen(b"k"))
-    assert clock_of(write.version).covers(Dot(Replica(0, 1), 1))
+    assert behind.get(b"k", *session.seen([b"k"])) == ahead.get(b"k")
 
 
 def test_put_cut_short_is_uncertain() -> None:
     """The failed server may have stored it, whereas a refusal would mean that no server has."""
 
-    def ask(server: int, operation: Operation) -> tuple[Any, Version | None]:
+    def ask(server: int, operation: Operation) -> Reply:
         raise ServerLostError(may_have_executed=True) if server == 0 else RefusedError("the disk is full")
 
     def session() -> Session:
@@ -340,7 +319,7 @@ def test_put_cut_short_is_uncertain() -> None:
 
     assert session().execute(b"k", b"v", 7, ask) == UncertainPut(7)
 
-    def ask_and_lose(server: int, operation: Operation) -> tuple[Any, Version | None]:
+    def ask_and_lose(server: int, operation: Operation) -> Reply:
         raise ServerLostError(may_have_executed=server == 0)  # the other one was dead before
 
     assert session().execute(b"k", b"v", 7, ask_and_lose) == UncertainPut(7)

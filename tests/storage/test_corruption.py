@@ -25,11 +25,12 @@ from support.incarnations import (
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
+from formats.delta import unpack_delta
 from formats.messages import Write
 from formats.wal import StorageError
-from model import Model, unpack_delta
+from model import Model
 from storage import Storage
-from vector_clock import Replica, dot_of
+from vector_clock import Replica
 
 # -- torn tails and new logs -------------------------------------------------------------------------------
 
@@ -206,7 +207,7 @@ def test_files_swapped_between_servers(eager: None, folders: Folders, kind: str)
     assert recovered.corruptions == [f"{folder}/log.{generation}: offset 0: the file belongs to another store"]
     recovered.pull_from(peer_of(one))
     for write in written + others:
-        if write.server == 0 and recovered.model.context.covers(dot_of(write.version)):
+        if write.server == 0 and recovered.model.context.covers(write.dot):
             held = recovered.model.get(write.key)
             assert isinstance(held, Write)
             assert held.version >= write.version

@@ -18,8 +18,9 @@ import model as model_module
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
+from formats.delta import unpack_delta
 from formats.wal import StorageError
-from model import Model, unpack_delta
+from model import Model
 from server import Server, ServerOptions
 from storage import Storage, cut_batch
 from tools.dev.driver import ROOT

@@ -19,17 +19,18 @@ from functools import partial
 from pathlib import Path
 
 from checking.simulator.nodes import Background
+from formats.delta import pack_delta, unpack_delta
 from formats.messages import Operation, Write
-from model import Model, Pull, pack_delta, unpack_delta
+from model import Model, Pull
 from storage import Storage
 from tools.dev.driver import ROOT
-from vector_clock import Replica, dot_of
+from vector_clock import Replica
 
 TIME = itertools.count(1)
 
 
 State = tuple[list[Write], object]
-"""A replica's writes, and its context in wire form."""
+"""A replica's writes, and its context and vector clock."""
 
 
 class Incarnation:
@@ -55,9 +56,7 @@ class Incarnation:
         recovery = self.storage.recover()
         self.corruptions = recovery.corruptions
         self.model = Model(Replica(0, incarnation))
-        for delta in recovery.deltas:
-            writes, context = unpack_delta(delta)
-            self.model.apply(writes, None if self.corruptions else context)
+        self.model.recover((unpack_delta(delta, from_disk=True) for delta in recovery.deltas), bool(self.corruptions))
         self.storage.start(self.model)
 
     def put(self, *pairs: tuple[bytes, bytes], batch: int | None = None) -> list[Write]:
@@ -73,13 +72,13 @@ class Incarnation:
         pull = Pull(self.model)
         while not pull.done:
             delta = pull.receive(peer.answer(pull.request()))
-            writes, context = unpack_delta(delta)
-            if self.model.would_change(writes, context):
+            unpacked = unpack_delta(delta)
+            if self.model.would_change(*unpacked):
                 self.storage.append(delta, self.model)
-                self.model.apply(writes, context)
+                self.model.apply(*unpacked)
 
     def state(self) -> State:
-        return self.model.writes(), self.model.context.to_wire()
+        return self.model.writes(), (self.model.context.to_wire(), self.model.clock.read())
 
     def store(self) -> dict[bytes, bytes]:
         return {write.key: write.value for write in self.model.writes()}
@@ -142,7 +141,7 @@ def flip(path: Path, offset: int, bits: int = 0xFF) -> None:
 def peer_of(replica: Incarnation) -> Model:
     """Create a peer with the same writes and context."""
     peer = Model(Replica(9, 1))
-    peer.apply(replica.model.writes(), replica.model.context)
+    peer.apply(replica.model.writes(), replica.model.context, replica.model.clock.read())
     return peer
 
 
@@ -194,7 +193,7 @@ def assert_safe(recovered: Incarnation, written: list[Write]) -> None:
     """Check that the replica holds only real writes, and holds or supersedes each one that its context covers."""
     assert set(recovered.model.writes()) <= set(written)
     for write in written:
-        if recovered.model.context.covers(dot_of(write.version)):
+        if recovered.model.context.covers(write.dot):
             held = recovered.model.get(write.key)
             assert isinstance(held, Write)
             assert held.version >= write.version

@@ -17,8 +17,9 @@ from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
 
+from formats.delta import pack_delta
 from formats.messages import Operation
-from model import Model, pack_delta
+from model import Model
 from rpc import process_table
 from storage import Storage
 from tools.dev.measure import (

@@ -26,9 +26,9 @@ from control import grammar
 from control.explain import format_key, format_value
 from control.trace_events import TracedCommand, read_batch, read_command, read_problem
 from formats.commands import Command
+from formats.delta import unpack_delta
 from formats.messages import Stored, Value, Write, outcome_from_wire
 from formats.text import shown
-from model import unpack_delta
 from rpc.tracing import TraceEvent, with_vector_clocks
 from tools.report.clocks import ClockFollower, inline_clocks, name_replicas, relate_writes
 from tools.report.discards import hide_discarded
@@ -52,7 +52,7 @@ from tools.report.timeline import (
     list_script,
     opening_event,
 )
-from vector_clock import VectorClock, clock_of, dot_of, supersedes
+from vector_clock import VectorClock, clock_of, supersedes
 
 PRINTED_BYTES = 20_000
 """How many bytes of a command's output are shown."""
@@ -152,7 +152,7 @@ class TimelineBuilder:
         started = {timeline.id_of(server): found for server, found in self._incarnations.items()}
         timeline.replicas = name_replicas(timeline, started)
         for write in timeline.writes:
-            replica, counter = dot_of(write.version)
+            replica, counter = write.version.dot
             write.dot = f"{timeline.replicas[replica]}: {counter}"
         relate_writes(timeline.writes)
         for event, text in inline_clocks(timeline).items():

@@ -47,7 +47,7 @@ def _read_part(operations: list[Any], answers: list[Any]) -> Iterator[Executed]:
 
 def _put(timestamp: int, key: bytes, value: bytes, dot: Sequence[int], past: VectorClock) -> Executed:
     server, incarnation, counter = dot
-    return Executed(timestamp, key, Write(key, value, timestamp, server, incarnation, counter, past.to_wire()))
+    return Executed(timestamp, key, Write(key, value, timestamp, server, incarnation, counter, past.pack()))
 
 
 # -- traces of releases up to 0.3.0 ------------------------------------------------------------------------

@@ -178,9 +178,7 @@ def test_kill_cuts_off_only_open_output() -> None:
     assert not run_python("print('a:b')", Limits()).cut_off
 
 
-FILLS_A_FILE = (
-    "import os, time; os.posix_fallocate(os.open('log', os.O_CREAT | os.O_RDWR), 0, 1 << 28); time.sleep(5)"
-)
+FILLS_A_FILE = "import os, time; os.posix_fallocate(os.open('log', os.O_CREAT | os.O_RDWR), 0, 1 << 28); time.sleep(5)"
 SIZES_A_FILE = "import time; open('log', 'w').truncate(1 << 40); time.sleep(0.3)"
 STARTS_THREADS = "import threading, time\nfor _ in range(35): threading.Thread(target=time.sleep, args=[5]).start()"
 
