@@ -26,7 +26,7 @@ from tools.play.lessons import ANSWER, UNLISTED, catalogue
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
-from tools.report.timeline import RunTimeline
+from tools.report.timeline import MASTER, RunTimeline
 
 EXAMPLES = ROOT / "examples"
 PAGES = ROOT / "docs" / "lessons"
@@ -34,7 +34,12 @@ PAGES = ROOT / "docs" / "lessons"
 REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
 """The comment at which the reader deletes a server's data."""
 
+CLOCKS_LESSON = "3-concurrent-writes"
+
 COLUMNS = 120
+
+SEED = 1
+"""Lossy links drop the same messages in every run."""
 
 MAX_TRACED_SERVERS = 20
 """A space-time diagram of more servers would be unreadable."""
@@ -70,7 +75,7 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     history, trace, stores = folder / "history", folder / "trace", folder / "stores"
     script = path.read_text("utf-8")
     is_traced = script.count("\njoinServer") <= MAX_TRACED_SERVERS
-    options = ["--no-pipeline", f"--history={history}", *([f"--trace={trace}"] if is_traced else [])]
+    options = ["--no-pipeline", f"--seed={SEED}", f"--history={history}", *([f"--trace={trace}"] if is_traced else [])]
 
     def without_paths(text: str) -> str:
         return text.replace(str(stores), "DIR")
@@ -86,8 +91,7 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     timeline = build_timeline(read_run(trace)) if is_traced else None
     for event in timeline.events if timeline else ():
         event.text = without_paths(event.text)
-    with history.open("rb") as file:
-        verdict = format_verdict("the history", *check_with_excerpt(file))
+    verdict = format_verdict("the history", *check_with_excerpt(history))
     return LessonRun(path.stem, script, output, timeline, without_paths(verdict))
 
 
@@ -107,7 +111,34 @@ def _printed(answer: Answer) -> Iterator[str]:
 
 def render_diagram(lesson: LessonRun) -> str:
     """Return the space-time diagram as SVG, or a chart of how a write spreads if there are too many servers."""
-    return measurements.picture() if lesson.timeline is None else draw(lesson.timeline, links=False, times=False)
+    if lesson.timeline is None:
+        return measurements.picture()
+    return draw(lesson.timeline, links=False, order=_reproducible_order(lesson.timeline))
+
+
+def _reproducible_order(timeline: RunTimeline) -> list[int]:
+    """Order the events as if the master's parallel calls had run one after another.
+
+    Without gossip, a call from the master causes every event, and only the timing of those calls varies between runs.
+    """
+    received = {message.received: message for message in timeline.messages}
+    causes: list[int] = []  # for each event, the master's event that caused it
+    serving: dict[int, int] = {}  # process -> the cause of the call that it is serving
+    command = 0
+    for number, event in enumerate(timeline.events):
+        message = received.get(number)
+        if event.command is not None:
+            command = number
+        if timeline.processes[event.process] == MASTER:
+            serving[event.process] = number
+        elif event.kind == "started":
+            serving[event.process] = command
+        elif message and not message.answer and message.name != "pull":
+            serving[event.process] = causes[message.sent]
+        causes.append(serving.get(event.process, number))
+        if message and message.answer and message.name == "pull":  # a server answers several pulls at once
+            causes[message.sent] = causes[number]
+    return sorted(range(len(causes)), key=causes.__getitem__)
 
 
 def render_page(lesson: LessonRun) -> str:
@@ -205,6 +236,13 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
         "Each vertical line is a process, and time runs downwards. A solid arrow is a request, and a dashed arrow is "
         "its reply. Green arrows carry writes between servers. During a partition, each side has its own colour."
     )
+    labels = [f"server {label}" for label in lesson.timeline.replicas.values()]
+    servers = "; ".join(labels) if any("," in label for label in labels) else listed(labels)
+    rules = "" if lesson.name == CLOCKS_LESSON else f" [Lesson 3]({CLOCKS_LESSON}.md) has the rules."
+    yield _paragraph(
+        "Where an event changes the vector clock of a server or client, the new clock is in brackets. Its entries "
+        f"count the puts at {servers}.{rules}"
+    )
     if "\nshapeConnection" in lesson.script:
         yield _paragraph(
             "An arrow that ends in a cross is a lost message. With the HTML report set to real time, each arrow spans "
@@ -219,19 +257,15 @@ def _clocks(timeline: RunTimeline) -> Iterator[str]:
         return
     yield "### The vector clocks"
     yield _paragraph(
-        "A write's vector clock has one counter per server incarnation; zeros are omitted here. The counter of the "
-        "server that accepted the write is the number of writes that it has accepted, including this one, so two "
-        "writes accepted by one incarnation are never concurrent. The other counters come from the versions of the "
-        "key that the client had seen. Write A happened before write B if B's clock counts A: its counter for A's "
-        "server is at least as large as A's own. If neither clock counts the other write, the two are concurrent. The "
-        "rows are in timestamp order."
+        "A write has its server's clock just after the put. Write A happened before write B exactly if A's clock is at "
+        "most B's in every entry. If each is ahead in some entry, they are concurrent. The rows are in timestamp order."
     )
-    rows = ["| line | write | vector clock | concurrent with |", "|---|---|---|---|"]
-    for write in sorted(timeline.writes, key=lambda write: write.timestamp):
-        where = timeline.operations[write.operation].where if write.operation is not None else ""
+    rows = ["| line | write | vector clock | concurrent writes to the key |", "|---|---|---|---|"]
+    for write in sorted(timeline.writes, key=lambda write: write.rank):
+        line = timeline.operations[write.operation].line if write.operation is not None else ""
         clock = format_clock(timeline, write.clock)
         rivals = ", ".join(rival.value for rival in timeline.concurrent_with(write))
-        rows.append(f"| {where.rpartition(' ')[2]} | {write.key} = {write.value} | {clock} | {rivals or '–'} |")
+        rows.append(f"| {line} | {write.key} = {write.value} | {clock} | {rivals or '–'} |")
     yield "\n".join(rows)
 
 

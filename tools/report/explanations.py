@@ -42,7 +42,7 @@ class _Explainer:
         if operation.put:
             return self._explain_put(operation)
         sentences = list(explain(self._facts(operation)))
-        return sentences if operation.asked else [*sentences, f"No server answered ({operation.outcome})."]
+        return sentences if operation.asked else [*sentences, "No server answered."]
 
     def _explain_no_server(self, operation: TimelineOperation) -> str:
         """Quote the master's error for a client without a usable server, and add why each server was down."""
@@ -62,7 +62,7 @@ class _Explainer:
 
     def _explain_put(self, operation: TimelineOperation) -> list[str]:
         if operation.write is None:
-            return [f"No server is known to have stored it ({operation.outcome})."]
+            return ["No server is known to have stored it."]
         servers = " and then ".join(self._timeline.processes[answer.server] for answer in operation.asked)
         reached = {arrival.server for arrival in self._timeline.writes[operation.write].arrivals}
         return [

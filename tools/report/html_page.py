@@ -1,4 +1,9 @@
-"""Assemble the self-contained HTML report from a timeline and the files in page/."""
+"""Assemble the self-contained HTML report from a timeline and the files in page/.
+
+The report embeds its only library, D3 7.9.0. Timeline libraries draw neither arrows nor partitions, and a UI framework
+would be larger than the code that it replaced. The events are stored by column and compressed (packing.py), and only
+the visible part is drawn.
+"""
 
 from __future__ import annotations
 

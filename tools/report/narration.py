@@ -8,7 +8,7 @@ from typing import assert_never
 from control.explain import format_key, format_value, in_line
 from formats.commands import Command
 from formats.text import capital, listed, shown
-from tools.report.timeline import RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
+from tools.report.timeline import FAILURES, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 
 MAX_LISTED_WRITES = 3
 """The number of writes that one sentence lists."""
@@ -113,7 +113,7 @@ class _Narrator:
         return "stabilize is done: the stores in each partition are identical."
 
     def _on_killed(self, _: int, event: TimelineEvent) -> str:
-        return f"{event.text.capitalize()}: its links are gone, but its data stays on disk."
+        return f"{capital(event.text)}: its links are gone, but its data stays on disk."
 
     # -- messages ------------------------------------------------------------------------------------------
 
@@ -141,7 +141,10 @@ class _Narrator:
                 return f"{client} gets ERR_DEP: {seen}, and none of its servers has that write or a later one."
         if operation.outcome == "unusable":
             return f"{client} gets no answer. {operation.why[-1]}"
-        return f"{client} gets no answer: its {'put' if operation.put else 'get'} is {operation.outcome}."
+        what = f"{client}'s {'put' if operation.put else 'get'}"
+        if operation.outcome == "uncertain":
+            return f"{what} is uncertain: its server failed before answering, and may have stored the value."
+        return f"{what} is {FAILURES[operation.outcome]}."
 
     def _seen(self, operation: TimelineOperation) -> str:
         """Describe the write that the session had seen before an operation."""
@@ -168,7 +171,7 @@ class _Narrator:
         return f"{self._capital(event.process)} can now exchange writes with {peers}."
 
     def _on_unlinked(self, _: int, event: TimelineEvent) -> str:
-        return f"{self._capital(event.process)} no longer reaches server {event.peers[0]} directly."
+        return f"{self._capital(event.process)} loses its link to server {event.peers[0]}."
 
     def _on_executed(self, number: int, event: TimelineEvent) -> str:
         server = self._capital(event.process)

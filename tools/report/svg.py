@@ -5,10 +5,10 @@ The shapes and colours match those of the report's interactive diagram (page/dia
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 
-from tools.report.timeline import MASTER, LostMessage, RunTimeline, TimelineEvent, TimelineMessage
+from tools.report.timeline import FAILURES, MASTER, LostMessage, RunTimeline, TimelineEvent, TimelineMessage
 
 ROW = 24
 """The distance between two marked events."""
@@ -61,26 +61,31 @@ SHOWN = ("command", "discarded", "error", "warning", "operated", "executed", "un
 LINKS = ("linked", "unlinked")
 """The kinds of events that have a mark only if links are shown."""
 
-ERRORS = ("refused", "uncertain", "unusable", "undone", "lost")
-
 
 def draw(
-    timeline: RunTimeline, *, links: bool = True, times: bool = True, instead: Mapping[int, str] | None = None
+    timeline: RunTimeline,
+    *,
+    links: bool = True,
+    order: Sequence[int] | None = None,
+    instead: Mapping[int, str] | None = None,
 ) -> str:
     """Return the diagram as an SVG element.
 
-    With *links*, marks show where links are made and broken; partitions are coloured either way. Without *times*, the
-    axis shows script lines. *instead* maps event indexes to replacement labels, which are drawn in red. Such a diagram
-    explains another program's wrong answers, so it has script lines, and no vector clocks.
+    With *links*, marks show where links are made and broken; partitions are coloured either way. *order* lists all
+    event indexes from top to bottom, if that is not their order in time. *instead* maps event indexes to replacement
+    labels, which are drawn in red; that diagram is about another program's answers, so it omits vector clocks. With
+    either, the axis shows script lines instead of times.
     """
-    drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, instead)
-    return drawing.svg(times=times and instead is None)
+    drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, order or range(len(timeline.events)), instead)
+    return drawing.svg(times=order is None and instead is None)
 
 
 class _Drawing:
     """The layout of one diagram."""
 
-    def __init__(self, timeline: RunTimeline, shown: tuple[str, ...], instead: Mapping[int, str] | None) -> None:
+    def __init__(
+        self, timeline: RunTimeline, shown: tuple[str, ...], order: Sequence[int], instead: Mapping[int, str] | None
+    ) -> None:
         self._timeline = timeline
         self._instead = instead or {}
         self._clocks = instead is None
@@ -94,18 +99,22 @@ class _Drawing:
             self._x.append(x)
             x += MASTER_COLUMN if name == MASTER else column
         self._width = (self._x[-1] if self._x else 0.0) + LAST_COLUMN
+        self._order = order
         self._arrows = [message for message in timeline.messages if self._is_shown(message)]
         self._losses = [loss for loss in timeline.losses if loss.name in ("execute", "pull")]
         ends = {end for message in self._arrows for end in (message.sent, message.received)}
         ends |= {loss.event for loss in self._losses}
-        self._y: list[float] = []
+        self._y = [0.0] * len(timeline.events)
         rows = before = 0.0
-        for number, event in enumerate(timeline.events):
+        for number in order:
+            event = timeline.events[number]
             weight = 1.0 if self._has_mark(event) or event.kind == "stable" else ARROW_END if number in ends else 0.0
             rows += (weight + before) / 2
             before = weight
-            self._y.append(HEAD + ROW / 2 + rows * ROW)
-        self._height = (self._y[-1] if self._y else HEAD) + ROW
+            self._y[number] = HEAD + ROW / 2 + rows * ROW
+        self._height = max(self._y, default=HEAD) + ROW
+        self._arrows.sort(key=lambda message: self._y[message.received])
+        self._losses.sort(key=lambda loss: self._y[loss.event])
 
     @staticmethod
     def _is_shown(message: TimelineMessage) -> bool:
@@ -128,7 +137,7 @@ class _Drawing:
             *(self._times() if times else self._line_numbers()),
             *(self._arrow(message) for message in self._arrows),
             *(self._loss(loss) for loss in self._losses),
-            *(self._mark(number) for number, event in enumerate(self._timeline.events) if self._has_mark(event)),
+            *(self._mark(number) for number in self._order if self._has_mark(self._timeline.events[number])),
             *self._labels(),
             "</svg>",
         ]
@@ -239,7 +248,7 @@ class _Drawing:
                 answer = next((asked.answer for asked in operation.asked if asked.event == number), "")
             if answer in ("ERR_DEP", "ERR_KEY"):
                 return answer
-            return "error" if answer in ERRORS else "put" if operation.put else "get"
+            return "error" if answer in FAILURES else "put" if operation.put else "get"
         return event.kind if event.kind in MARKS else "other"
 
     def _why(self, event: TimelineEvent) -> list[str]:
@@ -251,7 +260,8 @@ class _Drawing:
 
     def _labels(self) -> Iterator[str]:
         """Draw the label beside each mark."""
-        for number, event in enumerate(self._timeline.events):
+        for number in self._order:
+            event = self._timeline.events[number]
             if not self._has_mark(event) or not event.text:
                 continue
             x, y = self._position(number)

@@ -17,6 +17,15 @@ from vector_clock import Causality, Replica, VectorClock, Version
 
 MASTER = "master"
 
+FAILURES = {
+    "refused": "refused",
+    "uncertain": "uncertain",
+    "unusable": "no server",
+    "undone": "rolled back",
+    "lost": "no answer",
+}
+"""The outcomes of a failed put or get, and their labels."""
+
 
 class Recovery(NamedTuple):
     """What a server found on its disk when it started."""
@@ -192,7 +201,7 @@ class TimelineOperation:
         asked = f"put {self.key} {self.value}" if self.put else f"get {self.key}"
         if self.outcome == "stored":
             return asked
-        return f"{asked} → {self.value if self.outcome == 'value' else self.outcome}"
+        return f"{asked} → {self.value if self.outcome == 'value' else FAILURES.get(self.outcome, self.outcome)}"
 
 
 @dataclass(slots=True)

@@ -11,10 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from checking.simulator.measurements import picture
 from control.grammar import COMMANDS
 from tools.dev.driver import ROOT
-from tools.dev.lesson_pages import PAGES, render_page, run_lesson, scripts
+from tools.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
 
 pytestmark = pytest.mark.long
 
@@ -31,7 +30,9 @@ def visible_code(page: str) -> list[str]:
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
 def test_page_is_up_to_date(script: Path, tmp_path: Path) -> None:
     """If this fails after an intended change, run `make pages`."""
-    assert render_page(run_lesson(script, tmp_path)) == (PAGES / f"{script.stem}.md").read_text("utf-8")
+    lesson = run_lesson(script, tmp_path)
+    assert render_page(lesson) == (PAGES / f"{script.stem}.md").read_text("utf-8")
+    assert render_diagram(lesson) == (PAGES / f"{script.stem}.svg").read_text("utf-8")
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
@@ -52,11 +53,6 @@ def test_code_blocks_equal_script(script: Path) -> None:
     page = (PAGES / f"{script.stem}.md").read_text("utf-8").partition("## What happened")[0]
     copied = [line for line in visible_code(page) if line[0] != "#"]
     assert copied == [line for line in script.read_text("utf-8").splitlines() if line and line[0] != "#"]
-
-
-def test_rumour_chart_is_up_to_date() -> None:
-    """If this fails after an intended change, run `make pages`."""
-    assert (PAGES / "8-rumours.svg").read_text("utf-8") == picture()
 
 
 @pytest.mark.parametrize("script", TRACED, ids=lambda path: path.stem)
