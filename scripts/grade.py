@@ -101,7 +101,7 @@ def _run(options: argparse.Namespace) -> int:
         if options.submissions:
             sheet = Marksheet(_prepare_class(options, suite, workers), roster)
         else:
-            sheet = Marksheet(_prepare_command(options, workers))
+            sheet = Marksheet(_prepare_command(options, suite, workers))
         ungraded = _problems(sheet.submissions, workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
@@ -139,9 +139,9 @@ def _confidential_paths(options: argparse.Namespace) -> list[Path]:
     return [*tests, *options.submissions, *(Path(path) for path in others if path and os.path.isfile(path))]
 
 
-def _prepare_command(options: argparse.Namespace, workers: Workers) -> list[Submission]:
+def _prepare_command(options: argparse.Namespace, suite: Suite, workers: Workers) -> list[Submission]:
     try:
-        return check_access([by_command(options.master, options.python)], workers)
+        return check_access([replace(by_command(options.master, options.python), rules=suite.rules)], workers)
     except SubmissionError as error:
         return [Submission(options.master, problem=str(error))]
 
@@ -200,7 +200,7 @@ def _print_closing_notes(options: argparse.Namespace, sheet: Marksheet, sharing:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
     lines = [] if quiet and options.no_namespaces else [sharing]
-    if options.submissions and (attention := [f"  {line}" for line in sheet.attention(guesses_only=quiet)]):
+    if attention := [f"  {line}" for line in sheet.attention(guesses_only=quiet or not options.submissions)]:
         lines += ["Needs your attention:", *attention]
     for line in filter(None, lines):
         print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)

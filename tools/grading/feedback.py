@@ -15,7 +15,7 @@ from formats.text import shown
 from tools.grading.case import Case, from_text
 from tools.grading.explain import reference_timeline
 from tools.grading.marking import NOTHING, Difference, Mark
-from tools.grading.reporters import printable, summary
+from tools.grading.reporters import printable, repeated_errors, summary
 from tools.grading.roster import normalise
 from tools.grading.scoring import SubmissionResult
 from tools.report.builder import PRINTED_BYTES
@@ -95,11 +95,12 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
         yield "<h2>Build output</h2>"
         yield f"<pre>{_lines(result.built)}</pre>"
     shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
+    repeated = repeated_errors(shown)
     if shown:
         yield "<table>\n<tr><th>test</th><th>points</th><th>result</th></tr>"
         for test in shown:
             name = _text(test.case.name)
-            name = name if test.passed else f'<a href="#test-{test.number}">{name}</a>'
+            name = name if test.passed else f'<a href="#test-{repeated.get(test.number, test).number}">{name}</a>'
             points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
             mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
             yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
@@ -108,7 +109,7 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
         hidden = len(result.cases) - len(shown)
         yield f"<p>{hidden} hidden test{'s count' if hidden > 1 else ' counts'} as well.</p>"
     for test in shown:
-        if not test.passed:
+        if not test.passed and test.number not in repeated:
             yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
             yield from _test(test.case, test.shown, timeline_of)
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from formats.text import printable
 from tools.grading.allowed import Answer
 from tools.grading.case import Case, to_text
-from tools.grading.crashes import crash_of, notes_of_ending, notes_of_stderr
+from tools.grading.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
 from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.matching import Matched, lines_lost, match
 from tools.grading.output import ParsedOutput, with_keys
@@ -67,6 +67,16 @@ class Mark(NamedTuple):
     """The start of stdout, if the run failed."""
     suggested_pattern: str = ""
     """A pattern under which the failed run would be correct."""
+    sole_fault: str = ""
+    """If every answer is correct but the run earns no points: the notes that say why."""
+    startup_error: str = ""
+    """If the program crashed before it printed anything: its error message, such as a compiler's."""
+    environment_cause: str = ""
+    """The note about a failure that the grading machine may have caused."""
+    forked: bool = False
+    """Whether the program started another process."""
+    starved: bool = False
+    """Whether it timed out while the machine was busy."""
 
     @property
     def share(self) -> float:
@@ -77,9 +87,15 @@ class Mark(NamedTuple):
 def mark(case: Case, run: RunResult) -> Mark:
     """Mark a run as the case's settings demand, with feedback if it failed."""
     check = check_guarantees if case.settings.check == "guarantees" else compare_output
-    result = check(case, run)
+    result = check(case, run)._replace(forked=run.forked, starved=run.starved)
     if result.correct:
         return result
+    result = result._replace(environment_cause=environment_cause(run))
+    if not run.stdout and crash_of(case, run):
+        result = result._replace(startup_error=" ".join(notes_of_stderr(run)))
+    if result.sole_fault:
+        note = "All answers are correct. The test earns no points only because of the following."
+        result = result._replace(notes=(note, *result.notes))
     for pattern in candidate_patterns([(case, run.stdout)]):
         if check(case.with_pattern(pattern), run).correct:
             hint = f"Only the output format is wrong. This setting would accept it: {as_setting(pattern)}"
@@ -100,14 +116,15 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
     differences = tuple(
         Difference(
             line,
-            to_text(case.commands[line].text),
+            to_text(case.commands[line].line),
             (),
             _format_answer(verdict.answers[line]),
             tuple(why[:_MAX_SENTENCES]),
         )
         for line, why in reasons.items()
     )
-    return Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+    result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+    return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
 
 
 def compare_output(case: Case, run: RunResult) -> Mark:
@@ -120,6 +137,7 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
     total = sum(max(1, len(correct)) for correct in nearest) or 1
     gained = int(finished and not case.questions) - len(matched.extra)
+    interrupted = _interrupted_answer(case, run, matched)
     differences = []
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
     for number, (question, got, correct, unmatched) in enumerate(rows):
@@ -129,19 +147,34 @@ def compare_output(case: Case, run: RunResult) -> Mark:
             alternatives = case.allowed.alternatives(nearest, number)[:_MAX_ALTERNATIVES]
             expected = tuple(_format_answer([*answer.values()]) for answer in alternatives)
             why = tuple(islice(_why(case, number, got, correct, finished), _MAX_SENTENCES))
+            if number == interrupted:
+                why = ("The program was killed here, so this answer may be incomplete.",)
             differences.append(
                 Difference(question.line, to_text(question.text), expected, _format_answer(got), why, unmatched)
             )
-    notes = notes_of_ending(run, crash)
+    notes = notes_of_ending(run, crash, answers_missing=bool(differences))
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
     if finished and not (differences or matched.extra or output.noise):
         return Mark(True, gained, total, notes=tuple(notes))
-    notes += _diagnose(case, output, matched.extra, {difference.line for difference in differences})
+    wrong_lines = {difference.line for difference in differences}
+    complete = ParsedOutput(case, run.stdout, cut_off=True) if run.cut_off else output
+    notes += _diagnose(case, complete, matched.extra, wrong_lines)
     if not crash and run.ending == "ended" and run.status and any(wrong.got == NOTHING for wrong in differences):
         notes.append(f"It exited with status {run.status}.")
     notes += notes_of_stderr(run)
-    return Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
+    result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
+    if case.questions and case.settings.credit == "script" and not (differences or matched.extra):
+        return result._replace(sole_fault=" ".join(notes))
+    return result
+
+
+def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | None:
+    """Return the number of the question whose answer our kill may have cut short."""
+    last = max((number for number, answer in enumerate(matched.answers) if answer), default=None)
+    if last is None or not run.cut_off:
+        return None
+    return last if case.questions[last].key is None or not run.stdout.endswith(b"\n") else None
 
 
 def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[str, ...]]:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from tools.grading.crashes import blames_environment
+from tools.grading.attention import concerns
 from tools.grading.gradebook import Gradebook
 from tools.grading.owners import NO_SUBMISSION, Match, match_students
 from tools.grading.platforms import Platform
@@ -98,13 +98,7 @@ class Marksheet:
             yield self._class_problem
         for row in self._rows:
             submission, result = self.submissions[row.submission], self._results[row.submission]
-            notes = (note for case in result.cases if not case.passed for note in case.shown.notes)
-            reasons = [
-                *submission.doubts,
-                next((f"the setup may be at fault. {note}" for note in notes if blames_environment(note)), ""),
-            ]
-            if submission.choice and result.cases and not any(case.passed for case in result.cases):
-                reasons.append(f"no test passed, so check that the intended program ran. {submission.choice}")
+            reasons = [*concerns(submission, result.cases)]
             if submission.fault is Fault.REVIEW or (not guesses_only and submission.fault is not Fault.EMPTY):
                 reasons.append(submission.problem)
             if not guesses_only and self.unmatched and not row.student:

@@ -67,12 +67,27 @@ def text(result: SubmissionResult) -> Iterator[str]:
     if not result.cases:
         return
     width = max(len(printable(item.case.name)) for item in result.cases)
+    repeated = repeated_errors(result.cases)
     for item in result.cases:
-        yield f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}  {summary(item)}"
+        head = f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}"
+        if first := repeated.get(item.number):
+            yield f"{head}  the same error as in {printable(first.case.name)}"
+            continue
+        yield f"{head}  {summary(item)}"
         if not item.passed:
             yield from (f"          {line}".rstrip() for line in failure_details(item))
         else:
             yield from (f"          {printable(note)}" for note in item.shown.notes)
+
+
+def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
+    """Map the number of each test that repeats a start-up error, such as a compiler's, to the first test with it."""
+    firsts: dict[str, CaseResult] = {}
+    repeated = {}
+    for result in results:
+        if (error := result.shown.startup_error) and firsts.setdefault(error, result) is not result:
+            repeated[result.number] = firsts[error]
+    return repeated
 
 
 def _verdict(result: CaseResult) -> str:

@@ -293,7 +293,7 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     manual = (ROOT / "docs" / "grading.md").read_text()
     commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
-    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nJo,104,\n")
+    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nPoints Possible,,1.00\nJo,104,\n")
     (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
     launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"

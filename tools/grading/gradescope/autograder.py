@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from formats.text import printable
+from tools.grading.attention import concerns
 from tools.grading.case import Case
 from tools.grading.reporters import failure_details, summary
 from tools.grading.sandbox import Limits
@@ -58,8 +59,9 @@ def main(source: Path, root: Path) -> int:
         for _, result in Grader(cases, workers, limits).grade([submission]):
             finished[result.number] = result
             _save(results, submission, cases, finished)
-    if workers.sharing:
-        print(workers.sharing)  # Only instructors see stdout.
+    attention = [f"Needs your attention: {concern}" for concern in concerns(submission, [*finished.values()])]
+    for line in filter(None, [workers.sharing, *attention]):
+        print(printable(line, 1000))  # Only instructors see stdout.
     return 0
 
 
