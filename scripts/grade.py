@@ -311,9 +311,8 @@ def _add_sandbox_options(parser: argparse.ArgumentParser) -> None:
     add(
         "--jobs",
         type=at_least(1),
-        default=os.cpu_count() or 1,
         metavar="N",
-        help="run N programs in parallel (default: one per core)",
+        help="run N programs in parallel (default: one per core, or 1 without namespaces)",
     )
 
 
