@@ -1,54 +1,261 @@
-"""The random scripts of `daadkvs test`: short workloads with few keys and frequent faults.
+"""The random scripts of `daadkvs test`, and the hidden tests of `daadkvs assignment`.
 
-Each script has its own mix of faults, because a bug that one kind of fault exposes is often masked by another.
+This is swarm testing: each script has its own random subset of actions, because a bug that one action exposes is often
+masked by another. A stabilize, for example, repairs the stale server that a session guarantee needs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import count
+from collections.abc import Callable, Iterable, Iterator
+from itertools import combinations, count, pairwise
 from random import Random
+from string import ascii_letters, digits
 
-from control.grammar import parse
-from scripts import workload
-from scripts.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
-from tools.grading.bug_search.portable import FIRST_CLIENT, Commands, make_portable
-from tools.grading.case import CaseCommand
+from formats.commands import Command, CommandName
+from tools.grading.bug_search.portable import Commands, make_portable
+from tools.grading.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS, ScriptRules
 
-_KEYS = {b"": b"", b"key0": b"x", b"key1": b"y", b"key2": b"z"}
+_MAX_LINES = 50
+"""A script starts no further action once it is this long."""
+
+_MAX_STABILIZES = 3
+_MAX_KILLS = 3
+"""These commands are slow in many programs. The final check adds one more stabilize."""
+
+_KEY_SETS = (
+    *[(b"x",)] * 4,
+    *[(b"x", b"y")] * 2,
+    (b"x", b"y", b"z"),
+    (b"key", b"Key", b"key1"),
+    (b"7", b"07", b"k" * MAX_KEY_LENGTH),
+)
 
 
-def short_scripts(seed: int) -> Iterator[Commands]:
-    """Yield an endless sequence of scripts with servers 0 to 4, clients 5 to 9, and a unique value in every put."""
+def short_scripts(seed: int | str) -> Iterator[Commands]:
+    """Yield an endless sequence of scripts that the handout allows, with a unique value in every put."""
     rng = Random(seed)
     while True:
-        yield make_portable(_commands(_random_plan(rng), rng))
+        yield make_portable(_ScriptWriter(rng).write())
 
 
-def _random_plan(rng: Random) -> WorkloadPlan:
-    return WorkloadPlan(
-        operations=rng.randint(8, 24),
-        servers=rng.choice((2, 2, 3, 3, 4, 5)),
-        clients=rng.choice((1, 2, 2, 2, 3, 3, 5)),
-        topology=rng.choice(TOPOLOGIES),
-        reads=0.6,
-        keys=rng.choice((1, 1, 2, 3)),
-        distribution="uniform",
-        value_size=Sizes("1"),
-        stabilize_every=rng.choice((0, 3, 5, 8)),
-        partition_every=rng.choice((0, 2, 4, 4)),
-        kill_every=rng.choice((0, 0, 6)),
-        move_every=rng.choice((0, 2, 4)),
-        seed=rng.getrandbits(64),
-    )
+class _ScriptWriter:
+    """Writes one script. An action that is impossible at the moment adds nothing."""
 
+    def __init__(self, rng: Random) -> None:
+        self._rng = rng
+        self._rules = ScriptRules()
+        self._network = self._rules.network
+        self._script: list[Command] = []
+        self._servers = rng.sample(SERVER_IDS, rng.choice((2, 2, 2, 3, 3, 4, 5, 5)))
+        self._clients = rng.sample(CLIENT_IDS, rng.choice((1, 2, 2, 2, 3, 3, 5)))
+        self._keys = list(rng.choice(_KEY_SETS))
+        self._value_form = rng.choice((b"v%d", b"v%d", b"v%d", b"Val%dx", b"0%d"))
+        self._has_long_values = rng.random() < 0.1
+        self._numbers = count(1)
 
-def _commands(plan: WorkloadPlan, rng: Random) -> Iterator[CaseCommand]:
-    """Give a workload small ids and short names, and print some stores along the way."""
-    values = (b"v%d" % number for number in count(1))
-    clients = {workload.FIRST_CLIENT + index: FIRST_CLIENT + index for index in range(plan.clients)}
-    for command in filter(None, (parse(line.encode()) for line in Workload(plan).lines())):
-        ids = tuple(clients.get(node, node) for node in command.ids)
-        yield CaseCommand(command.name, ids, _KEYS[command.key], next(values) if command.value else b"")
-        if rng.random() < (0.5 if command.name == "stabilize" else 0.03):
-            yield CaseCommand("printStore", (rng.randrange(plan.servers),))
+    def write(self) -> list[Command]:
+        rng = self._rng
+        for server in self._servers[: -1 if rng.random() < 0.2 else None]:
+            self._add("joinServer", server)
+        openings = [self._get, self._split, self._form_chain if len(self._servers) > 2 else self._restart]
+        rng.choice(openings)()
+        weights = self._choose_actions()
+        for action in rng.choices([*weights], [*weights.values()], k=rng.randint(2, 20)):
+            if len(self._script) < _MAX_LINES:
+                action()
+        self._check_convergence()
+        return self._script
+
+    def _choose_actions(self) -> dict[Callable[[], object], float]:
+        """Return this script's actions with their weights."""
+        optional = (  # the action, the share of scripts that have it, and its usual weight
+            (self._stabilize, 0.7, 2.0),
+            (self._print_store, 0.3, 1.0),
+            (self._break_link, 0.4, 1.5),
+            (self._restore_link, 0.4, 1.5),
+            (self._split, 0.3, 1.0),
+            (self._move_client, 0.5, 3.0),
+            (self._connect_client, 0.3, 1.5),
+            (self._disconnect_client, 0.3, 1.5),
+            (self._kill, 0.25, 1.0),
+            (self._start_server, 0.4, 1.0),
+            (self._restart, 0.3, 2.0),
+            (self._lose_new_connection, 0.2, 1.5),
+            (self._read_and_move, 0.2, 1.5),
+            (self._take_over_key, 0.25, 1.5),
+            (self._overwrite, 0.2, 1.5),
+            (self._put_new_keys, 0.05, 1.0),
+        )
+        weights: dict[Callable[[], object], float] = {self._put: 3.0, self._get: 4.0}
+        weights |= {action: weight for action, share, weight in optional if self._rng.random() < share}
+        return {action: weight * self._rng.uniform(0.5, 1.5) for action, weight in weights.items()}
+
+    def _add(self, name: CommandName, *ids: int, key: bytes = b"", value: bytes = b"") -> None:
+        """Append a command if the handout allows it here."""
+        if name in ("createConnection", "breakConnection") and self._rng.random() < 0.5:
+            ids = ids[::-1]
+        command = Command(name, ids, key, value)
+        if not self._rules.problem(command):
+            self._rules.apply(command)
+            self._script.append(command)
+
+    def _count(self, name: CommandName) -> int:
+        return sum(command.name == name for command in self._script)
+
+    def _any(self, nodes: Iterable[int]) -> int:
+        return self._rng.choice(sorted(nodes))
+
+    # -- clients -------------------------------------------------------------------------------------------
+
+    def _client(self) -> int:
+        """Choose a client, and connect it to a server if it has none."""
+        client = self._any(self._clients)
+        if not self._network.servers_of(client):
+            self._connect(client, self._any(self._network.running))
+        return client
+
+    def _connect(self, client: int, server: int) -> None:
+        self._add("createConnection" if client in self._network.clients else "joinClient", client, server)
+
+    def _move(self, client: int, server: int) -> None:
+        for other in sorted(self._network.servers_of(client) - {server}):
+            self._add("breakConnection", client, other)
+        self._connect(client, server)
+
+    def _move_elsewhere(self, client: int) -> None:
+        self._move(client, self._any(self._network.running - self._network.servers_of(client) or self._network.running))
+
+    def _move_client(self) -> None:
+        client = self._client()
+        self._move_elsewhere(client)
+        if self._rng.random() < 0.5:
+            self._add("get", client, key=self._rng.choice(self._keys))
+
+    def _connect_client(self) -> None:
+        self._connect(self._client(), self._any(self._network.running))
+
+    def _disconnect_client(self) -> None:
+        client = self._client()
+        self._add("breakConnection", client, self._any(self._network.servers_of(client)))
+
+    def _lose_new_connection(self) -> None:
+        """Give a client another server, take that one away again, and use the client."""
+        client, server = self._client(), self._any(self._network.running)
+        if server not in self._network.servers_of(client):
+            self._connect(client, server)
+            self._add("breakConnection", client, server)
+            self._put(client)
+
+    def _read_and_move(self) -> None:
+        """Have a client read another's write, and read again from a server that may not have it."""
+        writer, reader, key = self._client(), self._any(self._clients), self._rng.choice(self._keys)
+        self._move(reader, self._any(self._network.servers_of(writer)))
+        self._put(writer, key)
+        self._add("get", reader, key=key)
+        self._move_elsewhere(reader)
+        self._add("get", reader, key=key)
+
+    # -- reads and writes ----------------------------------------------------------------------------------
+
+    def _get(self) -> None:
+        self._add("get", self._client(), key=self._rng.choice(self._keys))
+
+    def _put(self, client: int | None = None, key: bytes = b"") -> None:
+        value = self._value_form % next(self._numbers)
+        if self._has_long_values and self._rng.random() < 0.5:
+            length = self._rng.choice((300, 1_500, MAX_VALUE_LENGTH))
+            value += b"x" + "".join(self._rng.choices(ascii_letters + digits, k=length - len(value) - 1)).encode()
+        client = self._client() if client is None else client
+        self._add("put", client, key=key or self._rng.choice(self._keys), value=value)
+
+    def _take_over_key(self) -> None:
+        """Replicate one client's writes, and have another client overwrite them without reading them first."""
+        first, second, key = self._client(), self._client(), self._rng.choice(self._keys)
+        for _ in range(3):
+            self._put(first, key)
+        self._stabilize()
+        self._put(second, key)
+        self._add("get", second, key=key)
+
+    def _overwrite(self) -> None:
+        """Write one key often enough to give a counter a second digit."""
+        client, key = self._client(), self._rng.choice(self._keys)
+        for _ in range(self._rng.randint(6, 12)):
+            self._put(client, key)
+
+    def _put_new_keys(self) -> None:
+        for _ in range(self._rng.randint(10, 35)):
+            self._keys.append(b"k%d" % len(self._keys))
+            self._put(key=self._keys[-1])
+
+    def _print_store(self) -> None:
+        self._add("printStore", self._any(self._network.running))
+
+    def _stabilize(self) -> None:
+        if self._count("stabilize") < _MAX_STABILIZES:
+            self._add("stabilize")
+            if self._rng.random() < 0.5:
+                self._print_store()
+
+    def _check_convergence(self) -> None:
+        """Stabilize and read all stores, perhaps after restoring all links."""
+        servers = sorted(self._network.running)
+        if self._rng.random() < 0.3:
+            for pair in combinations(servers, 2):
+                self._add("createConnection", *pair)
+        self._client()  # for the markers between the stores
+        self._add("stabilize")
+        for client in self._clients[:2]:
+            self._add("get", client, key=self._keys[0])
+        for server in servers:
+            self._add("printStore", server)
+
+    # -- faults --------------------------------------------------------------------------------------------
+
+    def _break_link(self) -> None:
+        self._add("breakConnection", *self._rng.sample(self._servers, 2))
+
+    def _restore_link(self) -> None:
+        self._add("createConnection", *self._rng.sample(self._servers, 2))
+
+    def _split(self) -> None:
+        side = self._rng.sample(self._servers, self._rng.randint(1, len(self._servers) // 2))
+        for first, second in combinations(self._servers, 2):
+            if (first in side) != (second in side):
+                self._add("breakConnection", first, second)
+
+    def _form_chain(self) -> None:
+        """Leave only a chain of links, in the order of the ids, the joins or neither, and write at each end."""
+        servers = [server for server in self._servers if server in self._network.running]
+        chain = self._rng.choice((servers, sorted(servers), self._rng.sample(servers, len(servers))))
+        for pair in combinations(chain, 2):
+            if pair not in pairwise(chain):
+                self._add("breakConnection", *pair)
+        for client, end in zip(self._clients, self._rng.sample((chain[0], chain[-1]), 2), strict=False):
+            self._connect(client, end)
+            self._put(client)
+
+    def _kill(self) -> None:
+        if len(self._network.running) > 1 and self._count("killServer") < _MAX_KILLS:
+            self._add("killServer", self._any(self._network.running))
+
+    def _start_server(self) -> None:
+        if stopped := set(self._servers) - self._network.running:
+            self._add("joinServer", self._any(stopped))
+
+    def _restart(self) -> None:
+        """Restart a client's server, and have another client write there before the server can have caught up."""
+        if self._count("killServer") == _MAX_KILLS:
+            return
+        writer, key = self._client(), self._rng.choice(self._keys)
+        server = self._any(self._network.servers_of(writer))
+        if self._rng.random() < 0.7:
+            self._put(writer, key)
+            self._stabilize()
+        self._add("killServer", server)
+        self._add("joinServer", server)
+        client = self._any(set(self._clients) - {writer} or self._clients)
+        self._move(client, server)
+        self._put(client, key)
+        if self._rng.random() < 0.5 and self._count("stabilize") < _MAX_STABILIZES:
+            self._check_convergence()

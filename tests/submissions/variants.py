@@ -30,7 +30,8 @@ class Plain:
     def run(self, lines: Iterable[str]) -> Iterator[str]:
         for line in lines:
             name, *words = line.split()
-            yield from getattr(self, name)(*(int(word) if word.isdigit() else word for word in words)) or ()
+            ids = 1 if name in ("put", "get") else 2
+            yield from getattr(self, name)(*map(int, words[:ids]), *words[ids:]) or ()
             self.after_command()
 
     def joinServer(self, server: int) -> None:
@@ -45,14 +46,16 @@ class Plain:
         self.connections[client] = [server]
 
     def createConnection(self, first: int, second: int) -> None:
+        first, second = self.client_first(first, second)
         if first not in self.connections:
             self.links |= {(first, second), (second, first)}
         elif second not in self.connections[first]:
             self.connections[first].append(second)
 
     def breakConnection(self, first: int, second: int) -> None:
+        first, second = self.client_first(first, second)
         self.links -= {(first, second), (second, first)}
-        if first in self.connections:
+        if second in self.connections.get(first, ()):
             self.connections[first].remove(second)
 
     def stabilize(self) -> None:
@@ -77,6 +80,9 @@ class Plain:
 
     def after_command(self) -> None:
         pass
+
+    def client_first(self, first: int, second: int) -> tuple[int, int]:
+        return (second, first) if second in self.connections else (first, second)
 
     def servers(self, client: int) -> list[int]:
         return [server for server in self.connections[client] if server in self.running]
@@ -237,7 +243,7 @@ class OneWayBreak(Plain):
 
 class NoHealing(Plain):
     def createConnection(self, first: int, second: int) -> None:
-        if first in self.connections:
+        if first in self.connections or second in self.connections:
             super().createConnection(first, second)
 
 
@@ -282,6 +288,90 @@ class NoOverwrite(Plain):
             super().put(client, key, value)
 
 
+class ShortMessages(Plain):
+    """Servers take a single recv(1024) as a whole message."""
+
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        if len(repr(updates)) <= 1024:
+            super().merge(updates, store)
+
+
+class TimesComparedAsText(Plain):
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        store.update({key: version for key, version in updates.items() if str(version) > str(store.get(key, MISSING))})
+
+
+class TwoSweeps(Plain):
+    """Each server in turn pushes its store to its neighbours, so two sweeps suffice for most topologies."""
+
+    def stabilize(self) -> None:
+        for source, target in sorted(self.links) * 2:
+            self.merge(self.stores[source], self.stores[target])
+
+
+class ClockIgnoresGossip(Plain):
+    def __init__(self, seed: int = 0) -> None:
+        super().__init__(seed)
+        self.clocks: defaultdict[int, float] = defaultdict(float)
+
+    def timestamp(self, client: int, server: int, key: str) -> float:
+        self.clocks[server] = max(self.clocks[server], self.sessions[client].get(key, MISSING)[0]) + 1
+        self.stores[server].pop(key, None)  # a put always replaces the server's value
+        return self.clocks[server]
+
+
+class RestartKeepsBrokenLinks(Plain):
+    broken: frozenset[tuple[int, int]] = frozenset()
+
+    def breakConnection(self, first: int, second: int) -> None:
+        super().breakConnection(first, second)
+        self.broken |= {(first, second), (second, first)}
+
+    def createConnection(self, first: int, second: int) -> None:
+        super().createConnection(first, second)
+        self.broken -= {(first, second), (second, first)}
+
+    def joinServer(self, server: int) -> None:
+        super().joinServer(server)
+        self.links -= self.broken
+
+
+class ClientHoldsOneServer(Plain):
+    def createConnection(self, first: int, second: int) -> None:
+        client, server = self.client_first(first, second)
+        if client in self.connections:
+            self.connections[client] = [server]
+        super().createConnection(first, second)
+
+    def servers(self, client: int) -> list[int]:
+        return super().servers(client) or [-1]  # a server that has nothing
+
+
+class ClientMustComeFirst(Plain):
+    def createConnection(self, first: int, second: int) -> None:
+        if second not in self.connections:
+            super().createConnection(first, second)
+
+    def servers(self, client: int) -> list[int]:
+        return super().servers(client) or [-1]
+
+
+class SmallerIdMustComeFirst(Plain):
+    def createConnection(self, first: int, second: int) -> None:
+        if first < second or first in self.connections:
+            super().createConnection(first, second)
+
+
+class VersionReusedAfterRestart(Volatile):
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        store.update({key: version for key, version in updates.items() if version[:2] > store.get(key, MISSING)[:2]})
+
+
+class KeysIgnoreCase(Plain):
+    def get(self, client: int, key: str) -> list[str]:
+        return [key + line[len(key) :] for line in super().get(client, key.lower())]
+
+
 BUGS = {
     NoMultiHop: "Eventual Consistency",
     NoReadYourWrites: "Read Your Writes",
@@ -299,6 +389,16 @@ BUGS = {
     StaleCache: "Eventual Consistency",
     UsesKilledServer: "Eventual Consistency",
     NoOverwrite: "Write Retention",
+    ShortMessages: "Write Retention",
+    TimesComparedAsText: "Write Retention",
+    TwoSweeps: "Eventual Consistency",
+    ClockIgnoresGossip: "Eventual Consistency",
+    RestartKeepsBrokenLinks: "Eventual Consistency",
+    ClientHoldsOneServer: "Eventual Consistency",
+    ClientMustComeFirst: "Eventual Consistency",
+    SmallerIdMustComeFirst: "Eventual Consistency",
+    VersionReusedAfterRestart: "Eventual Consistency",
+    KeysIgnoreCase: "Validity",
 }
 """Each buggy variant, with a guarantee that it violates."""
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations
 from typing import NamedTuple
 
-from tools.grading.case import CaseCommand
+from formats.commands import Command
 
 DEPENDENCIES = {5: 7, 6: 8}
 """Only a put or get adds dependencies; carrying a write does not."""
@@ -37,7 +37,7 @@ class State(NamedTuple):
         return self._replace(answers=(*self.answers, value))
 
 
-def possible_answers(script: Sequence[CaseCommand], durable: bool, client_cache: bool) -> set[tuple[bytes, ...]]:
+def possible_answers(script: Sequence[Command], durable: bool, client_cache: bool) -> set[tuple[bytes, ...]]:
     """Return every sequence of answers. An empty store counts as ERR_KEY."""
     values = [command.value for command in script if command.name == "put"]
     stores = (AnyStore((b"ERR_KEY", *order), durable, client_cache) for order in permutations(values))
@@ -50,14 +50,14 @@ class AnyStore:
         self.running: set[int] = set()
         self.links: set[tuple[int, ...]] = set()
 
-    def run(self, script: Sequence[CaseCommand]) -> set[State]:
+    def run(self, script: Sequence[Command]) -> set[State]:
         states = {State((frozenset([0]),) * 9, (0,) * 7, ())}
         for command in script:
             self.connect(command)
             states = self.gossip({after for state in states for after in self.step(state, command)})
         return states
 
-    def connect(self, command: CaseCommand) -> None:
+    def connect(self, command: Command) -> None:
         name, ids = command.name, command.ids
         if name == "joinServer":
             self.links |= {link for other in self.running for link in permutations((*ids, other))}
@@ -78,7 +78,7 @@ class AnyStore:
             states |= new
         return states
 
-    def step(self, state: State, command: CaseCommand) -> Iterator[State]:
+    def step(self, state: State, command: Command) -> Iterator[State]:
         if command.name in ("put", "get"):
             (client,) = command.ids
             for server in self.running:
@@ -95,7 +95,7 @@ class AnyStore:
             if command.name == "killServer" and not self.durable:
                 yield state.knowing(command.ids[0], frozenset([0]))
 
-    def request(self, state: State, command: CaseCommand, server: int) -> Iterator[State]:
+    def request(self, state: State, command: Command, server: int) -> Iterator[State]:
         (client,) = command.ids
         dependencies = DEPENDENCIES[client]
         state = state.learning(dependencies, state.known[server])

@@ -40,7 +40,7 @@ def marked(output: bytes, ending: str = "ended", script: bytes = SCRIPT, **setti
 
 
 def guarantee_case(script: Commands, **settings: object) -> Case:
-    return case(b"\n".join(command.text for command in script), check="guarantees", **settings)
+    return case(b"\n".join(command.line for command in script), check="guarantees", **settings)
 
 
 def run_variant(store: Plain, test: Case) -> RunResult:

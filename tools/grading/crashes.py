@@ -62,6 +62,7 @@ _ENDINGS = {
     "memory": "It exceeded the memory limit and was killed.",
     "total memory": "Its processes together exceeded the memory limit and were killed.",
     "disk": "Its files exceeded the disk limit, so it was killed.",
+    "threads": "It exceeded the thread limit and was killed.",
     "lost": "It killed the worker process that supervised it.",
 }
 

@@ -16,10 +16,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from enum import Enum
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
+from formats.commands import Command, CommandName
 from formats.text import capital, listed, printable
-from tools.grading.case import ERRORS, CaseCommand
+from tools.grading.case import ERRORS
 from tools.grading.spread import Agreement, Spread, union
 from tools.grading.write_order import WriteOrder, bits
 
@@ -69,7 +70,7 @@ class _Access(NamedTuple):
     """One key and its value, as written by a put or shown by a get or printStore."""
 
     line: int
-    command: str
+    command: CommandName
     node: int
     key: bytes
     value: bytes
@@ -107,28 +108,34 @@ class GuaranteeChecker:
         self._agreed: dict[tuple[Agreement, bytes], _Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
 
-    def check(self, line: int, command: CaseCommand, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
+    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
         """Return the violations in the answer to a get or printStore, at most one per key."""
         return [violation for read in self._reads(line, command, answer) if (violation := self._check_read(read))]
 
-    def apply(self, line: int, command: CaseCommand, answer: Mapping[bytes, bytes] | None = None) -> None:
+    def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
         """Advance past a valid command, and learn from its answer if that is known."""
-        if answer is not None:
-            for read in self._reads(line, command, answer):
-                self._learn(read)
-        elif command.name == "get":
-            self._cached[command.ids[0], command.key] = None
-        elif command.name == "put":
-            self._put(_Access(line, "put", command.ids[0], command.key, command.value))
-        elif command.name == "stabilize":
-            self._stabilize_lines.add(line)
-            self._spread.stabilize(line)
-        elif command.name != "printStore":
-            self._spread.reconfigure(line, command)
+        match command.name:
+            case "get" | "printStore":
+                if answer is not None:
+                    for read in self._reads(line, command, answer):
+                        self._learn(read)
+                elif command.name == "get":
+                    self._cached[command.ids[0], command.key] = None
+            case "put":
+                self._put(_Access(line, "put", command.ids[0], command.key, command.value))
+            case "stabilize":
+                self._stabilize_lines.add(line)
+                self._spread.stabilize(line)
+            case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection":
+                self._spread.reconfigure(line, command)
+            case "shapeConnection":  # delay and loss change no guarantee
+                pass
+            case _:
+                assert_never(command.name)
         if command.name in ("put", "get"):
             self._dependencies[command.ids[0]] = self._spread.heard_of[command.ids[0]]
 
-    def _reads(self, line: int, command: CaseCommand, answer: Mapping[bytes, bytes]) -> Iterator[_Access]:
+    def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> Iterator[_Access]:
         for key in [command.key] if command.name == "get" else sorted({*self._writes_to, *answer}):
             yield _Access(line, command.name, command.ids[0], key, answer.get(key, ERR_KEY))
 

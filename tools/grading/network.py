@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Set
+from typing import assert_never
 
-from tools.grading.case import CaseCommand
+from formats.commands import Command
 
 
 class ScriptNetwork:
@@ -16,24 +17,29 @@ class ScriptNetwork:
         self.clients: set[int] = set()
         self.links: defaultdict[int, set[int]] = defaultdict(set)  # clients keep their links to killed servers
 
-    def apply(self, command: CaseCommand) -> None:
+    def apply(self, command: Command) -> None:
         """Apply a valid command."""
-        match command.name, command.ids:
-            case "joinServer", (server,):
+        ids = command.ids
+        match command.name:
+            case "joinServer":
                 for other in self.running:
-                    self._link(server, other)
-                self.running.add(server)
-            case "killServer", (server,):
-                self.running.remove(server)
+                    self._link(ids[0], other)
+                self.running.add(ids[0])
+            case "killServer":
+                self.running.remove(ids[0])
                 for other in self.running:
-                    self.unlink(server, other)
-            case "joinClient", (client, server):
-                self.clients.add(client)
-                self._link(client, server)
-            case "createConnection", (first, second):
-                self._link(first, second)
-            case "breakConnection", (first, second):
-                self.unlink(first, second)
+                    self.unlink(ids[0], other)
+            case "joinClient":
+                self.clients.add(ids[0])
+                self._link(*ids)
+            case "createConnection":
+                self._link(*ids)
+            case "breakConnection":
+                self.unlink(*ids)
+            case "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
+                pass
+            case _:
+                assert_never(command.name)
 
     def servers_of(self, node: int) -> set[int]:
         """Return the running servers that a node is connected to."""

@@ -30,6 +30,9 @@ from tools.grading.patterns import resemble_answers
 _MAX_READINGS = 8
 """Per position in the output."""
 
+_SHOWN_LENGTH = 60
+"""Messages shorten longer values, so they don't show that one is truncated."""
+
 _Answer = dict[bytes, bytes]
 """Values by key."""
 
@@ -168,13 +171,18 @@ class _OutputReader:
         for position, (_, value) in zip(positions, self._pairs, strict=True):
             if value not in self._case.values:
                 reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
+                if longer := [
+                    full for full in self._keys_with if len(value) > _SHOWN_LENGTH and full.startswith(value)
+                ]:
+                    reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
                 return _wrong_format(f"It printed '{printable(raw[position])}', but {reason}.", position)
         return None
 
     def _noise_problem(self) -> RunViolation:
         line = self._output.noise[0]
         problem = f"It printed a line that is not an answer: '{printable(line)}'."
-        if entry := re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line):
+        entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line)
+        if entry and entry[1].lower() not in map(bytes.lower, self._case.keys):
             problem += f" The script has no key {printable(entry[1])}; is a data file left over from an earlier run?"
         return _wrong_format(problem, self._output.raw.index(line))
 

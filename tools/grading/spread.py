@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import reduce
 from operator import and_, or_
 
-from tools.grading.case import CaseCommand
+from formats.commands import Command
 from tools.grading.network import ScriptNetwork
 
 
@@ -44,7 +44,7 @@ class Spread:
         self._arrivals: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)  # (line, additions to `must`)
         self._breaks: list[tuple[int, set[int]]] = []  # (line, both ends)
 
-    def reconfigure(self, line: int, command: CaseCommand) -> None:
+    def reconfigure(self, line: int, command: Command) -> None:
         """Apply a command that starts or kills a node, or changes a connection."""
         network = self.network
         losing_a_link: set[int] = set()

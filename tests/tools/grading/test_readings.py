@@ -32,6 +32,12 @@ def test_merged_reading_keeps_the_undisputed_answers(monkeypatch: pytest.MonkeyP
     assert violation.kind is Kind.MONOTONIC_READS
 
 
+def test_truncated_value() -> None:
+    script = START + b"put 5 x " + b"a" * 2000 + b"\nget 5 x"
+    (violation,) = marked(b"x:" + b"a" * 1022, script=script, check="guarantees").violations
+    assert violation.message.endswith("only the first 1,022 of the value's 2,000 characters.")
+
+
 def test_answers_without_keys() -> None:
     settings = {"check": "guarantees", "pattern": "^(?P<value>.*)$"}
     assert marked(b"red\nbig\nbig\nred\nERR_KEY\nred", **settings).correct

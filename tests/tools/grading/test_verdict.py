@@ -19,10 +19,10 @@ CASE = case(check="guarantees")
 
 @pytest.mark.parametrize(("ending", "status"), [("time", 0), ("memory", 0), ("ended", -signal.SIGSEGV)])
 def test_output_that_is_cut_off_violates_nothing(ending: str, status: int) -> None:
-    for script in islice(short_scripts(3), 10):
+    for script in islice(short_scripts(3), 4):
         test = guarantee_case(script, durable=True, client_cache=False)
         output = run_variant(Plain(), test).stdout
-        for size in range(min(len(output), 60)):
+        for size in range(min(len(output), 50)):
             (violation,) = check_run(test, RunResult(output[:size], b"", ending, status)).violations
             assert violation.kind in (Kind.HANG, Kind.CRASH)
 

@@ -14,6 +14,7 @@ from tools.grading.output import ParsedOutput, read_lines
 from tools.grading.verdict import check_run
 
 _MAX_RAW_LINES = 12
+_MAX_WIDTH = 60
 
 _EXPECTED_FORM = (
     "Expected on stdout: one line key:value, key:ERR_KEY or key:ERR_DEP for each get, one line key:value per key for "
@@ -50,15 +51,17 @@ def _script(finding: Finding) -> Iterator[str]:
     violation, (case, run, _) = finding.violation, finding.trial
     answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
     finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
-    width = max((len(printable(line)) for line in case.script), default=0)
+    width = max((len(printable(line, _MAX_WIDTH)) for line in case.script), default=0)
     for number, line in zip(case.numbers, case.script, strict=True):
         answer = "  ".join(map(printable, answers.get(number, ())))
         if number == violation.unanswered:
             answer = "(no answer)"
         elif not answer and number in answers and finished:
             answer = "(empty)"
+        elif len(line) > _MAX_WIDTH:
+            answer = answer or f"({len(line):,} characters)"
         marker = ">" if number in (violation.line, violation.unanswered) else " "
-        yield f"{marker}{number:3}  {printable(line):{width}}   {answer}".rstrip()
+        yield f"{marker}{number:3}  {printable(line, _MAX_WIDTH):{width}}   {answer}".rstrip()
 
 
 def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[str]:

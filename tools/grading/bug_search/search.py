@@ -245,7 +245,7 @@ class BugSearch:
 def _case_of(name: str, script: Commands, settings: CaseSettings) -> Case | None:
     """Make a case, or return None if the script has too many outputs for a strict check."""
     try:
-        return make_case(name, [command.text for command in script], settings)
+        return make_case(name, [command.line for command in script], settings)
     except ExpectationError:
         return None
 

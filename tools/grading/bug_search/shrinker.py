@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import combinations, count, permutations
+from itertools import combinations, permutations
 
-from tools.grading.bug_search.portable import FIRST_CLIENT, Commands, make_portable
-from tools.grading.case import CaseCommand
+from formats.commands import Command, CommandName
+from tools.grading.bug_search.portable import MARKER, Commands, make_portable
+from tools.grading.script_rules import CLIENT_IDS, SERVER_IDS
 
-_Candidates = Iterator[Iterable[CaseCommand]]
+_Candidates = Iterator[Iterable[Command]]
 
 _MAX_LINES_FOR_PAIRS = 30
 
@@ -30,8 +31,10 @@ class _Shrinker:
         cheap = (self._drop_keys, self._drop_nodes, self._drop_chunks, self._merge_nodes)
         while sum(self._improve(candidates()) for candidates in cheap) or self._improve(self._restructure()):
             pass
-        tidy = self._renumbered()
-        return tidy if tidy != self._best and self._fails(tidy) else self._best
+        for script in self._tidy():
+            if script != self._best and self._fails(script):
+                self._best = script
+        return self._best
 
     def _improve(self, candidates: _Candidates) -> int:
         """Try all candidates, and return how many lines that saved."""
@@ -68,29 +71,38 @@ class _Shrinker:
         """Start a client on another server, or drop two lines at once."""
         for client in self._joined("joinClient"):
             for server in self._joined("joinServer"):
-                join = CaseCommand("joinClient", (client, server))
+                join = Command("joinClient", (client, server))
                 yield (join if old.name == join.name and old.ids[0] == client else old for old in self._best)
         if len(self._best) <= _MAX_LINES_FOR_PAIRS:
             for pair in combinations(range(len(self._best)), 2):
                 yield (command for index, command in enumerate(self._best) if index not in pair)
 
-    def _renumbered(self) -> Commands:
-        """Number servers, clients and values in order of appearance."""
-        ids = dict(zip(self._joined("joinServer"), count())) | dict(
-            zip(self._joined("joinClient"), count(FIRST_CLIENT))
-        )
-        values = {b"": b""}
-        for command in self._best:
-            values.setdefault(command.value, b"v%d" % len(values))
-        return tuple(command._replace(value=values[command.value]) for command in _rename(self._best, ids))
+    def _tidy(self) -> Iterator[Commands]:
+        """Make ids, keys and values plain, in order of appearance. Whatever stays unusual is part of the bug."""
+        yield _rename(self._best, dict(zip(self._joined("joinServer"), SERVER_IDS, strict=False)))
+        yield _rename(self._best, dict(zip(sorted(self._joined("joinServer")), SERVER_IDS, strict=False)))  # or by size
+        yield _rename(self._best, dict(zip(self._joined("joinClient"), CLIENT_IDS, strict=False)))
+        yield tuple(map(self._in_usual_order, self._best))
+        keys = [*dict.fromkeys(command.key for command in self._best if command.key not in (b"", MARKER))]
+        names = (b"x", b"y", b"z") if len(keys) <= 3 else (b"k%d" % number for number in range(1, len(keys) + 1))
+        plain = dict(zip(keys, names, strict=False))
+        yield tuple(command._replace(key=plain.get(command.key, command.key)) for command in self._best)
+        values = dict.fromkeys(command.value for command in self._best if command.value)
+        plain = {value: b"v%d" % number for number, value in enumerate(values, 1)}
+        yield tuple(command._replace(value=plain.get(command.value, b"")) for command in self._best)
 
-    def _joined(self, join: str) -> list[int]:
+    def _in_usual_order(self, command: Command) -> Command:
+        """Name a client before a server, and the smaller of two servers first."""
+        clients = self._joined("joinClient")
+        return command._replace(ids=tuple(sorted(command.ids, key=lambda node: (node not in clients, node))))
+
+    def _joined(self, join: CommandName) -> list[int]:
         return list(dict.fromkeys(command.ids[0] for command in self._best if command.name == join))
 
-    def _is_setup(self, command: CaseCommand) -> bool:
+    def _is_setup(self, command: Command) -> bool:
         """Check whether a command only starts, kills, links or unlinks servers."""
         return command.name != "printStore" and set(command.ids).isdisjoint(self._joined("joinClient"))
 
 
-def _rename(script: Iterable[CaseCommand], ids: Mapping[int, int]) -> Commands:
+def _rename(script: Iterable[Command], ids: Mapping[int, int]) -> Commands:
     return tuple(command._replace(ids=tuple(ids.get(node, node) for node in command.ids)) for command in script)

@@ -2,27 +2,48 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import islice
 
 import pytest
-from submissions.variants import BUGS, Plain
+from submissions.variants import BUGS, LeakAcrossCut, Plain, SmallerIdMustComeFirst
 from support.cases import guarantee_case, run_variant
 
 from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.marking import check_guarantees
+from tools.grading.script_rules import first_problem
+
+
+def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
+    def fails(script: Commands) -> bool:
+        test = guarantee_case(script)  # raises if the script has an error
+        assert first_problem(test.commands) == ""
+        violations = check_guarantees(test, run_variant(bug(), test)).violations
+        return any(violation.kind.value == BUGS[bug] for violation in violations)
+
+    return fails
+
+
+def shrunk(bug: type[Plain]) -> Commands:
+    fails = failure_check(bug)
+    script = shrink(next(filter(fails, islice(short_scripts(0), 300))), fails)
+    assert fails(script)
+    return script
 
 
 @pytest.mark.parametrize("bug", BUGS)
 def test_bug_is_found_and_shrunk(bug: type[Plain]) -> None:
-    def fails(script: Commands) -> bool:
-        test = guarantee_case(script)  # raises if the script has an error
-        for command in script:
-            if command.name.startswith("join"):
-                assert command.ids[0] in (range(5) if command.name == "joinServer" else range(5, 10))
-        violations = check_guarantees(test, run_variant(bug(), test)).violations
-        return any(violation.kind.value == BUGS[bug] for violation in violations)
+    assert len(shrunk(bug)) <= 15
 
-    script = shrink(next(filter(fails, islice(short_scripts(0), 200))), fails)
-    assert fails(script) and len(script) <= 15
+
+@pytest.mark.long
+@pytest.mark.parametrize("bug", BUGS)
+def test_bug_is_found_with_every_seed(bug: type[Plain]) -> None:
+    assert [seed for seed in range(10) if not any(map(failure_check(bug), islice(short_scripts(seed), 300)))] == []
+
+
+def test_only_what_matters_stays_unusual() -> None:
+    assert b", ".join(command.line for command in shrunk(SmallerIdMustComeFirst)).count(b"createConnection 1 0") == 1
+    assert {(command.key, command.value) for command in shrunk(LeakAcrossCut) if command.value} == {(b"x", b"v1")}
