@@ -12,76 +12,142 @@ from console import environment
 
 environment.enter(__name__)
 
+import argparse
+import secrets
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from string import Template
 
-from scripts.shared import called, make_parser, run_main
+from scripts.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
+from scripts.shared import at_least, called, make_parser, run_main
+from tools.grading.case import Case
 from tools.grading.scoring import total_points
 from tools.grading.suite import ASSIGNMENT, FILE, read_suite
+
+_GRADESCOPE_MINUTES = (10, 20, 40)
+"""Timeouts that an assignment on Gradescope can have."""
+
+_SPARE_MINUTES = 4
+"""For a build, and for the autograder itself."""
 
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Write the assignment. Return 0, or 2 if it can't be written."""
+    parser = _parser(prog)
+    options = parser.parse_args(argv)
+    if options.seed is not None and not options.hidden:
+        parser.error("--seed needs --hidden")
+    if options.hidden > MAX_HIDDEN_TESTS:
+        parser.error(f"--hidden can be at most {MAX_HIDDEN_TESTS}")
+    handout, tests, private = (options.folder / name for name in ("handout.md", "tests", "private-tests"))
+    for path in (handout, tests, private) if options.hidden else (handout, tests):
+        if os.path.lexists(path):
+            parser.exit(2, f"error: {path} already exists\n")
+    try:
+        _write_tests(tests, options)
+        handout.write_text(_handout(options), "utf-8")
+        if options.hidden:
+            write_private_tests(
+                private, tests, options.hidden, secrets.randbits(56) if options.seed is None else options.seed
+            )
+    except OSError as error:
+        parser.exit(2, f"error: {error.filename or options.folder}: {error.strerror}\n")
+    cases = read_suite(tests).cases
+    print(f"Handout: {handout}\nTests: {tests} ({_size(cases)})")
+    if options.hidden:
+        cases = read_suite(private).cases
+        print(f"Private tests: {private} ({_size(cases)}; {options.hidden} hidden, worth half of the points)")
+        print(f"Hand out only {handout} and {tests}.")
+    graded = shlex.quote(str(private if options.hidden else tests))
+    print(f"To grade: {called()} grade {graded} --submissions PATH ...")
+    print(f"For Gradescope: {called()} autograder {graded} --total-time {_gradescope_minutes(cases)}")
+    return 0
+
+
+def _parser(prog: str | None) -> argparse.ArgumentParser:
     parser = make_parser(
         prog,
         "Write an assignment in which students implement the nine commands: DIR/handout.md, and a test suite in "
         "DIR/tests for `daadkvs grade` and `daadkvs autograder`. Existing files are never overwritten.",
-        "daadkvs assignment homework",
-        "daadkvs autograder homework/tests",
+        "daadkvs assignment homework --hidden 10",
+        "daadkvs autograder homework/private-tests --total-time 40",
     )
     parser.add_argument("folder", type=Path, metavar="DIR", help="where to write the assignment")
-    parser.add_argument("--durable", action="store_true", help="also require that a killed server keeps its data")
-    parser.add_argument(
+
+    add = parser.add_argument_group("what is required").add_argument
+    add("--durable", action="store_true", help="also require that a killed server keeps its data")
+    add(
         "--no-client-cache",
         dest="client_cache",
         action="store_false",
         help="forbid clients to answer from their own cache",
     )
-    options = parser.parse_args(argv)
-    handout, tests = options.folder / "handout.md", options.folder / "tests"
-    for path in (handout, tests):
-        if os.path.lexists(path):
-            parser.exit(2, f"error: {path} already exists\n")
-    try:
-        _write_tests(tests, options.durable, options.client_cache)
-        handout.write_text(_handout(options.durable, options.client_cache), "utf-8")
-    except OSError as error:
-        parser.exit(2, f"error: {error.filename or options.folder}: {error.strerror}\n")
-    cases = read_suite(tests).cases
-    print(f"Handout: {handout}\nTests: {tests} ({len(cases)} tests, {total_points(cases):g} points)")
-    print(f"To grade: {called()} grade {shlex.quote(str(tests))} --submissions PATH ...")
-    return 0
+    add(
+        "--allow-err-key",
+        action="store_true",
+        help="accept ERR_KEY instead of ERR_DEP if the server has no value for the key",
+    )
+
+    add = parser.add_argument_group("hidden tests").add_argument
+    add(
+        "--hidden",
+        type=at_least(0),
+        default=0,
+        metavar="N",
+        help="also write DIR/private-tests, to grade with and not to hand out: the public tests, and N random scripts "
+        "that are worth half of the points",
+    )
+    add("--seed", type=at_least(0), metavar="S", help="seed of the hidden tests (default: one that can't be guessed)")
+    return parser
 
 
-def _write_tests(folder: Path, durable: bool, client_cache: bool) -> None:
+def _write_tests(folder: Path, options: argparse.Namespace) -> None:
     folder.mkdir(parents=True)
-    for part in ["tests", "durability"] if durable else ["tests"]:
+    for part in ["tests", "durability"] if options.durable else ["tests"]:
         for path in (ASSIGNMENT / part).iterdir():
             (folder / path.name).write_bytes(path.read_bytes())
     settings = (folder / FILE).read_text("utf-8")
-    if durable:
+    if options.durable:
         settings = settings.replace("durable = false", "durable = true")
-    if not client_cache:
+    if not options.client_cache:
         settings = settings.replace("client_cache = true", "client_cache = false")
+    if options.allow_err_key:
+        settings = settings.replace("allow_err_key = false", "allow_err_key = true")
     (folder / FILE).write_text(settings, "utf-8")
 
 
-def _handout(durable: bool, client_cache: bool) -> str:
-    required = free = options = ""
-    if durable:
+def _handout(options: argparse.Namespace) -> str:
+    required = free = flags = hidden = ""
+    if options.durable:
         required += "- **Durability.** A killed server that is restarted still has every write that it had.\n"
-        options += " --durable"
+        flags += " --durable"
     else:
         free += "- Whether a killed server still has its data when it is restarted.\n"
-    if client_cache:
+    if options.client_cache:
         free += "- Whether a client answers with the value that it last wrote or read, instead of printing `ERR_DEP`.\n"
     else:
         required += "- **No client cache.** A client never answers with a remembered value or copies one to a server.\n"
-        options += " --no-client-cache"
+        flags += " --no-client-cache"
+    if options.allow_err_key:
+        free += "- Whether a client prints `ERR_KEY` instead of `ERR_DEP` if its server has no value for the key.\n"
+        flags += " --allow-err-key"
+    else:
+        required += "- **No false `ERR_KEY`.** A client that has written or read a key never gets `ERR_KEY` for it.\n"
+    if options.hidden:
+        hidden = "Half of the points are for hidden tests, which are random scripts like those of `daadkvs test`.\n"
     template = Template((ASSIGNMENT / "handout.md").read_text("utf-8"))
-    return template.substitute(required=required, free=free, options=options)
+    return template.substitute(required=required, free=free, options=flags, hidden=hidden)
+
+
+def _size(cases: Sequence[Case]) -> str:
+    return f"{len(cases)} tests, {total_points(cases):g} points"
+
+
+def _gradescope_minutes(cases: Sequence[Case]) -> int:
+    """Return the shortest timeout in which every test can have its full time, or else the longest."""
+    needed = sum(case.settings.timeout for case in cases) / 60 + _SPARE_MINUTES
+    return next((minutes for minutes in _GRADESCOPE_MINUTES if minutes >= needed), _GRADESCOPE_MINUTES[-1])
 
 
 if __name__ == "__main__":

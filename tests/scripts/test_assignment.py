@@ -9,6 +9,7 @@ import subprocess
 import sys
 import zipfile
 from collections.abc import Sequence
+from itertools import islice, pairwise
 from pathlib import Path
 
 import pytest
@@ -17,10 +18,12 @@ from support.cases import run_variant
 from support.grades import grade, hand_in, marks
 
 from scripts.assignment import main
+from scripts.short_scripts import short_scripts
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 from tools.grading.case import Case
 from tools.grading.marking import mark
-from tools.grading.scoring import CaseResult
+from tools.grading.scoring import CaseResult, total_points
+from tools.grading.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, first_problem
 from tools.grading.suite import read_suite
 
 
@@ -45,6 +48,46 @@ def test_correct_designs_get_full_marks(tmp_path: Path) -> None:
     cases = assignment(tmp_path)
     for variant in (variants.Plain, *variants.FREEDOMS, type("AllFreedoms", variants.FREEDOMS, {})):
         assert {score(variant, cases, seed) for seed in range(5)} == {100}, variant
+
+
+def test_suite_keeps_the_rules_of_the_handout(tmp_path: Path) -> None:
+    cases = assignment(tmp_path, "--durable")
+    assert {first_problem(case.commands) for case in cases} == {""}
+    handout = " ".join((tmp_path / "handout.md").read_text().split())
+    assert f"1 to {MAX_KEY_LENGTH} ASCII letters and digits, and values 1 to {MAX_VALUE_LENGTH:,}" in handout
+
+
+def test_allow_err_key(tmp_path: Path) -> None:
+    cases = assignment(tmp_path, "--allow-err-key")
+    assert score(variants.NoReadYourWrites, cases) < score(variants.ErrKeyForErrDep, cases) == 100
+    assert "--allow-err-key" in (tmp_path / "handout.md").read_text()
+
+
+def files(folder: Path) -> dict[Path, bytes]:
+    return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
+    public = {case.name for case in assignment(tmp_path, "--hidden", "7", "--seed", "1")}
+    cases = read_suite(tmp_path / "private-tests").cases
+    hidden = [case for case in cases if case.name not in public]
+    assert (len(cases) - len(public), len(hidden), total_points(cases), total_points(hidden)) == (7, 7, 100, 50)
+    assert {(case.settings.visibility, first_problem(case.commands)) for case in hidden} == {("hidden", "")}
+    for variant in (variants.Plain, type("AllFreedoms", variants.FREEDOMS, {})):
+        assert score(variant, cases) == pytest.approx(100)
+    own = {tuple(command.line for command in script) for script in islice(short_scripts(1), 100)}
+    assert own.isdisjoint(case.script for case in hidden)
+
+
+def test_only_the_private_tests_depend_on_the_seed(tmp_path: Path) -> None:
+    written = []
+    for name, *seed in (("a", "--seed", "1"), ("b", "--seed", "1"), ("c", "--seed", "2"), ("d",), ("e",)):
+        assert main([str(tmp_path / name), "--hidden", "2", *seed]) == 0
+        written.append(files(tmp_path / name))
+    assert written[0] == written[1]
+    for one, other in pairwise(written[1:]):
+        changed = {str(path) for path in {*one, *other} if one.get(path) != other.get(path)}
+        assert changed == {f"private-tests/{name}" for name in ("hidden-1.txt", "hidden-2.txt", "tests.toml")}
 
 
 @pytest.mark.parametrize(
@@ -78,8 +121,11 @@ def test_daadkvs_gets_full_marks(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
-    cases = assignment(tmp_path)
-    done = grade(tmp_path / "tests", "-o", tmp_path / "upload.zip", script="autograder.py")
+    assignment(tmp_path, "--hidden", "2", "--seed", "0")
+    cases = read_suite(tmp_path / "private-tests").cases
+    done = grade(
+        tmp_path / "private-tests", "--total-time", "20", "-o", tmp_path / "upload.zip", script="autograder.py"
+    )
     assert (done.returncode, done.stderr) == (0, "")
     with zipfile.ZipFile(tmp_path / "upload.zip") as archive:
         archive.extractall(tmp_path / "source")
@@ -90,4 +136,5 @@ def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
     subprocess.run(["sh", tmp_path / "source" / "run_autograder"], env=variables, check=True, timeout=LIMIT_SECONDS)
     tests = json.loads((tmp_path / "results" / "results.json").read_text())["tests"]
     assert sum(test["score"] for test in tests) == score(variants.NoTieBreak, cases)
+    assert [test["name"] for test in tests if test["visibility"] == "hidden"] == ["hidden-1", "hidden-2"]
     assert any(test["output"].startswith("Eventual Consistency violated") for test in tests)
