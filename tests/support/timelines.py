@@ -26,6 +26,22 @@ put 11 shape round
 """
 """Three concurrent writes that never meet. The fourth follows red (same client) and blue (same server)."""
 
+CLOCK_ONLY = """\
+joinServer 0
+joinServer 1
+joinServer 2
+joinClient 10 0
+joinClient 11 1
+breakConnection 0 1
+breakConnection 0 2
+put 10 colour red
+put 11 colour green
+stabilize
+createConnection 0 1
+stabilize
+"""
+"""Server 1 drops red, which green supersedes, so server 2 hears of red only through server 1's clock."""
+
 
 def traced(script: str, folder: Path, *options: str) -> tuple[RunTimeline, list[str], list[str]]:
     """Run a script with tracing, and return its timeline, output lines and error lines."""

@@ -370,7 +370,7 @@ class TimelineBuilder:
     # -- servers -------------------------------------------------------------------------------------------
 
     def _on_started(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        writes = unpack_delta(details["delta"], from_disk=True)[0]
+        writes = unpack_delta(details["delta"], from_disk=True).writes
         server = entry.process
         entry.recovery = Recovery(server in self._incarnations, len(writes), len(details["damages"]))
         verb = "revived" if server in self._incarnations else "starts"
@@ -457,7 +457,7 @@ class TimelineBuilder:
     def _on_learnt(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         source = self._process.get(f"server {details['neighbour']}")
         entry.peers = (details["neighbour"],)
-        writes = unpack_delta(details["delta"], from_disk=True)[0]
+        writes = unpack_delta(details["delta"], from_disk=True).writes
         numbers = [self._write_index(write) for write in writes]
         entry.writes = numbers
         if len(numbers) == 1:

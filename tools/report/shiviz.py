@@ -10,6 +10,13 @@ from rpc.tracing import TraceEvent, with_vector_clocks
 SHIVIZ_PARSER = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"
 """The regular expression with which ShiViz parses the log."""
 
+REPEATED = {
+    "command": ("line",),
+    "error": ("where", "line", "command_name", "reason", "cause", "node"),
+    "warning": ("where", "line", "command_name", "reason", "cause", "node"),
+}
+"""The details that only repeat an event's text, and are left out."""
+
 
 def shiviz(traces: Mapping[str, Iterable[TraceEvent]]) -> Iterator[str]:
     """Yield the lines of the log: the parser, an empty execution delimiter, and two lines per event."""
@@ -26,6 +33,8 @@ def _event_line(event: TraceEvent) -> str:
     """Describe an event in one line."""
     text = event.name
     for name, value in event.details.items():
+        if name in REPEATED.get(event.name, ()):
+            continue
         if isinstance(value, str | int):
             text += f" {name}={value}"
         elif name == "text":

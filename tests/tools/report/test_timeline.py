@@ -111,7 +111,7 @@ def test_concurrent_writes(tmp_path: Path) -> None:
 
 
 def test_writes_of_one_replica_are_ordered(tmp_path: Path) -> None:
-    """Server 2 accepts white, [1, 0, 2], and then black, [0, 0, 3]."""
+    """Server 2 accepts white, [1, 0, 2], and then black, [1, 0, 3]."""
     timeline, _, _ = traced(CONFLICTS + "put 12 colour black\n", tmp_path)
     (black,) = (write for write in timeline.writes if write.value == "black")
-    assert [other.value for other in timeline.concurrent_with(black)] == ["red", "green"]
+    assert [other.value for other in timeline.concurrent_with(black)] == ["green"]

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 from support.reports import (
+    mark,
     reported,
     table,
 )
-from support.timelines import CONFLICTS
+from support.timelines import CLOCK_ONLY, CONFLICTS
 
 from tools.dev.browser import opened
 
@@ -36,11 +37,33 @@ def test_every_concurrent_write_is_listed(conflicts: Path, chromium: Any) -> Non
         assert table(page)[1] == ["colour", "red (older)", "green (concurrent)", "white"]
 
 
+def rows(page: Any, section: str) -> list[str]:
+    return [" ".join(row.split()) for row in page.locator(f"{section} tbody tr").all_inner_texts()]
+
+
+def test_put_merges_and_increments(conflicts: Path, chromium: Any) -> None:
+    with opened(chromium, conflicts) as page:
+        page.locator("#lines button", has_text="colour white").click()
+        assert rows(page, ".step") == ["before 1 0 0", "from server 2 1 0 2", "after 1 0 2"]
+        page.click("#details >> text=at server 2")
+        assert rows(page, ".step") == ["before 0 0 1", "from client 10 1 0 0", "after 1 0 2"]
+        assert "colour = white [1, 0, 2]" in page.locator("#canvas text.label").all_text_contents()
+
+
+def test_exchange_without_a_write(chromium: Any, tmp_path: Path) -> None:
+    with opened(chromium, reported(CLOCK_ONLY, tmp_path, "--gossip-interval", "0")) as page:
+        mark(page, "merges a clock").click()
+        assert rows(page, ".step") == ["before 0 1 0", "from server 1 1 1 0", "after 1 1 0"]
+        page.click("text=all vector clocks at this moment")
+        page.wait_for_selector(".all-clocks table")
+        assert {"client 10 1 0 0", "client 11 0 1 0", "server 2 1 1 0"} <= {*rows(page, ".all-clocks")}
+
+
 @pytest.mark.long
 def test_writes_of_one_replica_are_ordered(chromium: Any, tmp_path: Path) -> None:
     with opened(chromium, reported(CONFLICTS + "put 12 colour black\n", tmp_path, "--gossip-interval", "0")) as page:
         page.locator("#lines button", has_text="colour black").click()
-        assert page.locator(".clocks button").all_inner_texts() == ["red", "green"]
+        assert page.locator(".clocks button").all_inner_texts() == ["green"]
 
 
 @pytest.mark.long

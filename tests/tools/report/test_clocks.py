@@ -1,0 +1,99 @@
+"""The clocks that a report shows follow from the textbook rules, and its verdicts from the clocks."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from itertools import combinations
+from pathlib import Path
+
+import pytest
+from support.scripts import FAULTS, generated
+from support.timelines import CLOCK_ONLY, traced
+
+from rpc.tracing import read_run
+from tools.dev.driver import ROOT
+from tools.dev.lesson_pages import run_lesson, scripts
+from tools.report.builder import build_timeline
+from tools.report.clocks import format_clock
+from tools.report.svg import draw
+from tools.report.timeline import RunTimeline
+from vector_clock import Replica, VectorClock
+
+Counts = Counter[Replica]
+
+
+def counts(clock: VectorClock) -> Counts:
+    return Counter(dict(clock.entries))
+
+
+def assert_follows_the_rules(timeline: RunTimeline) -> None:
+    """Predict every clock from the operations and pulls alone, with Counter's | as the merge."""
+    clocks: dict[int, Counts] = defaultdict(Counter)
+    shown = {step.event: step for step in timeline.steps}
+    expected: dict[int, Counts] = {}
+    for number, event in enumerate(timeline.events):
+        if event.recovery and not event.recovery.writes:
+            clocks[event.process] = Counter()
+        elif event.kind == "learnt":
+            clocks[event.process] = clocks[event.process] | clocks[timeline.processes.index(f"server {event.peers[0]}")]
+        elif event.command and event.operation is not None:  # a batch must look like one operation at a time
+            operation = timeline.operations[event.operation]
+            for answer in operation.asked:
+                if operation.put:
+                    assert operation.write is not None
+                    write = timeline.writes[operation.write]
+                    assert [counts(one.clock) for one in shown[answer.event].received] == [clocks[operation.client]]
+                    merged = clocks[answer.server] | clocks[operation.client]
+                    clocks[answer.server] = merged + Counter([write.version.dot.replica])
+                    assert counts(write.clock) == clocks[answer.server]
+                expected[answer.event] = clocks[answer.server]
+                clocks[operation.client] = clocks[operation.client] | clocks[answer.server]
+            assert operation.event is not None
+            expected[operation.event] = clocks[operation.client]
+        if event.kind in ("started", "learnt"):
+            expected[number] = clocks[event.process]
+    assert {event: counts(step.after) for event, step in shown.items()} == expected
+
+
+def assert_rivals_give_all_concurrent_pairs(timeline: RunTimeline) -> None:
+    """Look pairs up as page/clocks.js does."""
+    writes = timeline.writes
+    for earlier, later in combinations(sorted(writes, key=lambda write: write.rank), 2):
+        if earlier.key == later.key:
+            found = any(writes[one].chain == earlier.chain and writes[one].rank <= earlier.rank for one in later.rivals)
+            assert found == earlier.is_concurrent_with(later)
+
+
+@pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
+def test_random_run(options: tuple[str, ...], tmp_path: Path) -> None:
+    script = generated("--operations", "200", "--keys", "3", "--seed", "1", "--move-every", "10", *FAULTS)
+    timeline, _, _ = traced(script, tmp_path, *options)
+    assert_follows_the_rules(timeline)
+    assert any(write.rivals for write in timeline.writes)
+    assert_rivals_give_all_concurrent_pairs(timeline)
+
+
+def test_old_trace_has_only_the_clocks_of_writes() -> None:
+    timeline = build_timeline(read_run(ROOT / "tests/promises/stored/4a4d5ae/moved/trace"))
+    assert not timeline.steps
+    assert any(write.rivals for write in timeline.writes)
+    assert_rivals_give_all_concurrent_pairs(timeline)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("script", [one for one in scripts() if one.stem != "8-rumours"], ids=lambda path: path.stem)
+def test_lesson(script: Path, tmp_path: Path) -> None:
+    timeline = run_lesson(script, tmp_path).timeline
+    assert timeline is not None
+    assert_follows_the_rules(timeline)
+    answers = "".join(re.findall(r"# Answer: .*?(?:\n\n|\Z)", script.read_text(), re.DOTALL))
+    assert {*re.findall(r"\[[\d, ]+\]", answers)} <= {format_clock(timeline, step.after) for step in timeline.steps}
+
+
+def test_exchange_without_a_write(tmp_path: Path) -> None:
+    timeline, _, _ = traced(CLOCK_ONLY, tmp_path)
+    assert_follows_the_rules(timeline)
+    (event,) = (event for event in timeline.events if event.kind == "learnt" and not event.writes)
+    assert event.narration == "Server 2 receives no writes from server 1, but merges its clock."
+    assert re.search(r"merges a clock<tspan[^>]*> \[1, 1, 0\]", draw(timeline))
