@@ -1,0 +1,99 @@
+"""Every command passes through every tool: the history, `check`, `outcomes`, `report` and `grade`.
+
+A new command needs an entry in `EXAMPLES`. Each tool must then agree with the real run.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from control.grammar import COMMANDS
+from formats.commands import COMMAND_NAMES
+from rpc.tracing import read_run
+from tools.dev.driver import ROOT, run
+from tools.report.builder import build_timeline
+
+SETUP = "joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 1\nbreakConnection 0 2\njoinClient 5 0\n"
+
+EXAMPLES = {
+    "joinServer": ("joinServer 3\nstabilize\nprintStore 1", "k:v\n"),
+    "killServer": ("killServer 0\ncreateConnection 5 1\nget 5 k", "k:ERR_DEP\n"),
+    "joinClient": ("joinClient 6 1\nget 6 k", "k:ERR_KEY\n"),
+    "breakConnection": ("createConnection 5 1\nbreakConnection 5 0\nget 5 k", "k:ERR_DEP\n"),
+    "createConnection": ("createConnection 0 1\nstabilize\nprintStore 2", "k:v\n"),
+    "stabilize": ("createConnection 0 2\nstabilize\nprintStore 1", "k:v\n"),
+    "printStore": ("printStore 0\nprintStore 1", "k:v\n"),
+    "put": ("put 5 k w\nget 5 k", "k:w\n"),
+    "get": ("get 5 k\nget 5 other", "k:v\nother:ERR_KEY\n"),
+    "shapeConnection": ("shapeConnection 5 0 1ms\nget 5 k", "k:v\n"),
+}
+"""For each command: lines that show its effect after `SETUP` and `put 5 k v`, and their output."""
+
+EXTENSIONS = ("shapeConnection",)
+"""The commands that `grade` refuses in a test, because students implement only the nine standard ones."""
+
+
+class RecordedRun(NamedTuple):
+    folder: Path
+    lines: list[str]
+    stdout: str
+
+    def tool(self, *arguments: str, status: int = 0) -> str:
+        """Run a subcommand in the run's folder, and return its output. It must exit with *status*."""
+        command = [sys.executable, str(ROOT / "scripts" / f"{arguments[0]}.py"), *arguments[1:]]
+        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stderr if status else done.stdout
+
+
+@pytest.fixture(scope="module", params=COMMANDS)
+def recorded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> RecordedRun:
+    lines, stdout = EXAMPLES[request.param]
+    script = f"{SETUP}put 5 k v\n{lines}\n"
+    folder = tmp_path_factory.mktemp(request.param)
+    (folder / "tests").mkdir()
+    (folder / "tests" / "script.txt").write_text(script)
+    result = run(script, "--history", str(folder / "history"), "--trace", str(folder / "trace"))
+    assert (result.stdout.decode(), result.errors) == (stdout, [])
+    return RecordedRun(folder, script.splitlines(), stdout)
+
+
+def test_every_command_has_a_syntax_and_an_example() -> None:
+    assert {*COMMAND_NAMES} == COMMANDS.keys() == EXAMPLES.keys()
+    assert [name for name, (lines, _) in EXAMPLES.items() if name not in lines.split()] == []
+
+
+def test_history_and_check(recorded: RecordedRun) -> None:
+    _, *entries = map(json.loads, (recorded.folder / "history").read_text().splitlines())
+    assert [entry["f"] for entry in entries if entry["type"] == "ok"] == [line.split()[0] for line in recorded.lines]
+    verdict = json.loads(recorded.tool("check", "--json", "history"))
+    assert (verdict["verdict"], verdict["operations"]) == ("valid", len(recorded.lines))
+
+
+def test_outcomes(recorded: RecordedRun) -> None:
+    found = json.loads(recorded.tool("outcomes", "--json", "tests/script.txt"))
+    assert ([output["stdout"] for output in found["outputs"]], found["errors"]) == ([recorded.stdout], [])
+
+
+def test_report(recorded: RecordedRun) -> None:
+    recorded.tool("report", "trace", "--history", "history", "--script", "tests/script.txt", "-o", "report.html")
+    assert (recorded.folder / "report.html").stat().st_size > 0
+    timeline = build_timeline(read_run(recorded.folder / "trace"))
+    assert [line.text.split()[0] for line in timeline.lines] == [line.split()[0] for line in recorded.lines]
+    assert "".join(f"{line.answer}\n" for line in timeline.lines if line.answer) == recorded.stdout
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
+def test_grade(recorded: RecordedRun) -> None:
+    master = shlex.join([sys.executable, str(ROOT / "master.py")])
+    if any(line.startswith(EXTENSIONS) for line in recorded.lines):
+        assert "nine" in recorded.tool("grade", "tests", "--master", master, status=2)
+    else:
+        assert "1 of 1 point" in recorded.tool("grade", "tests", "--master", master)
