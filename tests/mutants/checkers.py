@@ -64,6 +64,13 @@ MUTANTS = [
         pytest_run("tests/checking/history/test_membership.py", "-k", "client_dies"),
     ),
     Mutant(
+        "a new connection is not sent its shape",
+        "control/cluster.py",
+        "if shapes is not None and shapes.has_shape(client.id, [server]):",
+        "if False:",
+        pytest_run("tests/control/test_shapes.py"),
+    ),
+    Mutant(
         "checker: every error text is trusted",
         "checking/history/membership.py",
         "if cause.node is not None and (refutation",
