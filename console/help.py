@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from console.status import wrapped
 from control import grammar
+from formats.text import listed
 
 SUMMARIES = {
     "joinServer": "start or restart server ID, linked to all others",
@@ -176,7 +177,23 @@ TOPICS = {
             "The store is eventually consistent: other clients may not see a put until gossip or stabilize has "
             "replicated it.",
         ),
-        ("links", "get", "stabilize"),
+        ("clocks", "links", "get", "stabilize"),
+    ),
+    "clocks": Topic(
+        "vector clocks, and what timestamps decide",
+        (
+            "Every server and client has one vector clock, across all keys. It has an entry for each start of a "
+            "server, which counts the puts accepted there.",
+            "On a put, the server merges the client's clock into its own (the larger value of each entry), adds 1 to "
+            "its own entry, and stamps the write with the result. Only puts tick a clock.",
+            "Every reply to a client, and every answer in gossip or stabilize, carries the server's clock, which the "
+            "receiver merges. A get does not change the server's clock.",
+            "Write A happened before B if A's clock is at most B's in every entry. If neither happened before the "
+            "other, they are concurrent: [1,0] is before [1,1], but concurrent with [0,1].",
+            "Clocks tell causality from conflict. Timestamps, which the master issues in script order, pick the winner "
+            "and decide ERR_DEP, even between concurrent writes. Version vectors tell gossip which writes are missing.",
+        ),
+        ("guarantees", "links", "report"),
     ),
     "links": Topic(
         "how writes get from one server to another",
@@ -194,7 +211,14 @@ TOPICS = {
     ),
 }
 
-TOPIC_ALIASES = {"ERR_DEP": "guarantees", "ERR_KEY": "guarantees", "gossip": "links", "partition": "links"}
+TOPIC_ALIASES = {
+    "ERR_DEP": "guarantees",
+    "ERR_KEY": "guarantees",
+    "gossip": "links",
+    "partition": "links",
+    "clock": "clocks",
+    "timestamp": "clocks",
+}
 """Other words that users look up, and the topics that explain them."""
 
 
@@ -206,7 +230,7 @@ def _usages() -> dict[str, str]:
 
 def help_index(width: int) -> Iterator[str]:
     """Yield the list of commands and topics. On a narrow terminal, each summary goes below its usage."""
-    texts = _usages() | {f"help {name}": topic.summary for name, topic in TOPICS.items()}
+    texts = _usages() | {"help TOPIC": f"the topics are {listed(TOPICS)}"}
     column = max(len(usage) for usage in texts if len(usage) <= USAGE_COLUMNS) + 2
     if column > width // 2:
         column = 2

@@ -92,5 +92,6 @@ def test_pages_and_topics(tmp_path: Path, term: str) -> None:
         assert terminal.do("help printstore") == terminal.do("help printStore")
         assert "gossip" in "\n".join(terminal.do("help links"))
         assert terminal.do("help gossip") == terminal.do("help links")
+        assert "Only puts tick" in " ".join(" ".join(terminal.do("help clocks")).split())
         assert terminal.do("help nope") == ["error: help: unknown command: nope"]
         assert terminal.do("help guarantee") == ["error: help: unknown command: guarantee; did you mean guarantees?"]

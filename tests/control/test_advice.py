@@ -46,5 +46,6 @@ def test_invisible_character_warns_once() -> None:
     assert result.stdout.decode().startswith("colour\xa0:ERR_KEY\ncolour\xa0:ERR_KEY\nname:Zoë\n")
     assert result.status == 0
     assert result.errors == [
-        "warning: line 6: get: the key contains the invisible character U+00A0 (no-break space), which is kept as part of the key"
+        "warning: line 6: get: the key contains the invisible character U+00A0 (no-break space), "
+        "which is kept as part of the key"
     ]
