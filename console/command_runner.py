@@ -71,12 +71,9 @@ class CommandRunner:
         self.failed = failed_before or not succeeded
         return succeeded
 
-    def run_step(self, step: ScriptStep, timestamp: int | None = None, interactive: bool = False) -> None:
-        """Run one line, and print its answer or error.
-
-        *timestamp* is given when a command of an aborted batch is retried. *interactive* errors have no line number.
-        """
-        self.begin_step(step, is_retry=timestamp is not None, interactive=interactive)
+    def run_step(self, step: ScriptStep, interactive: bool = False) -> None:
+        """Run one line, and print its answer or error. *interactive* errors have no line number."""
+        self.begin_step(step, interactive=interactive)
         if step.error:
             self.error(self.advice.annotate(step.error, step.text))
         elif step.inspection is not None:
@@ -84,21 +81,21 @@ class CommandRunner:
         elif step.command is None:
             self.output.skip(step)
         else:
-            self._execute(step, step.command, timestamp)
+            self._execute(step, step.command)
         self.flush()
 
-    def begin_step(self, step: ScriptStep, is_retry: bool = False, interactive: bool = False) -> None:
+    def begin_step(self, step: ScriptStep, interactive: bool = False) -> None:
         """Attribute subsequent errors to this step."""
         self._where, self._line = ("", 0) if interactive else (step.where, step.number)
         request = step.command or step.inspection
         self._command_name = request.name if request else ""
-        self.output.begin_step(step, is_retry)
+        self.output.begin_step(step)
 
     def attribute_errors_to(self, command_name: str) -> None:
         """Attribute subsequent errors to an interactive command, or to no command if the name is empty."""
         self._where, self._line, self._command_name = "", 0, command_name
 
-    def _execute(self, step: ScriptStep, command: Command, timestamp: int | None) -> None:
+    def _execute(self, step: ScriptStep, command: Command) -> None:
         if warning := self.advice.key_warning(command.key):
             self.warning(warning)
         if tracing.on:
@@ -106,7 +103,7 @@ class CommandRunner:
         if self.history is not None and not self.history.in_flight:  # otherwise its batch has recorded it
             self.history.invoke([command])
         try:
-            outcome = self.cluster.execute(command, timestamp)
+            outcome = self.cluster.execute(command)
         except Exception as error:
             self._command_failed(command, error)
         else:

@@ -48,16 +48,11 @@ class JsonOutput(TrackedOutput):
     def end_file(self) -> None:
         self._step = None
 
-    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
+    def begin_step(self, step: ScriptStep) -> None:
         self._step = step if step.number else None  # a snapshot does not count as a line
-        if not is_retry:
-            self._step_start = time.monotonic_ns()
+        self._step_start = time.monotonic_ns()
 
-    def may_batch(self, client: int, key: bytes, value: bytes | None) -> bool:
-        """Keep a get out of batches if it might return ERR_DEP, since later commands would spoil the explanation."""
-        return value is not None or self.tracker.rules_out_err_dep(client, key)
-
-    # -- replies ----------- -------------------------------------------------------------------------------
+    # -- replies -------------------------------------------------------------------------------------------
 
     def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
         super().answer(step, command, outcome)
@@ -101,7 +96,7 @@ class JsonOutput(TrackedOutput):
             fields["timestamp"] = uncertain.timestamp
         self._add_timed({**fields, "error": text})
 
-    # -- events --------------- ----------------------------------------------------------------------------
+    # -- events --------------------------------------------------------------------------------------------
 
     def died(self, node_id: int, text: str, message: str) -> None:
         self.tracker.died(node_id)

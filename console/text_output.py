@@ -72,7 +72,7 @@ class TextOutput:
         tracing.event("printed", text=text)
         return text
 
-    # -- hooks for subclasses -------------------- ---------------------------------------------------------
+    # -- hooks for subclasses ------------------------------------------------------------------------------
 
     def begin_run(self, header: dict[str, str]) -> None:
         """Note the start of the run. *header* has the version, and the paths of any trace and history."""
@@ -80,15 +80,11 @@ class TextOutput:
     def begin_file(self, name: str | None) -> None:
         """Note the start of a script. *name* is None for standard input."""
 
-    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
-        """Note the start of a step. *is_retry* means that it was already started in a batch that aborted."""
+    def begin_step(self, step: ScriptStep) -> None:
+        """Note the start of a step."""
 
     def end_file(self) -> None:
         """Note that the last line of the script has run."""
-
-    def may_batch(self, client: int, key: bytes, value: bytes | None) -> bool:
-        """Check whether this output format allows a put, or a get (*value* is None), to join a batch."""
-        return True
 
     def status(self, step: ScriptStep, overview: Overview) -> None:
         """Answer the `status` command."""
@@ -110,7 +106,7 @@ class TrackedOutput(TextOutput):
         self.tracker = tracker
         self._step: ScriptStep | None = None
 
-    def begin_step(self, step: ScriptStep, is_retry: bool) -> None:
+    def begin_step(self, step: ScriptStep) -> None:
         self._step = step
 
     def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
