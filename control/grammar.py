@@ -134,9 +134,9 @@ def leading_command(line: bytes) -> CommandName | None:
     return name if is_command_name(name) else None
 
 
-def parse(line: bytes, for_programs: bool = False) -> Command | None:
+def parse(line: bytes) -> Command | None:
     """Parse a line without its line ending. Return None for a blank line or a comment. Raises CommandError."""
-    command = parse_for_programs(line) if for_programs else _parse_words(line, COMMANDS)
+    command = _parse_words(line, COMMANDS)
     assert not isinstance(command, Inspection)
     return command
 

@@ -1,13 +1,14 @@
 """Write and read the master's trace events about the script: `command`, `group`, `error` and `warning`.
 
-Commands, line numbers and causes are stored as fields (see rpc/tracing.py). Releases up to 0.3.0 stored only text. The
-readers here parse it, so that the tools see one form.
+A command is stored in the syntax of `grammar.format_command`, which is lossless. Line numbers and causes are stored as
+fields (see rpc/tracing.py); releases up to 0.3.0 had them only inside messages. The readers here accept both forms, so
+that the tools never parse text.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from control import grammar
@@ -49,14 +50,13 @@ class TracedProblem(NamedTuple):
 def record_command(step: ScriptStep) -> None:
     """Record the start of a command that runs alone."""
     assert step.command is not None
-    tracing.event("command", where=step.where, text=grammar.format_command(step.command))
+    tracing.event("command", where=step.where, text=grammar.format_command(step.command), line=step.number)
 
 
-def record_batch(steps: Iterable[ScriptStep]) -> None:
+def record_batch(steps: Sequence[ScriptStep]) -> None:
     """Record the start of a batch."""
-    tracing.event(
-        "group", commands=[[step.where, grammar.format_command(step.command)] for step in steps if step.command]
-    )
+    commands = [[step.where, grammar.format_command(step.command)] for step in steps if step.command]
+    tracing.event("group", commands=commands, lines=[step.number for step in steps if step.command])
 
 
 def record_problem(kind: Literal["error", "warning"], problem: TracedProblem) -> None:
@@ -69,14 +69,14 @@ def record_problem(kind: Literal["error", "warning"], problem: TracedProblem) ->
 
 def read_command(details: Mapping[str, Any]) -> TracedCommand:
     """Decode a `command` event. Raises KeyError, TypeError or ValueError if it is malformed."""
-    if "text" in details:
-        return _parse_old_command(details["where"], details["text"])
-    return _decode_command(details["where"], details["line"], details["command"])
+    return _decode_command(details["where"], details["text"], details.get("line"))
 
 
 def read_batch(details: Mapping[str, Any]) -> list[TracedCommand]:
     """Decode a `group` event. Raises the same errors as `read_command`."""
-    return [_parse_old_command(*row) if len(row) == 2 else _decode_command(*row) for row in details["commands"]]
+    commands = details["commands"]
+    lines = details.get("lines", [None] * len(commands))
+    return [_decode_command(where, text, line) for (where, text), line in zip(commands, lines, strict=True)]
 
 
 def read_problem(details: Mapping[str, Any]) -> TracedProblem:
@@ -89,21 +89,9 @@ def read_problem(details: Mapping[str, Any]) -> TracedProblem:
     return TracedProblem(text, where, line, name, reason, read_cause(details, reason))
 
 
-def _decode_command(where: str, line: int, fields: list[Any]) -> TracedCommand:
-    name, ids, key, value = fields
-    if not is_command_name(name):
-        raise ValueError(f"unknown command: {name}")
-    return TracedCommand(where, line, Command(name, tuple(ids), key, value))
-
-
-# -- traces of releases up to 0.3.0 ------------------------------------------------------------------------
-
-_OLD_LOCATION = re.compile(r"((?:.*?: )??line (\d+)): ")
-
-
-def _parse_old_command(where: str, text: bytes) -> TracedCommand:
+def _decode_command(where: str, text: bytes, line: int | None) -> TracedCommand:
     command: object
-    if text.startswith((b"put ", b"get ")):  # not with the grammar, which would strip whitespace from some keys
+    if text.startswith((b"put ", b"get ")):  # the grammar would strip whitespace from some keys of old traces
         name, client, key, *value = text.split(b" ", 3)
         command = Command("put" if name == b"put" else "get", (int(client),), key, *value)
     else:
@@ -113,8 +101,17 @@ def _parse_old_command(where: str, text: bytes) -> TracedCommand:
             raise ValueError(str(error)) from None
     if not isinstance(command, Command):
         raise ValueError("a command event has no command")
+    return TracedCommand(where, _parse_old_line(where) if line is None else line, command)
+
+
+# -- traces of releases up to 0.3.0 ------------------------------------------------------------------------
+
+_OLD_LOCATION = re.compile(r"((?:.*?: )??line (\d+)): ")
+
+
+def _parse_old_line(where: str) -> int:
     number = where.rpartition(" ")[2]
-    return TracedCommand(where, int(number) if number.isdecimal() else 0, command)
+    return int(number) if number.isdecimal() else 0
 
 
 def _parse_old_problem(text: str) -> tuple[str, int, str, str]:

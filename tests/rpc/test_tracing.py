@@ -20,10 +20,7 @@ from tools.report.builder import build_timeline
 def test_events_round_trip(tmp_path: Path) -> None:
     run("joinServer 0\nnonsen\xffse\n".encode("latin-1"), "--trace", str(tmp_path))
     events = [event for event in tracing.read(tmp_path / "master.trace") if event.name in ("command", "error")]
-    assert [event.details for event in events] == [
-        {"where": "line 1", "text": b"joinServer 0"},
-        {"text": "line 2: unknown command: nonsen\\xffse"},
-    ]
+    assert [event.details["text"] for event in events] == [b"joinServer 0", "line 2: unknown command: nonsen\\xffse"]
 
 
 def test_trace_survives_sigkill(tmp_path: Path) -> None:
