@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-Answer = dict[bytes, bytes]
+AnswerLines = dict[bytes, bytes]
 """The lines of one get or printStore, by key, in printed order."""
 
-Step = tuple[dict[bytes | None, int], ...]
+Transitions = tuple[dict[bytes | None, int], ...]
 """The transitions of one key's automaton at one question: for each state, a map from correct line to next state.
 
 None means that the key is not printed. The initial state is 0.
@@ -24,11 +24,11 @@ class Allowed:
     state, because only one output is correct.
     """
 
-    steps: tuple[dict[bytes, Step], ...]
+    steps: tuple[dict[bytes, Transitions], ...]
     """For each question, the step of every key that its answer may contain, in printed order."""
 
     @staticmethod
-    def only(output: Iterable[Answer]) -> Allowed:
+    def only(output: Iterable[AnswerLines]) -> Allowed:
         """Allow exactly one output."""
         return Allowed(tuple({key: ({line: 0},) for key, line in answer.items()} for answer in output))
 
@@ -48,7 +48,7 @@ class Allowed:
                 found.setdefault(key, []).append(question)
         return found
 
-    def nearest(self, got: Sequence[Answer]) -> tuple[Answer, ...]:
+    def nearest(self, got: Sequence[AnswerLines]) -> tuple[AnswerLines, ...]:
         """Return the first correct output that shares the most lines with these answers."""
         output: list[dict[bytes, bytes | None]] = [dict.fromkeys(steps) for steps in self.steps]
         for key, questions in self._questions.items():
@@ -58,7 +58,7 @@ class Allowed:
                 output[question][key] = line
         return tuple({key: line for key, line in answer.items() if line is not None} for answer in output)
 
-    def alternatives(self, output: Sequence[Answer], question: int) -> list[Answer]:
+    def alternatives(self, output: Sequence[AnswerLines], question: int) -> list[AnswerLines]:
         """List the answers to one question that are consistent with the rest of a correct output.
 
         For a store with several keys, return only the output's own answer.
@@ -77,7 +77,7 @@ class Allowed:
         return found
 
 
-def _accepts(steps: Iterable[Step], lines: Iterable[bytes | None]) -> bool:
+def _accepts(steps: Iterable[Transitions], lines: Iterable[bytes | None]) -> bool:
     """Check whether one key's automaton accepts these lines."""
     state: int | None = 0
     for step, line in zip(steps, lines, strict=True):
@@ -85,7 +85,7 @@ def _accepts(steps: Iterable[Step], lines: Iterable[bytes | None]) -> bool:
     return state is not None
 
 
-def _nearest(steps: Sequence[Step], got: Sequence[bytes | None]) -> Iterator[bytes | None]:
+def _nearest(steps: Sequence[Transitions], got: Sequence[bytes | None]) -> Iterator[bytes | None]:
     """Yield the accepted lines for one key that agree with the most of the given ones."""
     agreeing = [[0] * (1 + max((max(correct.values()) for correct in steps[-1]), default=0))]  # by state
     for step, line in zip(reversed(steps), reversed(got), strict=True):

@@ -36,7 +36,7 @@ from typing import NamedTuple
 
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize
 from router import find_partitions
-from tools.grading.allowed import Allowed, Step
+from tools.grading.allowed import Allowed, Transitions
 from tools.grading.case import ERRORS, Case, to_text
 from tools.grading.matching import match
 from tools.grading.output import read_lines, with_keys
@@ -140,7 +140,7 @@ def allowed_by_plan(plan: Plan, any_order: bool) -> Allowed:
     """
     by_key: dict[bytes, list[_Event]] = {}
     common: list[_Event] = [*_links(plan)]
-    steps: dict[int, dict[bytes, Step]] = {}  # by line
+    steps: dict[int, dict[bytes, Transitions]] = {}  # by line
     for event in plan.steps:
         if isinstance(event, Get | Print):
             steps[event.line] = {}
@@ -221,7 +221,7 @@ class _KeyTracker:
         self._lines = [b""]  # the printed line of each write
         self.budget = limit
 
-    def track(self, events: Sequence[_Event]) -> Iterator[tuple[int, Step]]:
+    def track(self, events: Sequence[_Event]) -> Iterator[tuple[int, Transitions]]:
         """Yield the line number and automaton step of each question. Raises ExpectationError."""
         states = [frozenset([_INITIAL])]  # each is the set of scenarios that fit some sequence of answers
         partitions: tuple[frozenset[int], ...] = ()

@@ -64,13 +64,13 @@ def reference_timeline(case: Case) -> RunTimeline | None:
 
 def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:
     """Explain, by line and key, each answer of this run that is the only correct one."""
-    commands = {event.where: number for number, event in enumerate(timeline.events) if event.kind == "command"}
+    commands = {event.line: number for number, event in enumerate(timeline.events) if event.kind == "command"}
     changes: dict[str, list[tuple[int, int, int | None]]] = {}
     for event, server, name, write in timeline.changes:
         changes.setdefault(name, []).append((event, server, write))
     found: dict[int, dict[bytes, tuple[str, ...]]] = {}
     for question, possible in zip(case.questions, case.allowed.lines, strict=True):
-        event = commands.get(f"line {question.line}", -1)
+        event = commands.get(question.line, -1)
         found[question.line] = {}
         for key, lines in possible.items():
             if event < 0 or len(lines) > 1:
@@ -80,7 +80,8 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
             if question.key is not None:
                 why = tuple(_explain_get(timeline, event, value))
             else:
-                why = tuple(_explain_store(timeline, event, changes.get(name, ()), value))
+                server_name = f"server {case.commands[question.line].ids[0]}"
+                why = tuple(_explain_store(timeline, event, server_name, changes.get(name, ()), value))
             if why:
                 found[question.line][key] = why
     return found
@@ -97,13 +98,12 @@ def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterat
 
 
 def _explain_store(
-    timeline: RunTimeline, event: int, changes: Iterable[tuple[int, int, int | None]], value: str | None
+    timeline: RunTimeline, event: int, name: str, changes: Iterable[tuple[int, int, int | None]], value: str | None
 ) -> Iterator[str]:
     """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
 
-    *changes* lists (event, server, write) for the key.
+    *name* is the server's. *changes* lists (event, server, write) for the key.
     """
-    name = f"server {int(timeline.events[event].text.split()[1])}"
     before = [(timeline.processes[server], write) for changed, server, write in changes if changed <= event]
     written = [timeline.writes[write] for _, write in before if write is not None]
     here = [write for server, write in before if server == name]
@@ -112,8 +112,8 @@ def _explain_store(
         return
     if current:
         yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
-    latest = max(written, key=lambda write: write.timestamp)
-    if current is None or current.timestamp < latest.timestamp:
+    latest = max(written, key=lambda write: write.rank)
+    if current is None or current is not latest:
         cause = _why_missing(timeline, event, name, latest)
         yield f"{_describe_put(timeline, latest)}, but that write had not reached {name}{cause}."
 

@@ -154,10 +154,10 @@ def _difference(difference: Difference) -> Iterator[str]:
 
 def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[int, str]:
     """Label the wrong answers in the diagram, by event. Return nothing if Daadkvs's own run fails the test."""
-    executed = {line.where: line for line in timeline.lines}
+    executed = {line.line: line for line in timeline.lines}
     labels = {}
     for difference in differences:
-        line = executed.get(f"line {difference.line}")
+        line = executed.get(difference.line)
         expected = [shown(from_text(text), PRINTED_BYTES, multiline=True) for text in difference.expected]
         if line is None or (expected and (line.answer.rstrip("\n") or NOTHING) not in expected):
             return {}
@@ -167,7 +167,7 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
             continue
         done = timeline.operations[operation]
         got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
-        instead = f", not {done.text.rpartition(' → ')[2]}" if expected else ""
+        instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
         labels[line.event if done.event is None else done.event] = f"✗ {printable(got)}{instead}"
     return labels
 

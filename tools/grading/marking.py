@@ -10,7 +10,7 @@ from itertools import islice, zip_longest
 from typing import NamedTuple
 
 from formats.text import printable
-from tools.grading.allowed import Answer
+from tools.grading.allowed import AnswerLines
 from tools.grading.case import Case, to_text
 from tools.grading.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
 from tools.grading.guarantees import Kind, RunViolation
@@ -216,9 +216,9 @@ def _excerpt(stdout: bytes) -> str:
     return text if len(stdout) <= _MAX_OUTPUT_BYTES else f"{text}\n… ({len(stdout):,} bytes in total)"
 
 
-def _by_key(case: Case, number: int, got: Sequence[bytes] | None) -> Answer:
+def _by_key(case: Case, number: int, got: Sequence[bytes] | None) -> AnswerLines:
     """Index an answer's lines by key. If a key has several lines, prefer one that may be correct."""
-    found: Answer = {}
+    found: AnswerLines = {}
     correct = case.allowed.lines[number]
     for key, line in with_keys(got or (), case.keys)[0]:
         if key not in found or line in correct.get(key, ()):
@@ -226,7 +226,7 @@ def _by_key(case: Case, number: int, got: Sequence[bytes] | None) -> Answer:
     return found
 
 
-def _score(got: Sequence[bytes] | None, correct: Answer, free: bool) -> int:
+def _score(got: Sequence[bytes] | None, correct: AnswerLines, free: bool) -> int:
     """Score an answer against the correct one."""
     if not got:
         return int(got is not None and not correct)
@@ -236,7 +236,7 @@ def _score(got: Sequence[bytes] | None, correct: Answer, free: bool) -> int:
     return max(1, len(correct)) - lines_lost(len(correct), len(got), len(found), unsorted)
 
 
-def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: Answer, finished: bool) -> Iterator[str]:
+def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool) -> Iterator[str]:
     """Explain why an answer is wrong. *finished* means that the program exited cleanly."""
     if got is None and not correct:
         yield "The store is empty here, but no later output shows that the program got this far."

@@ -14,10 +14,11 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, assert_never
 
 from checking.outcomes.plan import make_plan
 from control.grammar import CommandError, parse
+from formats.commands import Command
 from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.allowed import Allowed
 from tools.grading.case import Case, CaseCommand, Question
@@ -238,7 +239,7 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     questions = tuple(
         Question(number, index, lines[number - 1].strip(b" \t"), commands[number].key or None)
         for index, number in enumerate(numbers)
-        if number in commands and commands[number].name in ("get", "printStore")
+        if number in commands and _is_question(commands[number])
     )
     keys = {command.key for command in parsed.values() if command.name == "put"}
     keys |= {question.key for question in questions if question.key}
@@ -248,6 +249,19 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
         allowed = allowed_by_plan(plan, any_order=settings.conflicts != "last put")
     script = tuple(lines[number - 1] for number in numbers)
     return Case(name, script, numbers, commands, questions, frozenset(keys), allowed, settings)
+
+
+def _is_question(command: Command) -> bool:
+    """Check whether a command prints an answer."""
+    match command.name:
+        case "get" | "printStore":
+            return True
+        case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection" | "stabilize" | "put":
+            return False
+        case "shapeConnection":  # `_parse_script` rejects it.
+            return False
+        case _:
+            assert_never(command.name)
 
 
 def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, CaseCommand], dict[int, str]]:
