@@ -5,7 +5,7 @@
     scripts/grade.py tests/ --submissions handed-in/* --csv marks.csv      a class
     scripts/grade.py tests/ --init                                         write a starter tests/tests.toml
 
-docs/grading.md describes the tests, the scoring and the output formats.
+docs/grading.md describes its use, and docs/writing-tests.md the tests, the scoring and the output formats.
 """
 
 from __future__ import annotations

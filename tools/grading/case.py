@@ -40,15 +40,6 @@ def _bytes(text: str | None) -> bytes | None:
     return None if text is None else from_text(text)
 
 
-class CaseCommand(Command):
-    """A command with the former name of `Command.line`."""
-
-    @property
-    def text(self) -> bytes:
-        """The command as a script line."""
-        return self.line
-
-
 @dataclass(frozen=True)
 class Question:
     """A command that prints an answer: a get or a printStore."""
@@ -71,7 +62,7 @@ class Case:
     """The lines that a program receives, without line endings."""
     numbers: tuple[int, ...]
     """Their line numbers in the file."""
-    commands: Mapping[int, CaseCommand]
+    commands: Mapping[int, Command]
     """The valid commands, by line number."""
     questions: tuple[Question, ...]
     keys: frozenset[bytes]
@@ -83,6 +74,8 @@ class Case:
     """Explanations of the correct answers, by line and key. `explain` adds them when they are needed."""
     expected_output: bytes | None = field(default=None, compare=False)
     """The file that `allowed` was read from, if any. It is not serialized."""
+    overrides_guarantees: bool = field(default=False, compare=False)
+    """Whether that file takes the place of `check = "guarantees"`. It is not serialized."""
 
     @cached_property
     def values(self) -> frozenset[bytes]:
@@ -155,7 +148,7 @@ class Case:
             tuple(map(from_text, data["script"])),
             tuple(data["numbers"]),
             {
-                line: CaseCommand(name, tuple(ids), from_text(key), from_text(value))
+                line: Command(name, tuple(ids), from_text(key), from_text(value))
                 for line, name, ids, key, value in data["commands"]
             },
             tuple(questions),

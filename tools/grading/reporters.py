@@ -1,6 +1,6 @@
 """Output formats for grading results: text, JSON, CSV, JUnit XML, TAP 14, and Markdown for GitHub.
 
-docs/grading.md lists the JSON fields.
+docs/writing-tests.md lists the JSON fields.
 """
 
 from __future__ import annotations

@@ -21,8 +21,9 @@ from control.grammar import CommandError, parse
 from formats.commands import Command
 from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.allowed import Allowed
-from tools.grading.case import Case, CaseCommand, Question
+from tools.grading.case import Case, Question
 from tools.grading.expected import ExpectationError, allowed_by_output, allowed_by_plan
+from tools.grading.script_rules import first_problem
 from tools.grading.settings import (
     MAX_SETTINGS_BYTES,
     CaseSettings,
@@ -162,10 +163,14 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
         except SuiteError as error:
             problems.append(str(error))
             continue
-        if case.commands or _has_invalid_lines(case):
-            cases[name] = case
-        else:
+        if not case.commands and not _has_invalid_lines(case):
             warnings.append(f"{path}: the script has no commands, so it was skipped")
+            continue
+        cases[name] = case
+        if (case.settings.check == "guarantees" or case.overrides_guarantees) and (
+            problem := first_problem(case.commands)
+        ):
+            warnings.append(f"{path}: {problem}")
     if not cases:
         raise SuiteError("\n".join(problems + warnings) or f"{folder}: no test is left")
     return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions, tuple(warnings))
@@ -203,12 +208,14 @@ def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, override
         settings = given.for_test(name, lines).changed(overrides)
         if not outputs:
             return make_case(name, lines, settings)
-        if settings.check == "guarantees":  # the expected output takes precedence
+        checks_guarantees = settings.check == "guarantees"
+        if checks_guarantees:  # the expected output takes precedence
             settings = replace(settings, check="outputs", credit="script", order="free")
         case = make_case(name, lines, settings)
         output = b"\n".join(_read_lines(outputs[0]))
         try:
-            return replace(case, allowed=allowed_by_output(case, output), expected_output=output)
+            allowed = allowed_by_output(case, output)
+            return replace(case, allowed=allowed, expected_output=output, overrides_guarantees=checks_guarantees)
         except ExpectationError as error:
             raise ExpectationError(f"{outputs[0].name} doesn't match the script: {error}") from None
     except OSError as error:
@@ -264,7 +271,7 @@ def _is_question(command: Command) -> bool:
             assert_never(command.name)
 
 
-def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, CaseCommand], dict[int, str]]:
+def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int, str]]:
     """Return the commands and the syntax errors of a script, by line number."""
     commands, errors = {}, {}
     for number, line in enumerate(lines, 1):
@@ -278,7 +285,7 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, CaseCommand], dict[
         if command.name == "shapeConnection":
             errors[number] = "shapeConnection: not one of the nine commands that every program knows"
         else:
-            commands[number] = CaseCommand(command.name, command.ids, command.key, command.value)
+            commands[number] = command
     return commands, errors
 
 

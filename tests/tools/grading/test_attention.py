@@ -13,6 +13,7 @@ from tools.grading.marking import mark
 from tools.grading.sandbox import RunResult
 from tools.grading.scoring import CaseResult
 from tools.grading.submissions import Submission
+from tools.grading.suite import read_suite
 
 ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
 
@@ -82,3 +83,12 @@ def test_empty_script_earns_nothing(tmp_path: Path) -> None:
         f"warning: {tests}/two.txt: the script has no commands, so it was skipped\n",
     )
     assert "0 of 1 points" in done.stdout
+
+
+@pytest.mark.parametrize("outputs", [{}, {"one.out": "a:b\n"}])
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+def test_script_that_needs_a_free_choice(tmp_path: Path, check: str, outputs: dict[str, str]) -> None:
+    script = f"#: check = '{check}'\n" + SCRIPT.replace("put", "killServer 0\njoinServer 0\nput")
+    suite = read_suite(hand_in(tmp_path, {"one.txt": script, **outputs}))
+    assert len(suite.cases) == 1
+    assert [" line 6 " in warning for warning in suite.warnings] == [True] * (check == "guarantees")

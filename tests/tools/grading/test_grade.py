@@ -290,10 +290,10 @@ def test_signal_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signa
 
 @pytest.mark.long
 def test_commands_in_manual(tmp_path: Path) -> None:
-    manual = (ROOT / "docs" / "grading.md").read_text()
+    manual = "".join((ROOT / "docs" / page).read_text() for page in ("grading.md", "writing-tests.md"))
     commands = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL)).splitlines()
     (tmp_path / "requirements.txt").touch()
-    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nPoints Possible,,1.00\nJo,104,\n")
+    (tmp_path / "export.csv").write_text("Student,ID,Store (7)\nPoints Possible,,10.00\nJo,104,\n")
     (tmp_path / "submissions.zip").write_bytes(zipped({"jo_104_9004_master.py": (PEERS / "right.py").read_text()}))
     launcher = f'daadkvs() {{ {sys.executable} {ROOT / "scripts" / "subcommands.py"} "$@"; }}; '
     master = tmp_path / "master"
@@ -317,6 +317,6 @@ def test_commands_in_manual(tmp_path: Path) -> None:
         )
         assert (done.returncode, done.stderr) == (0, ""), command
     assert (tmp_path / "autograder.zip").exists()
-    assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,1.00\n")
+    assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()
