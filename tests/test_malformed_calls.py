@@ -47,8 +47,8 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "print_store": [(1,)],
     "print_version": [(), ("text",), (5,), (None,), (b"k", b"k")],
     "print_more": [(1,)],
-    "group_answers": [(), (1,), ("1", 2), (1, None), (-1, 2), (1 << 64, 1), (1, 2, 3)],
-    "release_group": [(1,)],
+    "release_group": [(), ("1",), (None,), (-1,), (1 << 64,), (1, 2), (1,)],
+    "discard_group": [(), ("1",), (None,), (-1,), (1 << 64,), (1, 2)],
     "execute": [(), ("text",), (5,), (None,), ((),), ((GET,),), (GET, 1)],
     "execute_group": [
         *((), (1, 1, 1), ("1", 1, 1, COLUMNS), (1, -1, 1, COLUMNS), (1, 1, True, COLUMNS), (1, 1, 1, *COLUMNS)),
@@ -144,12 +144,12 @@ def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
         waiting = one.send("execute_group", 1, 5, 2, COLUMNS)
         with pytest.raises(transport.RemoteError):
             other.call("execute_group", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
-        assert other.call("group_answers", 1, 6) is None
+        assert other.call("discard_group", 1) is None
         assert waiting.wait() is None
         waiting = one.send("execute_group", 2, 5, 2, COLUMNS)
         assert other.call("execute_group", 2, 6, 2, COLUMNS) is not None
         assert waiting.wait() is not None
-        one.call("release_group")
+        one.call("release_group", 2)
     assert b"k:v\n" in host.call("print_store")
 
 
@@ -295,6 +295,7 @@ def test_bit_flips_never_corrupt_store(host: Host) -> None:
                 column[rng.randrange(len(column))] ^= 1 << rng.randrange(8)
             try:
                 caller.call("execute_group", batch_id, 5, 1, tuple(map(bytes, columns)))
+                caller.call("release_group", batch_id)
                 stored += 1
             except transport.RemoteError:
                 refused += 1
@@ -384,4 +385,5 @@ def test_client_rejects_bad_keys(host: Host, keys: bytes) -> None:
             caller.call("execute_group", 1, 1, keys, PUT[1])
         gets, losses = caller.call("execute_group", 1, 1, *PUT[:2])
         assert (msgpack.unpackb(gets), losses) == ([], ())
+        host.call("release_group", 1)
         assert caller.call("execute", b"new", None, 6) == (("value", b"value", 3, 5), ())

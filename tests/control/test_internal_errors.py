@@ -146,10 +146,15 @@ def test_failure_in_batch_is_reported(replacement: str, errors: list[str]) -> No
     assert (result.stdout, reported, result.status) == (b"k:w\n", errors, 1)
 
 
-@pytest.mark.parametrize(
-    ("options", "released"), [(("--fsync", "interval"), True), (("--gossip-interval", "1"), True), ((), False)]
-)
-def test_release_is_sent_only_if_needed(options: tuple[str, ...], released: bool) -> None:
-    """Only gossip and interval fsync wait for a release."""
-    result = run_replaced("replace(S, 'exposed_release_group', fail)", BATCH, *options, pipeline=True)
-    assert (FAILED in result.stderr) is released
+def test_server_that_fails_to_commit_keeps_the_batch() -> None:
+    replacement = "replace(S, 'exposed_release_group', only_server(0, fail, S.exposed_release_group))"
+    result = run_replaced(replacement, f"{BATCH}joinServer 0\nprintStore 0\n", pipeline=True)
+    assert (result.stdout, result.errors) == (b"k:v\nk:w\nk:v\n", [f"error: line 9: joinServer: {FAILED}{ON_PURPOSE}"])
+
+
+def test_server_that_fails_to_discard_loses_the_batch() -> None:
+    """Server 1 aborts, because its answers are too large."""
+    replacement = "replace(S, 'exposed_discard_group', only_server(0, fail, S.exposed_discard_group))"
+    script = f"{BATCH}get 6 k\njoinServer 0\nprintStore 0\n"
+    result = run_replaced(replacement, script, "--group-limit", "1", pipeline=True)
+    assert (result.stdout, result.errors[0]) == (b"k:w\nk:w\n", f"error: line 5: put: {FAILED}{ON_PURPOSE}")

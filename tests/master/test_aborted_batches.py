@@ -1,7 +1,7 @@
 """Aborted batches give the same results as serial execution.
 
-A server aborts if the answers would be too large, a client is slow or dead, or logging fails. The commands are then
-retried one by one. Output, errors, exit status and stores must still match those of --no-pipeline.
+A server aborts if the answers would be too large, a client is slow or dead, or logging fails. The batch is then
+discarded, and its commands run again. Output, errors, exit status and stores must still match those of --no-pipeline.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from pathlib import Path
 from random import Random
@@ -202,16 +202,38 @@ def test_random_scripts_with_gossip(pytestconfig: pytest.Config, tmp_path: Path)
 
 
 def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
-    """The other clients have been told that the batch was aborted, and their gets will be retried."""
+    """The other clients have been told that the batch was aborted, so the master will discard it."""
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
     get, put = Operation(b"k", None, 1, None), Operation(b"k", b"new", 2, None)
-    assert server.execute_batch(1, 5, 2, pack_columns([get])) is None
-    assert server.execute_batch(1, 6, 2, pack_columns([put])) is None
+    assert server.prepare_batch(1, 5, 2, pack_columns([get])) is None
+    assert server.prepare_batch(1, 6, 2, pack_columns([put])) is None
     assert server.writes() == []
 
 
-def test_log_renewal_waits_for_release(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("commits", [True, False], ids=["commit", "discard"])
+def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: bool) -> None:
+    server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 60.0, False))
+    server.recover()
+    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1, None)])) is not None
+    with ThreadPoolExecutor(1) as pool:
+        stray = pool.submit(server.execute, Operation(b"stray", b"v", 2, None))
+        assert not wait([stray], timeout=0.2).done
+        server.commit_batch(1) if commits else server.discard_batch(1)
+        assert isinstance(stray.result(), bytes)
+    counters = {write.key: write.counter for write in server.writes()}
+    assert counters == ({b"batch": 1, b"stray": 2} if commits else {b"stray": 1})
+
+
+def test_stray_put_times_out_without_committing_the_batch(tmp_path: Path) -> None:
+    server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
+    server.recover()
+    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1, None)])) is not None
+    assert server.execute(Operation(b"stray", b"v", 2, None)) == "busy with a batch"
+    assert server.writes() == []
+
+
+def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "interval", 10.0, True))
     server.recover()
     real_fsync, failed = os.fsync, Event()
@@ -224,14 +246,15 @@ def test_log_renewal_waits_for_release(tmp_path: Path, monkeypatch: pytest.Monke
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     monkeypatch.setattr(os, "fsync", fsync)
-    put = Operation(b"k", b"v", 1, None)
-    assert server.execute_batch(1, 5, 1, pack_columns([put])) is not None
+    put = Operation(b"k", b"prepared", 1, None)
+    assert server.prepare_batch(1, 5, 1, pack_columns([put])) is not None
     assert failed.wait(60)
     log = tmp_path / "server-0" / "log.0"
     time.sleep(1.5)  # long enough for one attempt to replace the log
     assert log.exists()
-    server.release_batch()
+    server.commit_batch(1)
     wait_until(lambda: not log.exists(), "a new log")
+    assert b"prepared" in (tmp_path / "server-0" / "snapshot.1").read_bytes()
     refusal, answers = (server.execute(put) for _ in range(2))
     assert isinstance(refusal, str) and refusal.endswith("Input/output error")
     assert isinstance(answers, bytes)
@@ -292,7 +315,7 @@ def test_last_put_wins_after_full_disk() -> None:
 
 
 def test_session_guarantees_after_abort() -> None:
-    """Client 6 moves to server 0, where client 5's retried put must still count as older than its own."""
+    """Client 6 moves to server 0, where client 5's put, which ran twice, must still count as older than its own."""
     with two_servers("--group-limit", "0") as master:
         output = master.do("put 5 k old\nget 7 x\nput 6 k new\njoinClient 6 0\nbreakConnection 6 1\nget 6 k")
         assert (output.lines, output.errors) == (["x:x", "k:ERR_DEP"], [])

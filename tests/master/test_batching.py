@@ -116,8 +116,8 @@ def test_get_never_sees_later_put() -> None:
     assert newest > 0, "gossip never ran in between"
 
 
-def test_gossip_waits_for_release(tmp_path: Path) -> None:
-    """Client 11's get is held up until server 1 has executed a later put, which must not reach server 0 yet."""
+def test_prepared_put_is_not_gossiped(tmp_path: Path) -> None:
+    """Client 11's get is held up until server 1 has prepared a later put, which must not reach server 0 yet."""
     with MasterProcess("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 11 0\njoinClient 12 1")
         master.signal("client 11", signal.SIGSTOP)
@@ -223,7 +223,7 @@ def test_client_and_server_killed_in_batch(tmp_path: Path) -> None:
 
 
 def test_batched_puts_fail_over(tmp_path: Path) -> None:
-    """Server 0 dies after server 1 has executed a later put, so client 10's puts reach server 1 out of order."""
+    """Server 0 dies after server 1 has prepared a later put, which client 10's puts must still precede."""
     history, data = tmp_path / "history", tmp_path / "data"
     with MasterProcess("--gossip-interval", "0", "--data-dir", str(data), "--history", str(history)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 10 1\njoinClient 11 1")
@@ -238,7 +238,7 @@ def test_batched_puts_fail_over(tmp_path: Path) -> None:
     assert check(history).verdict == "valid"
 
 
-def test_rollback_resets_session(tmp_path: Path) -> None:
+def test_discard_resets_session(tmp_path: Path) -> None:
     """The server is killed after replying to client 10, while its large reply to client 11 is stuck in the socket."""
     with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k0 old\nput 11 big " + "x" * (8 << 20))
@@ -251,7 +251,7 @@ def test_rollback_resets_session(tmp_path: Path) -> None:
         before = slept(first)
         master.signal("client 10", signal.SIGCONT)
         folder = tmp_path / "server-0"
-        wait_until(lambda: b"new" in max(folder.glob("log.*")).read_bytes()[-200:], "the batch to be executed")
+        wait_until(lambda: b"new" in max(folder.glob("log.*")).read_bytes()[-200:], "the batch to be prepared")
         wait_until(lambda: slept(first) > before + 1 and state(first) == "S", "client 10 to have its answer")
         master.signal("server 0", signal.SIGKILL)
         master.signal("client 11", signal.SIGCONT)

@@ -1,74 +1,124 @@
-"""Batches within one process: which commands they accept, and their outcomes and output."""
+"""Batches within one process: which commands they accept, and what committing and discarding them does."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Any
 
 import msgpack
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from checking.simulator.cluster import MemoryLog
 from formats.messages import NoValue, Operation, Stored, Unsatisfied, Value
-from model import Decision, Model
-from protocol.batch import Answers, Batch, MemberAnswer, Retry, ServerBatches, SubBatch
+from model import Decision
+from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch
+from protocol.peer import ExchangesPausedError, Peer
 from protocol.session import Session
 from vector_clock import Replica
 
 SERVER_OF = {10: 0, 11: 0, 12: 1}
 """Client -> its server."""
 KEYS = [b"", b"a\n"]
+CLIENTS = st.sampled_from(sorted(SERVER_OF))
 COMMANDS = st.lists(
-    st.tuples(st.sampled_from(sorted(SERVER_OF)), st.sampled_from(KEYS), st.none() | st.binary(max_size=2)),
-    min_size=1,
-    max_size=12,
+    st.tuples(CLIENTS, st.sampled_from(KEYS), st.none() | st.binary(max_size=2)), min_size=1, max_size=12
 )
+AHEAD = st.sets(st.tuples(CLIENTS, st.sampled_from(KEYS)))
+"""The (client, key) pairs whose session has seen a write that its server is missing."""
+
+Commands = list[tuple[int, bytes, bytes | None]]
+
+
+def started_peer(server: int = 0, batch_limit: int = 1000) -> tuple[Peer, MemoryLog]:
+    peer, log = Peer(Replica(server, 1), 0.0, batch_limit), MemoryLog()
+    peer.start(log)
+    return peer, log
 
 
 class LocalCalls:
-    """Servers and clients connected by function calls. The servers in *full* refuse all writes."""
+    """Servers and clients connected by function calls."""
 
-    def __init__(self, full: frozenset[int] = frozenset()) -> None:
-        self.models = {server: Model(Replica(server, 1)) for server in set(SERVER_OF.values())}
+    def __init__(self, ahead: Collection[tuple[int, bytes]] = (), limit_of_server_1: int = 1000) -> None:
+        self.servers = {0: started_peer(0), 1: started_peer(1, limit_of_server_1)}
         self.sessions = {client: Session() for client in SERVER_OF}
-        self._batches = {server: ServerBatches(pauses_exchanges=False) for server in self.models}
         self._sub_batches: dict[int, SubBatch] = {}
-        self._full = full
+        for client, key in ahead:
+            self.sessions[client].remember([key], [(99, 7, 1, 1, ())])
+
+    def state(self) -> list[Any]:
+        """Return everything that a batch can change."""
+        return [
+            [(peer.model.writes(), peer.model.context.to_wire(), [*log.deltas]) for peer, log in self.servers.values()],
+            [session.versions(None) for session in self.sessions.values()],
+        ]
 
     def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
-        server = SERVER_OF[client]
+        peer, _ = self.servers[SERVER_OF[client]]
         sub_batch = self._sub_batches[client] = SubBatch(self.sessions[client], keys, payload)
-        batch = self._batches[server].open(batch_id, members)
+        batch = peer.batches.open(batch_id, members)
         assert batch is not None
-
-        def execute(operations: list[Operation], batch_id: int) -> Decision | None:
-            if server in self._full:
-                return None
-            decision = self.models[server].decide(operations)
-            self.models[server].commit(decision)
-            return decision
-
         if batch.add(client, sub_batch.columns.operations(client)):
-            batch.execute(self.models[server], execute)
+            peer.prepare_batch(batch)
 
     def wait(self, client: int) -> MemberAnswer | None:
-        answers: Answers | None = self._batches[SERVER_OF[client]].answers(1, client)
+        peer, _ = self.servers[SERVER_OF[client]]
+        answers = peer.batches.latest.answers.get(client)
         if answers is None:
             return MemberAnswer(None, None)
         gets, seen = answers
         self._sub_batches[client].commit(seen)
         return MemberAnswer(msgpack.unpackb(gets), None)
 
+    def commit(self, servers: Collection[int], batch_id: int) -> None:
+        for server in servers:
+            self.servers[server][0].commit_batch(batch_id, 0.0)
+
+    def discard(self, servers: Collection[int], batch_id: int) -> Collection[int]:
+        for server in servers:
+            self.servers[server][0].discard_batch(batch_id)
+        return ()
+
+    def undo(self, client: int) -> None:
+        self._sub_batches[client].undo()
+
     def never(self, *_: Any) -> Any:
-        raise AssertionError("nobody is lost here")
+        raise AssertionError("no server fails here")
 
-    kill_client = answers_of = is_running = roll_back = undo = never
+    kill_server = truncate = never
 
 
-def batch_of(commands: list[tuple[int, bytes, bytes | None]]) -> Batch:
-    batch = Batch()
+def batch_of(commands: Commands, can_miss: Collection[int] = ()) -> Batch:
+    """Return a batch in which the clients *can_miss* have a second server."""
+    batch = Batch(lambda client: Route(SERVER_OF[client], client in can_miss))
     for client, key, value in commands:
         batch.add(client, key, value)
     return batch
+
+
+def run(batch: Batch, calls: LocalCalls) -> Committed | Discarded:
+    """Run a batch with timestamps from 100."""
+    routes = batch.routes()
+    assert routes is not None
+    batch.start(calls, 1, 100, routes)
+    return batch.finish(calls)
+
+
+def serial_outcomes(commands: Commands, ahead: Collection[tuple[int, bytes]]) -> list[Any]:
+    """Return what each client's first server answers if the commands run one at a time."""
+    outcomes: list[Any] = []
+    stored: dict[tuple[int, bytes], Value] = {}
+    for timestamp, (client, key, value) in enumerate(commands, 100):
+        server = SERVER_OF[client]
+        if value is not None:
+            stored[server, key] = Value(value, server, timestamp)
+            outcomes.append(Stored(server, timestamp))
+        else:
+            outcomes.append(
+                stored.get((server, key), Unsatisfied(server) if (client, key) in ahead else NoValue(server))
+            )
+    return outcomes
 
 
 def line_of(key: bytes, outcome: object) -> bytes:
@@ -79,57 +129,115 @@ def line_of(key: bytes, outcome: object) -> bytes:
     return key + (b":ERR_KEY\n" if isinstance(outcome, NoValue) else b":ERR_DEP\n")
 
 
-@given(COMMANDS, st.sets(st.tuples(st.sampled_from(sorted(SERVER_OF)), st.sampled_from(KEYS))))
-def test_matches_serial_execution(
-    commands: list[tuple[int, bytes, bytes | None]], ahead: set[tuple[int, bytes]]
-) -> None:
-    """*ahead* lists the (client, key) pairs whose session has seen a write that its server is missing."""
-    calls, batch = LocalCalls(), batch_of(commands)
-    for client, key in ahead:
-        calls.sessions[client].remember([key], [(99, 7, 1, 1, ())])
-    batch.start(calls, 1, 100, SERVER_OF)
-    answered = batch.finish(calls)
-    outcomes = batch.outcomes(answered)
-    gets = [(key, outcome) for (_, key, value), outcome in zip(commands, outcomes, strict=True) if value is None]
-    assert b"".join(batch.printed(answered)) == b"".join(line_of(key, outcome) for key, outcome in gets)
+# -- the master's side -------------------------------------------------------------------------------------
 
-    stored: dict[tuple[int, bytes], Value] = {}  # what each server holds, as the script goes on
-    for timestamp, ((client, key, value), outcome) in enumerate(zip(commands, outcomes, strict=True), 100):
-        server = SERVER_OF[client]
-        if value is not None:
-            stored[server, key] = Value(value, server, timestamp)
-            expected: object = Stored(server, timestamp)
-        else:
-            missing = Unsatisfied(server) if (client, key) in ahead else NoValue(server)
-            expected = stored.get((server, key), missing)
-        assert (type(outcome), outcome) == (type(expected), expected)
+
+@given(COMMANDS, AHEAD, st.sets(CLIENTS))
+def test_commits_like_serial_execution_unless_a_get_misses(
+    commands: Commands, ahead: set[tuple[int, bytes]], can_miss: set[int]
+) -> None:
+    calls, batch = LocalCalls(ahead), batch_of(commands, can_miss)
+    before, expected = calls.state(), serial_outcomes(commands, ahead)
+    misses = [at for at, outcome in enumerate(expected) if type(outcome) is Unsatisfied and commands[at][0] in can_miss]
+    result = run(batch, calls)
+    if misses:
+        assert result == Discarded("failover", misses)
+        assert calls.state() == before
+        return
+    assert isinstance(result, Committed)
+    assert [(type(one), one) for one in batch.outcomes(result)] == [(type(one), one) for one in expected]
+    gets = [(key, outcome) for (_, key, value), outcome in zip(commands, expected, strict=True) if value is None]
+    assert b"".join(batch.printed(result)) == b"".join(line_of(key, outcome) for key, outcome in gets)
+    last_puts = {(SERVER_OF[client], key): value for client, key, value in commands if value is not None}
+    writes = [write for peer, _ in calls.servers.values() for write in peer.model.writes()]
+    assert {(write.server, write.key): write.value for write in writes} == last_puts
 
 
 @given(COMMANDS)
-def test_aborted_commands_keep_timestamps(
-    commands: list[tuple[int, bytes, bytes | None]],
-) -> None:
-    calls, batch = LocalCalls(full=frozenset({1})), batch_of(commands)
-    batch.start(calls, 1, 100, SERVER_OF)
-    answered = batch.finish(calls)
-    assert set(answered) == {client for client, _, _ in commands if SERVER_OF[client] == 0}
-    for timestamp, ((client, _, _), outcome) in enumerate(zip(commands, batch.outcomes(answered), strict=True), 100):
-        assert isinstance(outcome, Retry) == (SERVER_OF[client] == 1)
-        if isinstance(outcome, Retry):
-            assert outcome.timestamp == timestamp
+def test_one_abort_discards_everywhere(commands: Commands) -> None:
+    calls = LocalCalls(limit_of_server_1=0)
+    before = calls.state()
+    assert run(batch_of([*commands, (12, b"k", b"v"), (12, b"k", None)]), calls) == Discarded("aborted", [])
+    assert calls.state() == before
 
 
-def test_no_get_can_observe_fail_over() -> None:
-    servers: dict[int, list[int]] = {10: [0], 11: [1, 0], 12: []}
-    batch = Batch(servers.__getitem__)
-    assert [batch.accepts(client, is_get=False) for client in servers] == [True, True, False]
-    assert [batch.accepts(client, is_get=True) for client in servers] == [True, False, False]
-    batch.add(11, b"k", b"v")
-    assert batch.accepts(10, is_get=False)
-    assert not batch.accepts(10, is_get=True)
+def test_accepts() -> None:
+    routes = {10: Route(0, can_miss=True), 11: Route(0, can_miss=True, expects_miss=True), 12: None}
+    batch = Batch(routes.get)
+    assert [batch.accepts(client, is_get=False) for client in routes] == [True, True, False]
+    assert [batch.accepts(client, is_get=True) for client in routes] == [True, False, False]
+
+
+def test_routes_are_those_at_the_start() -> None:
+    """A server may die after a batch has been collected."""
+    routes = {10: Route(0, can_miss=True)}
+    batch = Batch(routes.get)
+    assert batch.accepts(10, is_get=True)
+    batch.add(10, b"k", None)
+    routes[10] = Route(1, can_miss=False)
+    assert batch.routes() == routes
+    routes.clear()
+    assert batch.routes() is None
 
 
 def test_size_and_bytes() -> None:
     batch = batch_of([(10, b"key", b"value"), (12, b"k", None), (10, b"k", b"")])
     assert (batch.size, batch.bytes) == (3, 10)
     assert sorted(batch.sub_batches) == [10, 12]
+
+
+# -- the server's side -------------------------------------------------------------------------------------
+
+
+def prepare_put(peer: Peer, batch_id: int) -> Decision:
+    batch = peer.batches.open(batch_id, 1)
+    assert batch is not None
+    assert batch.add(10, [Operation(b"k", b"v", batch_id, None, 10)])
+    decision = peer.prepare_batch(batch)
+    assert decision is not None
+    return decision
+
+
+def test_prepared_batch_is_logged_but_not_applied() -> None:
+    peer, log = started_peer()
+    decision = prepare_put(peer, 5)
+    assert (len(log.deltas), peer.model.writes()) == (1, [])
+    peer.commit_batch(5, 0.0)
+    assert (len(log.deltas), peer.model.writes()) == (1, decision.writes)
+
+
+def test_discard_frees_the_dots() -> None:
+    peer, _ = started_peer()
+    (discarded,) = prepare_put(peer, 5).writes
+    peer.discard_batch(5)
+    (write,) = prepare_put(peer, 6).writes
+    assert write.dot == discarded.dot
+
+
+def test_only_its_own_commit_or_discard_ends_a_batch() -> None:
+    peer, log = started_peer()
+    prepare_put(peer, 5)
+    with pytest.raises(ExchangesPausedError):
+        peer.execute([Operation(b"stray", b"v", 4, None)], 0.0)
+    assert peer.batches.open(6, 1) is None
+    for other in (4, 6):
+        peer.discard_batch(other)
+        with pytest.raises(ValueError, match="not prepared"):
+            peer.commit_batch(other, 0.0)
+    assert (len(log.deltas), peer.model.writes(), peer.batches.exchanges_paused) == (1, [], True)
+
+
+def test_repeated_discard_removes_nothing_else() -> None:
+    peer, log = started_peer()
+    prepare_put(peer, 5)
+    peer.discard_batch(5)
+    peer.execute([Operation(b"k", b"w", 6, None)], 0.0)
+    peer.discard_batch(5)
+    assert len(log.deltas) == 1
+
+
+def test_sub_batch_after_discard_is_rejected() -> None:
+    peer, _ = started_peer()
+    peer.discard_batch(5)
+    assert peer.batches.open(5, 1) is None
+    assert peer.batches.open(6, 1) is not None

@@ -92,10 +92,12 @@ def test_full_disk_rejects_whole_answer() -> None:
 def test_log_renewal_waits_for_commit() -> None:
     server, disk = peer(0)
     assert server.renew_log()
-    server.batches.open(1, 1)
-    server.execute([Operation(b"k", b"v", 1, None)], 0.0, batch=1)
+    batch = server.batches.open(1, 1)
+    assert batch is not None
+    batch.add(5, [Operation(b"k", b"v", 1, None)])
+    server.prepare_batch(batch)
     assert not server.renew_log()
-    server.release_batch()
+    server.commit_batch(1, 0.0)
     assert server.renew_log()
     assert disk.renewed == 2
 

@@ -357,7 +357,7 @@ def test_pipelined_calls(host: Host) -> None:
     assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
 
 
-METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "group_answers")
+METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "discard_group")
 
 
 @pytest.mark.parametrize("method", METHODS)

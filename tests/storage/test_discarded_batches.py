@@ -1,0 +1,93 @@
+"""A discarded batch never comes back, because its dots are used again."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+from random import Random
+
+import pytest
+from support.incarnations import Folders, Incarnation
+from support.power_loss import PowerLossDisk
+
+from formats.messages import Operation
+from formats.wal import StorageError
+from model import Model, pack_delta
+from storage import cut_batch
+from vector_clock import Replica
+
+BATCH = 7
+
+
+def prepare(replica: Incarnation) -> None:
+    """Store one put, and log a batch after it without applying that."""
+    replica.put((b"k", b"kept"))
+    writes = Model(Replica(1, 1)).decide([Operation(b"discarded", b"v" * 100, 1, None)]).writes
+    replica.storage.append(pack_delta(writes), replica.model, BATCH)
+
+
+def recovered_store(folder: Path) -> dict[bytes, bytes]:
+    replica = Incarnation(folder, 1 << 30)
+    replica.close()
+    assert replica.corruptions == []
+    return replica.store()
+
+
+def fail(*_: object) -> None:
+    raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+
+@pytest.mark.parametrize("failing", [None, "ftruncate", "fsync"])
+def test_log_continues_after_discard(folders: Folders, failing: str | None) -> None:
+    """If the truncation or its sync fails, the log is replaced."""
+    replica = Incarnation(folders.new(), persistent=True)
+    prepare(replica)
+    with pytest.MonkeyPatch.context() as patch:
+
+        def fail_once(*_: object) -> None:
+            patch.undo()
+            fail()
+
+        if failing is not None:
+            patch.setattr(os, failing, fail_once)
+        replica.storage.discard_batch(replica.model)
+    assert not any(b"discarded" in path.read_bytes() for path in replica.folder.iterdir())
+    replica.put((b"l", b"next"))
+    replica.close()
+    assert recovered_store(replica.folder) == {b"k": b"kept", b"l": b"next"}
+
+
+def test_failed_discard_can_be_finished_after_the_kill(folders: Folders) -> None:
+    replica = Incarnation(folders.new(), persistent=True)
+    prepare(replica)
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("ftruncate", "fsync"):
+            patch.setattr(os, name, fail)
+        with pytest.raises(StorageError, match="Input/output error"):
+            replica.storage.discard_batch(replica.model)
+    replica.close()
+    cut_batch(replica.folder, BATCH)
+    assert recovered_store(replica.folder) == {b"k": b"kept"}
+
+
+@pytest.mark.parametrize("is_dead", [False, True], ids=["running", "dead"])
+def test_discard_survives_power_loss_with_fsync_never(folders: Folders, is_dead: bool) -> None:
+    root = folders.new()
+    root.mkdir()
+    with PowerLossDisk(root) as disk:
+        Incarnation(root / "server-0", 1, "always").close()
+        replica = Incarnation(root / "server-0", 2, "never", persistent=True)
+        prepare(replica)
+        replica.storage.sync()  # as the kernel may at any time
+        if not is_dead:
+            replica.storage.discard_batch(replica.model)
+        replica.close()
+        if is_dead:
+            cut_batch(replica.folder, BATCH, persistent=True)
+    for _ in disk.cuts():
+        pass
+    for rng in (None, Random(1), Random(2)):
+        image = folders.new()
+        disk.image(image, rng)
+        assert recovered_store(image / "server-0") == {b"k": b"kept"}
