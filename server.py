@@ -6,7 +6,7 @@ This module adds threads, locking and remote calls to the protocol logic (protoc
 Threads
 -------
 - Each connection, from the master, a client or a neighbour, has a thread that executes its calls.
-- The gossip thread starts all exchanges that stabilize has not requested.
+- The gossip thread starts all exchanges that stabilize has not requested, each in a thread of its own.
 - With `--fsync interval`, one thread syncs the write-ahead log every second. If that fails, the log is replaced and the
   next put is refused with the reason.
 - A background thread writes snapshots and removes old files, so that appends need not wait.

@@ -42,11 +42,12 @@ WEIGHTS = {
     "stray": 2,
     "outage": 2,
     "tick": 24,
-    "deliver": 40,
+    "deliver": 38,
     "double": 5,
     "lose": 5,
     "stabilize": 8,
     "shape": 4,
+    "stall": 2,
 }
 """The frequency of each step in a random schedule, out of 256. The remainder are no-ops."""
 

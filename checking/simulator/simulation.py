@@ -34,13 +34,15 @@ failures shrink well.
 | outage S        | the server loses power, which undoes any truncation of its log that was not synced          |
 | tick N          | time passes: snapshots are written, and gossip that is due starts                           |
 | shape S T       | shapeConnection between two servers; T also selects one of the shapes in world.py           |
+| stall S T       | toggle whether gossip hangs on this link, or at this server if S is T; it never times out   |
 | deliver N       | deliver a message in flight: the oldest, or another if N is large                           |
 | double N        | deliver a message and keep a duplicate in flight                                            |
 | lose N          | drop a message; its exchange later times out                                                |
 | stabilize N     | stabilize, interleaved with gossip if N is odd                                              |
 
 world.py holds the state of the cluster. After every step, invariants.py compares it with the record in ghost_state.py,
-and causality.py checks the vector clocks. At the end, gossip alone must make every partition converge.
+and causality.py checks the vector clocks. At the end, gossip alone must converge: first around the stalls, and then,
+without them, in every partition.
 """
 
 from __future__ import annotations
@@ -227,6 +229,9 @@ class Simulation(World):
                     self._execute(None, server, stray)
         self.tick((count % 8 + 1) * GOSSIP_INTERVAL / 4)
 
+    def _step_stall(self, first: int, second: int) -> None:
+        self.stalls ^= {frozenset((first % SERVERS, second % SERVERS))}
+
     def _step_deliver(self, which: int, _: int) -> None:
         self.deliver(which)
 
@@ -376,10 +381,13 @@ class Simulation(World):
     # -- the end -------------------------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Check that gossip converges: first with the current partitions, then with all servers running and linked."""
+        """Check that gossip converges: around the stalls, without them, and with all servers running and linked."""
         for server in self.servers.values():
             server.full, server.crash_point = False, None
         self._gossip_until_idle()
+        if self.stalls:
+            self.stalls.clear()
+            self._gossip_until_idle()
         for server in self.servers.values():
             if not server.running:
                 self.join(server)
@@ -397,11 +405,16 @@ class Simulation(World):
             while ready := [message for message in self.network if not self.has_to_wait(message)]:
                 self.network.remove(ready[0])
                 self.arrive(ready[0])
-            if not self.network and all(map(self._is_idle, self.peers)):
+            ends = ((message.sender.router.server, message.receiver.router.server) for message in self.network)
+            if all(self.is_stalled(*pair) for pair in ends) and all(map(self._is_idle, self.peers)):
                 break
             self.tick(GOSSIP_INTERVAL)
         else:
             raise InvariantError("gossip does not stop")
+        if self.stalls:
+            for group in self.groups_that_must_converge():
+                self.invariants.check_convergence([self.servers[server_id] for server_id in group], before)
+            return
         contexts = self.contexts()
         for partition in router.find_partitions(self.links):
             if len({contexts[server_id] for server_id in partition}) > 1:
@@ -415,15 +428,17 @@ class Simulation(World):
         self.check_convergence(before)
 
     def _is_idle(self, server: int) -> bool:
-        return self.peers[server].gossip.due is None and not self.loops[server].in_flight
+        is_stalled = (self.is_stalled(server, neighbour) for neighbour in self.loops[server].in_flight)
+        return self.peers[server].gossip.due is None and all(is_stalled)
 
 
 @contextmanager
 def small_limits() -> Iterator[None]:
-    """Lower the size limits within this block, so that a few writes trigger chunked answers and compaction."""
+    """Lower the size limits within this block, to get chunked answers, compaction and the gossip overlay."""
     limits: dict[Any, dict[str, int]] = {
         model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "MANY_WRITES": 2},
         storage: {"SLACK_BYTES": 700},
+        router: {"FEW_NEIGHBOURS": 2, "MAX_CHILDREN": 2},
     }
     original = {module: {name: getattr(module, name) for name in names} for module, names in limits.items()}
     try:

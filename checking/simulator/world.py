@@ -205,12 +205,15 @@ class World(SimulatedCluster):
             for neighbour, exchange in list(self.loops[server.id].in_flight.items()):
                 channels = exchange.link.channels
                 slowness = 2 * channels.shape.max_latency if channels is not None else 0.0
-                if self.now - server.asked[neighbour].at > TIMEOUT + slowness:
+                is_overdue = self.now - server.asked[neighbour].at > TIMEOUT + slowness
+                if is_overdue and not self.is_stalled(server.id, neighbour):
                     self.failed(server.id, exchange)
             self.gossip(server.id)
 
     def has_to_wait(self, message: GossipMessage) -> bool:
-        """Return whether a message is not due yet, or its receiver has paused exchanges for a batch."""
+        """Return whether a message is not due yet or is stalled, or its receiver has paused exchanges."""
+        if self.is_stalled(message.sender.router.server, message.receiver.router.server):
+            return True
         return message.due > self.now or (
             self._receiver_is_alive(message) and message.receiver.batches.exchanges_paused
         )

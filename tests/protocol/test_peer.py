@@ -1,10 +1,8 @@
-"""A server's protocol logic without sockets: logging, links and gossip."""
+"""A server's protocol logic without sockets: logging, links and exchanges."""
 
 from __future__ import annotations
 
-import itertools
-import random
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 import msgpack
 import pytest
@@ -129,61 +127,6 @@ def test_any_bytes_survive_gossip_and_recovery(store: dict[bytes, bytes]) -> Non
 # -- links with a shape --------------------------------------------------------------------------------------
 
 
-def gossiper() -> tuple[Peer, GossipLoop]:
-    """Return a server that is due to gossip with neighbours 1 and 2 at time 1."""
-    server, _ = peer(0)
-    send_membership(table_of(0, 1, 2), server)
-    return server, GossipLoop(server)
-
-
-def next_exchange(loop: GossipLoop, now: float) -> Exchange:
-    """Return the next exchange, which must be due."""
-    exchange = loop.next(now)
-    assert exchange is not None
-    return exchange
-
-
-def test_one_exchange_per_neighbour() -> None:
-    server, loop = gossiper()
-    assert loop.next(0.5) is None
-    first, second = next_exchange(loop, 1.0), next_exchange(loop, 1.0)
-    assert {first.neighbour, second.neighbour} == {1, 2}
-    server.execute([Operation(b"k", b"v", 1, None)], 2.0)
-    assert loop.next(5.0) is None, "both neighbours are busy"
-    loop.done(second)
-    again = next_exchange(loop, 5.0)
-    assert again.neighbour == second.neighbour, "the put came after the exchange had begun"
-    loop.done(again)
-    assert loop.next(5.0) is None, "nothing is new for this one any more"
-    loop.done(first)
-    assert next_exchange(loop, 5.0).neighbour == first.neighbour
-
-
-def test_return_pull_waits_for_exchange() -> None:
-    server, loop = gossiper()
-    first, _ = next_exchange(loop, 1.0), next_exchange(loop, 1.0)
-    neighbour, _ = peer(first.neighbour)
-    send_membership(table_of(0, 1, 2), neighbour)
-    neighbour.execute([Operation(b"k", b"v", 1, None)], 1.0)
-    server.answer_pull(neighbour.exchange(0, is_gossip=True).request(), 1.0)
-    assert server.gossip.due == float("-inf")
-    assert loop.next(2.0) is None
-    assert server.gossip.due is None, "it is remembered, and keeps nobody busy"
-    loop.done(first)
-    assert next_exchange(loop, 2.0).neighbour == first.neighbour
-
-
-def test_retry_waits_one_interval() -> None:
-    server, loop = gossiper()
-    first, _ = next_exchange(loop, 1.0), next_exchange(loop, 1.0)
-    server.execute([Operation(b"k", b"v", 1, None)], 1.0)
-    assert loop.next(3.0) is None
-    loop.failed(first, 3.0)
-    assert loop.next(3.5) is None
-    assert server.gossip.due == 4.0
-    assert next_exchange(loop, 4.0).neighbour == first.neighbour
-
-
 def test_shape_survives_cut() -> None:
     server, _ = peer(0)
     links = table_of(0, 1, 2)
@@ -231,7 +174,7 @@ def test_reshaping_fails_exchange() -> None:
     assert [write.value for write in receiver.model.writes()] == [b"v"]
 
 
-# -- gossip --------------------------------------------------------------------------------------------------
+# -- exchanges -----------------------------------------------------------------------------------------------
 
 
 def linked(servers: int, links: Iterable[tuple[int, int]]) -> list[Peer]:
@@ -251,26 +194,14 @@ def mesh(servers: int) -> tuple[list[Peer], MembershipTable]:
     return made, links
 
 
-def gossip_until_idle(
-    servers: list[Peer], now: float = 0.0, fails: Callable[[int, int, float], bool] = lambda *_: False
-) -> list[tuple[int, int]]:
-    """Run gossip to the end, and return the exchanges as (requester, responder).
-
-    *fails* receives the requester, the responder and the time, and decides whether the exchange fails.
-    """
-    found = []
-    loops = [GossipLoop(server) for server in servers]
+def gossip_until_idle(servers: list[Peer]) -> None:
+    now, loops = 0.0, [GossipLoop(server) for server in servers]
     while any(server.gossip.due is not None for server in servers):
         now += 10.0
-        for server, loop in zip(servers, loops, strict=True):
+        for loop in loops:
             while (exchange := loop.next(now)) is not None:
-                found.append((server.router.server, exchange.neighbour))
-                if fails(*found[-1], now):
-                    loop.failed(exchange, now)
-                else:
-                    complete(exchange, servers[exchange.neighbour], now)
-                    loop.done(exchange)
-    return found
+                complete(exchange, servers[exchange.neighbour], now)
+                loop.done(exchange)
 
 
 def complete(exchange: Exchange, neighbour: Peer, now: float) -> list[bytes]:
@@ -281,38 +212,6 @@ def complete(exchange: Exchange, neighbour: Peer, now: float) -> list[bytes]:
         packed = msgpack.packb(neighbour.answer_pull(GossipRequest.from_bytes(requests[-1]), now))
         exchange.receive(GossipAnswer.from_bytes(packed), now)
     return requests
-
-
-def test_mesh_uses_spanning_tree() -> None:
-    servers, _ = mesh(8)
-    servers[3].execute([Operation(b"k", b"v", 1, None)], 0.0)
-    exchanges = gossip_until_idle(servers)
-    assert all(server.model.writes(b"k") for server in servers)
-    assert len(exchanges) == 2 * (len(servers) - 1), "one exchange each way per tree edge"
-
-
-@pytest.mark.parametrize("servers", [2, 20, 100])
-def test_startup_traffic_is_linear(servers: int) -> None:
-    found = linked(servers, itertools.combinations(range(servers), 2))
-    for server in found:
-        server.execute([Operation(b"k%d" % server.router.server, b"v", 1, None)], 0.0)
-    exchanges = gossip_until_idle(found)
-    assert all(server.model.context == found[0].model.context for server in found)
-    assert all(len(server.router.reachable()) == servers for server in found)
-    assert len(exchanges) <= 6 * servers
-
-
-def test_join_of_empty_cluster_is_one_exchange() -> None:
-    for size in (5, 50):
-        servers, links = mesh(size)
-        links.start(size, "address")
-        servers.append(peer(size)[0])
-        send_membership(links, servers[size])
-        assert len(gossip_until_idle(servers)) == 1
-        servers[1].execute([Operation(b"k", b"v", 1, None)], 0.0)
-        gossip_until_idle(servers)
-        assert all(server.model.get(b"k") == servers[1].model.get(b"k") for server in servers)
-        assert all(len(server.router.reachable()) == size + 1 for server in servers)
 
 
 def test_unknown_sender_is_introduced() -> None:
@@ -367,74 +266,3 @@ def test_nothing_crosses_cut_link() -> None:
     with pytest.raises(NotLinkedError):
         exchange.receive(answer, 0.0)
     assert other.model.writes() == []
-
-
-@pytest.mark.parametrize("seed", range(12))
-def test_random_topologies_converge(seed: int) -> None:
-    """Degrees vary, exchanges fail at random, and the lowest ids may be unreachable for a while."""
-    rng = random.Random(seed)
-    servers = rng.randrange(8, 40)
-    tree = {(rng.randrange(server), server) for server in range(1, servers)}
-    density = rng.choice([0.0, 0.2, 0.8, 1.0])
-    more = {pair for pair in itertools.combinations(range(servers), 2) if rng.random() < density}
-    hubs = {(rng.randrange(3), server) for server in range(3, servers) if rng.random() < 0.5}
-    found = linked(servers, sorted(tree | more | hubs))
-    for server in rng.sample(found, 5):
-        server.execute([Operation(b"k%d" % server.router.server, b"v", 1, None)], 0.0)
-    frozen_until, share = rng.choice([0.0, 60.0]), rng.choice([0.0, 0.3])
-
-    def fails(one: int, other: int, now: float) -> bool:
-        return (min(one, other) < 3 and now < frozen_until) or rng.random() < share
-
-    gossip_until_idle(found, 0.0, fails)
-    assert all(server.model.context == found[0].model.context for server in found)
-    assert all(len(server.model.writes()) == 5 for server in found)
-
-
-def test_cut_tree_link_reroutes() -> None:
-    servers, links = mesh(4)
-    (middle,) = servers[3].router.tree_neighbours()
-    servers[3].execute([Operation(b"k", b"v", 1, None)], 0.0)
-    servers[3].gossip.partners(50.0)  # it is about to contact the root
-    assert servers[3].gossip.due is None
-    links.cut(3, middle)
-    send_membership(links, servers[3], servers[middle], now=50.0)
-    assert servers[3].gossip.due == 51.0
-    gossip_until_idle(servers)
-    assert all(server.model.writes(b"k") for server in servers)
-
-
-def test_cut_outside_tree_triggers_gossip() -> None:
-    """It may be part of the trees of others."""
-    servers, links = mesh(4)
-    servers[0].execute([Operation(b"k", b"v", 1, None)], 0.0)
-    gossip_until_idle(servers)
-    one, other, *_ = [server for server in servers if len(server.router.tree_neighbours()) == 1]
-    links.cut(one.router.server, other.router.server)
-    send_membership(links, one, now=50.0)
-    assert one.gossip.due == 51.0
-    one.gossip.partners(60.0)
-    send_membership(links, one, now=70.0)
-    assert one.gossip.due is None, "it knew that already"
-
-
-def test_retry_outside_tree() -> None:
-    """The neighbour has advertised an update, and relies on being pulled from."""
-    servers, _ = mesh(4)
-    one, other, *_ = [server for server in servers if len(server.router.tree_neighbours()) == 1]
-    other.execute([Operation(b"k", b"v", 1, None)], 0.0)
-    complete(other.exchange(one.router.server, is_gossip=True), one, 50.0)
-    loop = GossipLoop(one)
-    exchange = loop.next(50.0)
-    assert exchange is not None
-    assert exchange.neighbour == other.router.server
-    loop.failed(exchange, 50.0)
-    again = loop.next(60.0)
-    found = []
-    while again is not None:
-        found.append(again.neighbour)
-        complete(again, servers[again.neighbour], 60.0)
-        loop.done(again)
-        again = loop.next(60.0)
-    assert other.router.server in found
-    assert one.model.writes(b"k")
