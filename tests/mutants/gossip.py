@@ -150,4 +150,11 @@ MUTANTS = [
         "len(self.neighbours) < FEW_NEIGHBOURS",
         gossip_test("any_faults"),
     ),
+    Mutant(
+        "exchanges run one after another",
+        "rpc/exchanges.py",
+        "transport.start_thread(self._gossip_with, exchange)",
+        "self._gossip_with(exchange)",
+        pytest_run("tests/rpc/test_exchanges.py", "-k", "holds_up"),
+    ),
 ]

@@ -1,0 +1,156 @@
+"""Gossip between real processes gets around frozen and dead servers, full disks, and slow and lossy links.
+
+Timeouts and delays are "forever": a test that waited for one would time out.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import select
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+
+import msgpack
+import pytest
+from support.lone_server import MIB, connect, hosted
+
+from protocol.peer import WireAnswer
+from rpc import tracing, transport
+from rpc.connection import Channel, Connection
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
+
+FOREVER = 3600
+
+# -- faults in a cluster -------------------------------------------------------------------------------------
+
+
+@contextmanager
+def mesh(size: int, *options: str) -> Iterator[MasterProcess]:
+    """Provide a full mesh, with client 100 on its last server. Frozen servers resume at the end."""
+    with MasterProcess("--gossip-interval", "0.05", "--timeout", str(FOREVER), *options) as master:
+        joins = "".join(f"joinServer {server}\n" for server in range(size))
+        assert master.do(f"{joins}joinClient 100 {size - 1}").errors == []
+        try:
+            yield master
+        finally:
+            for pid in master.pids().values():
+                os.kill(pid, signal.SIGCONT)
+
+
+def wait_for_put(master: MasterProcess, *servers: int) -> None:
+    """Wait until these servers hold `k:v`."""
+    for server in servers:
+        command = f"printStore {server}"
+        wait_until(lambda: master.do(command) == (b"k:v\n", []), f"server {server}")  # noqa: B023 - called at once
+
+
+def freeze(master: MasterProcess, server: int) -> None:
+    master.signal(f"server {server}", signal.SIGSTOP)
+
+
+def fill_disk(master: MasterProcess, server: int) -> None:
+    resource.prlimit(master.pids()[f"server {server}"], resource.RLIMIT_FSIZE, (0, resource.RLIM_INFINITY))
+
+
+def shape_link(master: MasterProcess, server: int, other: int, shape: str) -> None:
+    assert master.do(f"shapeConnection {server} {other} {shape}").errors == []
+
+
+FAULTS: dict[str, Callable[[MasterProcess, int], None]] = {
+    "none": lambda master, source: None,
+    "frozen": lambda master, source: freeze(master, 0),
+    "full disk": lambda master, source: fill_disk(master, 0),
+    "slow link": lambda master, source: shape_link(master, 0, source, "60s"),
+    "lossy link": lambda master, source: shape_link(master, 0, source, "0ms 90%"),
+}
+"""Faults at the root of the spanning tree, or between it and the source of a put."""
+
+
+@pytest.mark.parametrize("size", [5, *(pytest.param(size, marks=pytest.mark.long) for size in (12, 70))])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_one_fault(fault: str, size: int) -> None:
+    with mesh(size) as master:
+        FAULTS[fault](master, size - 1)
+        assert master.do("put 100 k v").errors == []
+        wait_for_put(master, *range(0 if "link" in fault else 1, size))
+
+
+@pytest.mark.parametrize("size", [5, pytest.param(12, marks=pytest.mark.long)])
+def test_death_that_nobody_has_noticed(size: int, tmp_path: Path) -> None:
+    """Any command would notice the death, so the trace shows the progress. The put cannot leave before the death."""
+    with mesh(size, "--trace", str(tmp_path)) as master:
+        for server in range(size - 1):
+            freeze(master, server)
+        assert master.do("put 100 k v").errors == []
+        master.signal("server 0", signal.SIGKILL)
+        for server in range(1, size - 1):
+            master.signal(f"server {server}", signal.SIGCONT)
+        traces = [tmp_path / f"server-{server}.trace" for server in range(1, size - 1)]
+        wait_until(lambda: all("learnt" in (event.name for event in tracing.read(path)) for path in traces), "gossip")
+        assert master.do("printStore 2") == (b"k:v\n", ["printStore: server 0 died"])
+
+
+def test_many_faults_and_their_end() -> None:
+    """Among ten servers, the only healthy path is 9, 8, 7, 6."""
+    with mesh(10) as master:
+        for server, other in ((9, 7), (9, 6), (8, 6)):
+            shape_link(master, server, other, "60s")
+        for server in (0, 1, 2, 3):
+            freeze(master, server)
+        for server in (4, 5):
+            fill_disk(master, server)
+        assert master.do("put 100 k v").errors == []
+        wait_for_put(master, 8, 7, 6)
+        assert master.do("printStore 4\nprintStore 5") == (b"", [])
+        for server in (0, 1, 2, 3):
+            master.signal(f"server {server}", signal.SIGCONT)
+        for server in (4, 5):
+            resource.prlimit(master.pids()[f"server {server}"], resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
+        wait_for_put(master, *range(6))
+
+
+# -- a neighbour that stalls at each step of an exchange -----------------------------------------------------
+
+
+class UninformedNeighbour(transport.Service):
+    """Answers a pull as a server does that has not heard of the caller."""
+
+    def exposed_pull(self, request: bytes) -> bytes:
+        packed: bytes = msgpack.packb(WireAnswer(None, 0, []))
+        return packed
+
+
+@pytest.mark.parametrize("step", ["connect", "send", "wait", "receive"])
+def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
+    """Server 3 contacts server 0 first, which stalls. It must still contact server 1 when it gets that link."""
+    with ExitStack() as stack:
+        host = stack.enter_context(hosted(tmp_path, timeout=FOREVER))
+        stalled, healthy = (
+            stack.enter_context(transport.listen(transport.new_address(str(tmp_path), name))) for name in "01"
+        )
+        for listener in (stalled, healthy):
+            listener.settimeout(LIMIT_SECONDS)
+        if step == "connect":
+            stalled.listen(0)
+            stack.enter_context(connect(stalled.address.removeprefix("unix:")))  # this fills the backlog
+        host.links.start(0, stalled.address)
+        host.links.start(1, healthy.address)
+        host.links.start(2, "x" * 4 * MIB)  # an introduction includes this, so it does not fit in a socket's buffer
+        host.links.start(3, host.address, cuts=(1, 2))
+        host.call_with_table("join")
+        if step != "connect":
+            sock = stack.enter_context(stalled.admit())
+            assert select.select([sock], [], [], LIMIT_SECONDS)[0], "the request"
+        if step == "send":
+            connection = stack.enter_context(closing(Connection(sock, UninformedNeighbour(), LIMIT_SECONDS)))
+            assert connection.receive(LIMIT_SECONDS)
+            assert select.select([sock], [], [], LIMIT_SECONDS)[0], "the start of the introduction"
+        if step == "receive":
+            sock.sendall(Channel.FRAME_HEADER.pack(100, 0) + b"the start of an answer")
+        host.links.restore(1, 3)
+        host.call_with_table("link", (1,))
+        with healthy.admit() as other:
+            assert select.select([other], [], [], LIMIT_SECONDS)[0], "the request"
