@@ -126,12 +126,6 @@ def environment_cause(result: RunResult) -> str:
     return notes_of_stderr(result)[0] if any(map(_ENVIRONMENT.search, failure_lines(result.stderr))) else ""
 
 
-def blames_environment(note: str) -> bool:
-    """Check whether one of these notes describes a failure that the grading machine may have caused."""
-    pattern = f"It could not be started|It killed the worker|End of stderr: .*({_ENVIRONMENT.pattern})"
-    return re.search(pattern, note) is not None
-
-
 def failure_lines(stderr: bytes) -> list[str]:
     """Return the lines that explain a failure, or else the last line, if there is one."""
     text = _VOLATILE.sub("", stderr.decode("utf-8", "replace"))

@@ -51,11 +51,6 @@ class OutputVerdict(NamedTuple):
     answers_correct: bool
     """Whether every answer is there and correct, even if there are other lines too."""
 
-    @property
-    def truncated(self) -> bool:
-        """Whether some get has no answer."""
-        return bool(self.unanswered)
-
 
 class _Reading(NamedTuple):
     position: int
