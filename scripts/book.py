@@ -28,7 +28,19 @@ from scripts.shared import need, run_main
 
 ROOT = Path(__file__).resolve().parent.parent
 
-USER_PAGES = ["play", "reference", "semantics", "outcomes", "json", "python", "testing", "grading", "trace", "history"]
+USER_PAGES = [
+    "play",
+    "reference",
+    "semantics",
+    "outcomes",
+    "json",
+    "python",
+    "testing",
+    "grading",
+    "writing-tests",
+    "trace",
+    "history",
+]
 DESIGN_PAGES = ["architecture", "protocol", "performance", "reliability"]
 """The order of the pages in two sections. Unlisted pages go at the end of the first."""
 

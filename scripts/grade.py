@@ -73,7 +73,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that cleanup runs
     try:
         if options.init:
-            print(f"{write_template(options.tests)} has the settings of all tests; change what you like")
+            print(f"{write_template(options.tests)} lists the settings of all tests; edit it as needed")
             return 0
         return _run(options)
     except (SuiteError, RosterError, SubmissionError) as error:
@@ -122,7 +122,7 @@ def _run(options: argparse.Namespace) -> int:
         return _fail(f"{error.filename or 'standard output'}: {error.strerror}")
     if gradebook and gradebook.is_changed and _prints_text(options):
         scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
-        print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is a new export.")
+        print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date.")
     _print_closing_notes(options, sheet, workers.sharing)
     if problems:
         return 2

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from formats.text import listed
 from tools.grading.attention import concerns
 from tools.grading.gradebook import Gradebook
 from tools.grading.owners import NO_SUBMISSION, Match, match_students
@@ -17,7 +18,7 @@ from tools.grading.submissions import Fault, Submission
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
 _ANONYMOUS = (
     "The download comes from Canvas's anonymous grading, which hides whose work each file is, so it can't fill a "
-    "gradebook. Enter the marks in SpeedGrader, or download the submissions again once the names are shown."
+    "gradebook. Download the submissions again once Canvas shows the names."
 )
 
 
@@ -96,6 +97,9 @@ class Marksheet:
         """
         if self._class_problem:
             yield self._class_problem
+        spellings: defaultdict[int, set[str]] = defaultdict(set)  # of each submission in a plain class list
+        for row in self._rows:
+            spellings[row.submission].add(row.student.submission if row.student else "")
         for row in self._rows:
             submission, result = self.submissions[row.submission], self._results[row.submission]
             reasons = [*concerns(submission, result.cases)]
@@ -103,6 +107,8 @@ class Marksheet:
                 reasons.append(submission.problem)
             if not guesses_only and self.unmatched and not row.student:
                 reasons.append("it matches no row of the class list")
+            if len(cells := spellings[row.submission]) > 1:
+                reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
             if row.student and result.cases and _is_unfinished(row.student):
                 reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
             if any(reasons) or row.why_unchanged:

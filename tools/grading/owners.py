@@ -49,7 +49,7 @@ class _Claim(NamedTuple):
 
     student: Student
     owner: str | int
-    """The name of the team or cell through which the student claims it, or else the student's row."""
+    """The team through which the student claims it, or else the student's row."""
     doubt: str = ""
 
 
@@ -77,27 +77,18 @@ def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
 
 
 def _claims_by_cell(students: Sequence[Student], submissions: Sequence[Submission]) -> list[list[_Claim]]:
-    """List the claims of a plain class list for each submission. Students who name it exactly are its team."""
+    """List the claims of a plain class list for each submission. All students who name it are one team."""
     indexes = range(len(submissions))
     by_name = _index(indexes, lambda index: [submissions[index].name])
     by_alias = _index(indexes, lambda index: submissions[index].aliases)
     loosely = _index(indexes, lambda index: map(normalise, (submissions[index].name, *submissions[index].aliases)))
-    exact: list[list[_Claim]] = [[] for _ in submissions]
-    loose: list[list[_Claim]] = [[] for _ in submissions]
+    claims: list[list[_Claim]] = [[] for _ in submissions]
     for student in students:
-        cell = student.submission.rstrip("/")
-        if found := by_name[cell] or by_alias[cell]:
-            for index in found:
-                exact[index].append(_Claim(student, ""))
-            continue
-        key = normalise(cell)
-        for index in loosely[key] or loosely[stem(key) if key.endswith(_SUFFIXES) else key]:
-            loose[index].append(_Claim(student, cell))
-    for index, submission in enumerate(submissions):
-        if exact[index]:
-            doubt = f"the submission {submission.name} is spelled differently here, and matches another row exactly"
-            loose[index] = [claim._replace(owner="", doubt=doubt) for claim in loose[index]]
-    return [first + second for first, second in zip(exact, loose, strict=True)]
+        cell, key = student.submission, normalise(student.submission).rstrip("/")
+        bare = stem(key) if key.endswith(_SUFFIXES) else key
+        for index in by_name[cell] or by_alias[cell] or loosely[key] or loosely[bare]:
+            claims[index].append(_Claim(student, submissions[index].name))
+    return claims
 
 
 class _Directory:

@@ -167,9 +167,8 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
             warnings.append(f"{path}: the script has no commands, so it was skipped")
             continue
         cases[name] = case
-        if (case.settings.check == "guarantees" or case.overrides_guarantees) and (
-            problem := first_problem(case.commands)
-        ):
+        accepts_any_design = case.settings.check == "guarantees" or case.overrides_guarantees
+        if accepts_any_design and (problem := first_problem(case.commands)):
             warnings.append(f"{path}: {problem}")
     if not cases:
         raise SuiteError("\n".join(problems + warnings) or f"{folder}: no test is left")

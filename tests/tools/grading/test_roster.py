@@ -87,14 +87,10 @@ def test_loose_matching(tmp_path: Path, cell: str, owner: int | str | None) -> N
     assert matches(tmp_path, f"submission,name\n{cell},X\n", *submissions) == [("X", owner)]
 
 
-@pytest.mark.parametrize(
-    ("cells", "expected"),
-    [("ANN ANN", [0, 0]), ("ann ann.py", [0, 0]), ("ann Ann", [0, "?"]), ("Ann ANN", ["?", "?"])],
-)
-def test_loose_match_is_one_to_one(tmp_path: Path, cells: str, expected: list[int | str]) -> None:
-    assert (
-        owners(tmp_path, "submission,name\n" + "".join(f"{cell},X\n" for cell in cells.split()), "ann.py") == expected
-    )
+def test_team_with_two_spellings_needs_attention(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nAnn,al\nAl,AL\n", "al.py": CORRECT})
+    stdout = grade(tests, "--submissions", tmp_path / "al.py", "--class", tmp_path / "class.csv").stdout
+    assert stdout.count("1 of 1 points") == stdout.count("AL and al in the class list were taken for one team's") == 2
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
