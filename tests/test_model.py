@@ -263,6 +263,10 @@ def test_every_chunk_carries_the_clock(small_chunks: None) -> None:
     assert a.clock.read() == b.clock.read()
 
 
+def test_clock_alone_is_a_change() -> None:
+    assert replica(0).would_change([], None, NodeClock(VectorClock({Replica(1, 1): 1}), 1))
+
+
 def test_chunks_count_long_clocks() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 300):
@@ -398,6 +402,22 @@ def test_snapshot_ignores_later_writes(writes: list[Write], later: list[Write]) 
     for delta in deltas:
         back.apply(*unpack_delta(delta))
     assert state(back)[:2] == before[:2]
+
+
+def test_snapshot_has_the_clock_in_every_record(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The clock counts a put that no current write has heard of. Any one record restores it after corruption."""
+    monkeypatch.setattr(model, "SNAPSHOT_CHUNK_BYTES", 1)
+    m, loser = replica(0), replica(1)
+    loser.put(b"1", b"old", 1)
+    for timestamp in range(1, 20):
+        m.put(b"%d" % timestamp, b"new", timestamp + 1)
+    pull(m, loser)
+    deltas = list(m.snapshot())
+    assert len(deltas) > 2
+    for delta in deltas:
+        back = replica(0, 2)
+        back.recover([unpack_delta(delta, from_disk=True)], corrupted=True)
+        assert back.clock.read() == m.clock.read()
 
 
 # -- anti-entropy ------------------------------------------------------------------------------------------

@@ -75,7 +75,24 @@ def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
     assert last["versions"] == written["clocks"][2]["versions"]
     assert clocks(chain.after("get 5 k")["sessions"]) == {(5, "k"): [(0, 1), (2, 1)]}
     chain.run.script("put 5 a 1\nput 5 b 2\nput 6 c 3")  # a batch
-    assert clocks(chain.after()["sessions"]) == {(5, "a"): [(0, 2)], (5, "b"): [(0, 3)], (6, "c"): [(2, 2)]}
+    five, six = [(0, 3), (2, 1)], [(0, 1), (2, 2)]
+    assert clocks(chain.after()["sessions"]) == {(5, "a"): five, (5, "b"): five, (6, "c"): six}
+
+
+def test_clocks_of_servers_and_clients(chain: Observer) -> None:
+    def node_clocks(snapshot: dict[str, Any]) -> dict[int, list[tuple[int, int]]]:
+        return {node["id"]: counters(node["clock"]) for node in snapshot.get("node_clocks", [])}
+
+    assert node_clocks(chain.after()) == {0: [], 1: [], 2: [], 5: [], 6: []}
+    assert node_clocks(chain.after("put 6 k red")) == {2: [(2, 1)], 6: [(2, 1)]}
+    assert node_clocks(chain.after("put 5 k blue")) == {0: [(0, 1)], 5: [(0, 1)]}
+    stable, both = chain.after("stabilize"), [(0, 1), (2, 1)]
+    assert node_clocks(stable) == {0: both, 1: both, 2: both}
+    (empty,) = stable["empty_exchanges"]  # server 0 holds the winner, and only hears of the other put
+    assert (empty["to"], empty["versions"], counters(empty["clock"]), counters(empty["merged"])) == (0, [], both, both)
+    assert len(stable["exchanges"]) == len(stable["told"])
+    assert node_clocks(chain.after("get 5 missing")) == {5: both}
+    assert node_clocks(chain.after("get 5 k")) == {}
 
 
 @pytest.mark.long

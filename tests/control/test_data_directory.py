@@ -12,7 +12,7 @@ from control.data_directory import CorruptClockError, DataDirectory
 from formats.delta import largest_number_in
 from formats.wal import StorageError
 from model import Model
-from vector_clock import Replica
+from vector_clock import Replica, ReplicaClock
 
 
 def test_new_clock_is_zero(tmp_path: Path) -> None:
@@ -69,6 +69,7 @@ def test_bound_is_found_in_stores(eager: None, tmp_path: Path, where: str) -> No
         peer = Model(Replica(7, 1))
         peer.put(b"far", b"v", far)
         large.pull_from(peer)
+        large.model.clock = ReplicaClock(large.model.replica)  # so that it accepts the earlier puts below
     elif where == "a context":
         peer = Model(Replica(7, far))
         peer.put(b"k", b"v", 1)

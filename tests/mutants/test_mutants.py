@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from mutants import checkers, explanations, gossip, replication, runtime
+from mutants import checkers, clocks, explanations, gossip, replication, runtime
 from mutants.mutant import SIMULATOR, Mutant, pytest_run
 from support.sources import FOLDERS
 
@@ -25,7 +25,14 @@ SCHEDULES = ROOT / "tests" / "schedules"
 PARTS = ("*.py", "__pycache__", *FOLDERS, "tests", "pyproject.toml")
 
 
-MUTANTS = [*replication.MUTANTS, *gossip.MUTANTS, *runtime.MUTANTS, *explanations.MUTANTS, *checkers.MUTANTS]
+MUTANTS = [
+    *replication.MUTANTS,
+    *gossip.MUTANTS,
+    *clocks.MUTANTS,
+    *runtime.MUTANTS,
+    *explanations.MUTANTS,
+    *checkers.MUTANTS,
+]
 
 
 def copy(folder: Path) -> None:

@@ -14,7 +14,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from support.incarnations import TIME, Folders, Incarnation, assert_heals, files, random_puts, run_python
+from support.incarnations import TIME, Folders, Incarnation, assert_heals, data_file, files, random_puts, run_python
 
 import storage
 from checking.simulator.nodes import Background
@@ -23,7 +23,7 @@ from formats.messages import Operation
 from model import Model
 from server import Server, ServerOptions
 from tools.dev.driver import LIMIT_SECONDS
-from vector_clock import Replica
+from vector_clock import NodeClock, Replica, VectorClock
 
 
 @pytest.mark.long
@@ -58,7 +58,7 @@ def test_kill_between_snapshot_records(eager: None, folders: Folders, records: i
     while not (replica.folder / "log.1").exists():
         replica.put((b"hot", b"v" * 100))
     background.die(records)
-    assert ("snapshot.1" if records > 4 else "snapshot.1.part") in files(replica.folder)
+    assert ("snapshot.1" if records > 5 else "snapshot.1.part") in files(replica.folder)
     restarted = folders.recovered(replica.folder)
     assert (restarted.corruptions, restarted.state()) == ([], replica.state())
 
@@ -91,6 +91,46 @@ def test_file_size_tracks_live_data(eager: None, folders: Folders) -> None:
         # 1.5 times the live data plus slack; during compaction, also the new snapshot and log.
         assert size < 4 * replica.model.live_bytes + 4 * storage.SLACK_BYTES, number
     assert len(replica.model.writes()) == 20
+
+
+def generation(replica: Incarnation) -> int:
+    return int(data_file(replica.folder, "log").suffix[1:])
+
+
+def test_long_clocks_do_not_cause_endless_compaction(eager: None, folders: Folders) -> None:
+    """Each write has a clock of its own, which is many times larger than the model's estimate of the write."""
+    peer, replica = Model(Replica(5, 1)), folders.start()
+    for number in range(1, 100):
+        heard = VectorClock({Replica(server, 1 << 50): number for server in range(10, 60)})
+        peer.put(b"key%d" % number, b"v", next(TIME), NodeClock(heard))
+    replica.pull_from(peer)
+    replica.put((b"x", b"v"))
+    assert generation(replica) == 1
+    for incarnation in range(2, 6):
+        for _ in range(4):
+            replica.put((b"x", b"v"))
+        replica.close()
+        replica = folders.start(replica.folder, incarnation)
+    assert generation(replica) == 1
+
+
+def test_restarts_cause_few_compactions(eager: None, folders: Folders) -> None:
+    folder = folders.new()
+    for incarnation in range(1, 120):
+        replica = folders.start(folder, incarnation)
+        replica.put((b"key%d" % incarnation, b"v"))
+        replica.close()
+    assert generation(replica) < 10
+
+
+def test_snapshot_keeps_writes_with_one_clock_together() -> None:
+    """The keys alternate between two servers, as does their order in the store."""
+    heard = NodeClock(VectorClock({Replica(server, 1 << 50): 1 for server in range(10, 60)}))
+    authors, model = [Model(Replica(server, 1)) for server in (1, 2)], Model(Replica(0, 1))
+    authors[0].clock.merge(heard)
+    model.apply(authors[number % 2].put(b"key%d" % number, b"v" * 100, number) for number in range(2000))
+    deltas = list(model.snapshot())
+    assert sum(heard.vector.pack() in delta for delta in deltas) <= len(deltas) // 2 + 1
 
 
 def test_short_runs_finish_compaction(eager: None, folders: Folders) -> None:
@@ -247,7 +287,7 @@ def test_snapshot_context_excludes_later_writes(eager: None, folders: Folders) -
 
 def test_failed_snapshot_is_retried(eager: None, folders: Folders) -> None:
     replica = folders.start()
-    obstacles = [replica.folder / f"snapshot.{generation}.part" for generation in range(1, 9)]
+    obstacles = [replica.folder / f"snapshot.{generation}.part" for generation in range(1, 20)]
     for obstacle in obstacles:
         obstacle.mkdir()
     for number in range(60):

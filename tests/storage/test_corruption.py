@@ -11,6 +11,7 @@ from random import Random
 
 import pytest
 from support.incarnations import (
+    EMPTY,
     Folders,
     Incarnation,
     assert_heals,
@@ -82,7 +83,7 @@ def test_truncated_first_header(folders: Folders, cut: int) -> None:
     for folder, expected in ((unmarked, 0), (marked, 0 if intact else 1)):
         restarted = folders.start(folder, 2)
         assert len(restarted.corruptions) == expected
-        assert restarted.state() == ([], ([], []))
+        assert restarted.state() == EMPTY
         restarted.put((b"k", b"v"))
         last = folders.recovered(folder, 3)
         assert (last.corruptions, last.store()) == ([], {b"k": b"v"})
@@ -241,7 +242,7 @@ def test_missing_snapshot_and_log(eager: None, folders: Folders) -> None:
     for kind in ("snapshot", "log"):
         data_file(folder, kind).unlink()
     recovered = Incarnation(folder, 2)
-    assert recovered.state() == ([], ([], []))
+    assert recovered.state() == EMPTY
     assert_heals(recovered, intact, written)
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from support.incarnations import OPEN, TIME, Folders, Incarnation, files, flip, random_puts, run_python
+from support.incarnations import EMPTY, OPEN, TIME, Folders, Incarnation, files, flip, random_puts, run_python
 
 import model as model_module
 import storage
@@ -32,7 +32,7 @@ from vector_clock import Replica
 def test_empty_folder(folders: Folders) -> None:
     replica = folders.start()
     assert replica.corruptions == []
-    assert replica.state() == ([], ([], []))
+    assert replica.state() == EMPTY
 
 
 @pytest.mark.parametrize("fsync", ["always", "interval", "never"])

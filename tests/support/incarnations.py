@@ -24,13 +24,15 @@ from formats.messages import Operation, Write
 from model import Model, Pull
 from storage import Storage
 from tools.dev.driver import ROOT
-from vector_clock import Replica
+from vector_clock import NodeClock, Replica
 
 TIME = itertools.count(1)
 
 
 State = tuple[list[Write], object]
 """A replica's writes, and its context and vector clock."""
+
+EMPTY: State = [], (([], []), NodeClock())
 
 
 class Incarnation:
