@@ -1,6 +1,6 @@
 """The settings of tests and submissions, as given in tests.toml or in a script's header.
 
-docs/grading.md explains each setting.
+docs/writing-tests.md explains each setting.
 """
 
 from __future__ import annotations
@@ -230,7 +230,7 @@ def template(names: Iterable[str]) -> str:
     """Return a tests.toml template for the given tests."""
     tests = "\n".join(f"[tests.{_toml_key(name)}]\npoints = 1\n" for name in names)
     return f"""\
-# The settings of the tests in this folder. The Grading page of the Daadkvs manual lists them all.
+# The settings of the tests in this folder. The Writing tests page of the Daadkvs manual lists them all.
 
 [defaults]
 timeout = 10            # seconds

@@ -8,7 +8,8 @@ from formats.text import printable
 from tools.grading.case import Case
 from tools.grading.crashes import crash_of, notes_of_ending, notes_of_stderr
 from tools.grading.guarantees import Kind, RunViolation
-from tools.grading.output import ParsedOutput
+from tools.grading.output import ParsedOutput, read_lines
+from tools.grading.patterns import resemble_answers
 from tools.grading.readings import OutputVerdict, check_output
 from tools.grading.sandbox import RunResult
 
@@ -57,7 +58,7 @@ def _check_stopped_run(case: Case, run: RunResult, crash: str) -> RunVerdict:
 def _progress(case: Case, verdict: OutputVerdict) -> str:
     """Say how far a program got before it timed out."""
     if line := verdict.unanswered:
-        return f"Line {line} ({printable(case.commands[line].text)}) is the first without an answer."
+        return f"Line {line} ({printable(case.commands[line].line)}) is the first without an answer."
     last = max((line for line, answer in verdict.answers.items() if answer), default=0)
     if last == max(case.commands, default=0):
         return "It printed every answer, but did not exit at the end of its input."
@@ -68,5 +69,9 @@ def _progress(case: Case, verdict: OutputVerdict) -> str:
 
 def _stderr_notes(case: Case, run: RunResult) -> list[str]:
     """Quote stderr, and point it out if the answers went there."""
-    misplaced = ParsedOutput(case, run.stderr).answers and not ParsedOutput(case, run.stdout).answers
-    return [*(["It printed answers on stderr; print them on stdout."] if misplaced else []), *notes_of_stderr(run)]
+    lines = [] if run.stdout else read_lines(run.stderr)
+    may_be_answers = ParsedOutput(case, run.stderr).answers or (run.ending == "ended" and not run.status)
+    misplaced = next((line for line in lines if resemble_answers(case, [line])), None) if may_be_answers else None
+    if misplaced is None:
+        return notes_of_stderr(run)
+    return [f"Answers belong on stdout, but it printed '{printable(misplaced, 100)}' on stderr.", *notes_of_stderr(run)]

@@ -65,9 +65,10 @@ def test_flushing_is_mentioned_if_it_could_be_the_cause(
     assert ("flush" in hang.message) == hint
 
 
-def test_answers_on_stderr() -> None:
-    (violation,) = check_run(CASE, RunResult(b"", CORRECT, "ended")).violations
-    assert violation.message.endswith("It printed answers on stderr; print them on stdout. End of stderr: a:red")
+@pytest.mark.parametrize("answer", ["a:red", "12:00:01 result: a = red"])
+def test_answers_on_stderr(answer: str) -> None:
+    (violation,) = check_run(CASE, RunResult(b"", f"put 5 a red\n{answer}\nbye".encode(), "ended")).violations
+    assert violation.message.endswith(f"belong on stdout, but it printed '{answer}' on stderr. End of stderr: bye")
 
 
 def test_log_line_leaves_the_answers_correct() -> None:

@@ -158,7 +158,7 @@ class BugSearch:
             )
             output = [printable(line, 200) for line in lines[-_MAX_QUOTED_LINES:]]
             summary = " ".join(notes + notes_of_stderr(run))
-            raise CannotRunError("\n  ".join([f"{summary} End of stdout:", *output]) if output else summary)
+            raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 
     def _adopt_pattern(self, trials: list[Trial]) -> list[Trial]:
         """If a pattern makes the answers right, report that once, use it from now on, and recheck the trials."""
