@@ -35,9 +35,10 @@ from itertools import groupby, permutations
 from typing import NamedTuple
 
 from checking.outcomes.plan import Get, Plan, Print, Put, Stabilize
+from formats.text import to_text
 from router import find_partitions
 from tools.grading.allowed import Allowed, Transitions
-from tools.grading.case import ERRORS, Case, to_text
+from tools.grading.case import ERRORS, Case
 from tools.grading.matching import match
 from tools.grading.output import read_lines, with_keys
 from tools.grading.write_order import bits

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from pathlib import Path
 
-from formats.text import shown
-from tools.grading.case import Case, from_text
+from formats.text import from_text, shown
+from tools.grading.case import Case
 from tools.grading.explain import reference_timeline
 from tools.grading.marking import NOTHING, Difference, Mark
 from tools.grading.reporters import printable, repeated_errors, summary

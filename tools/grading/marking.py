@@ -9,9 +9,9 @@ from dataclasses import replace
 from itertools import islice, zip_longest
 from typing import NamedTuple
 
-from formats.text import printable
+from formats.text import printable, to_text
 from tools.grading.allowed import AnswerLines
-from tools.grading.case import Case, to_text
+from tools.grading.case import Case
 from tools.grading.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
 from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.matching import Matched, lines_lost, match

@@ -109,7 +109,7 @@ def _find_files(folder: Path) -> _Files:
     if not outputs:
         extensions = ", ".join(filter(None, SUFFIXES))
         hint = f"; did you mean {inputs[0]}?" if inputs else ""
-        raise SuiteError(f"{folder}: no scripts there; scripts end in {extensions} or have no extension{hint}")
+        raise SuiteError(f"{folder}: it has no scripts; their names end in {extensions} or have no extension{hint}")
     siblings = _entries(folder.resolve().parent) if folder.resolve().name.lower() in _INPUT_FOLDERS else []
     for path in _entries(folder) + siblings:
         if path.is_dir() and path.name.lower() in _OUTPUT_FOLDERS:
@@ -282,7 +282,7 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int,
         if command is None:
             continue
         if command.name == "shapeConnection":
-            errors[number] = "shapeConnection: not one of the nine commands that every program knows"
+            errors[number] = "shapeConnection: not one of the nine commands that every program must support"
         else:
             commands[number] = command
     return commands, errors

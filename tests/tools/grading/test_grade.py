@@ -237,7 +237,7 @@ def test_warm_start_gives_same_marks(tests: Path, options: str) -> None:
 @pytest.mark.parametrize(
     ("files", "options", "message"),
     [
-        ({}, ["--master", "true"], "no scripts there"),
+        ({}, ["--master", "true"], "it has no scripts"),
         ({"a.txt": "stabilize\n"}, [], "there is nothing to grade"),
         ({"a.txt": "stabilize\n"}, ["--master", "no-such-program"], "no-such-program: no such program"),
         (
