@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
+from support.playing import PlayProcess
 from tools.dev.driver import LIMIT_SECONDS
+from tools.play.lessons import catalogue
 
 LECTURE = {"width": 1280, "height": 800}
 PHONE = {"width": 390, "height": 780}
@@ -50,7 +52,12 @@ def rows(page: Any, selector: str) -> list[str]:
 def centre(page: Any, node_id: int) -> tuple[float, float]:
     """Scroll the picture into view, and return the position of a server or client."""
     page.locator("#stage").scroll_into_view_if_needed()
-    box = page.locator(f'[data-id="{node_id}"] .body').bounding_box()
+    return middle(page, f'[data-id="{node_id}"] .body')
+
+
+def middle(page: Any, selector: str) -> tuple[float, float]:
+    """Return the position of the middle of an element."""
+    box = page.locator(selector).bounding_box()
     return box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
 
 
@@ -61,9 +68,26 @@ def enter(page: Any, *lines: str) -> None:
         page.press("#command", "Enter")
 
 
+def press(page: Any, key: str, label: str) -> None:
+    """Press a key in a lesson, and wait until nothing moves and the main button's label matches the pattern *label*."""
+    page.keyboard.press(key)
+    page.locator(f"#go-on:text-matches('{label}')").wait_for()
+    shown(page)
+
+
+def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
+    """Open a lesson, and wait until its setup is shown."""
+    play.post("lesson", name=name)
+    expect(page, "#topic", catalogue()[name].title)
+    shown(page, len(play.until_done()))
+
+
 def run_step(page: Any) -> None:
     """Go to the next question of a lesson, run it, and wait for the end of its animation."""
-    page.click("#go-on:text('Next')")
+    page.locator("#go-on:text('Next')").wait_for()
+    while page.inner_text("#go-on") == "Next":
+        page.click("#go-on")
+        shown(page)
     page.click("#go-on:text('Run')")
     page.locator("#go-on:text-matches('Next|More')").wait_for()
     shown(page)

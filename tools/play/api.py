@@ -78,6 +78,8 @@ class PlayApi:
                 self.script.edit(_split(str(request["text"])))
             case "/go-on":
                 self.script.advance()
+            case "/go-back":
+                self.script.go_back(max(0, int(request["lines"])))
             case "/gossip":
                 self.script.set_gossip(bool(request["on"]))
             case "/saved":
@@ -106,9 +108,12 @@ class PlayApi:
             "title": self.title,
             "clocks": name in lessons.WITH_CLOCKS,
             "lesson": lessons.is_lesson(lines),
-            "exercise": exercise
-            and {"task": exercise.task, "solved": goals.is_solved(exercise, self.script.executed())},
+            "exercise": exercise and self._progress(exercise),
         }
+
+    def _progress(self, exercise: lessons.Exercise) -> Json:
+        missing = goals.find_missing_part(exercise, self.script.executed())
+        return {"task": exercise.task, "solved": missing is None, "missing": missing}
 
 
 def _split(text: str) -> list[str]:

@@ -1,7 +1,8 @@
-"""Decide whether an exercise is solved.
+"""Decide whether an exercise is solved, and which part of it is still missing.
 
 A goal looks at what happened in the cluster, not at the text of the script, so it accepts any keys, values and detours
-that the task allows.
+that the task allows. Each goal is a generator that checks the parts of its task in order, and yields a sentence for
+each part that is not done. Only the first is shown.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from functools import partial
 from itertools import product
 
 from checking.outcomes.analysis import outcomes
+from formats.commands import CommandName
+from formats.text import capital
 from protocol.shaping import Shape
 from router import find_partitions
 from tools.play.lessons import Exercise
@@ -20,6 +23,8 @@ from tools.play.live_cluster import Json
 MAX_SEARCH_STEPS = 5_000
 """Bounds the search for a script's possible outputs, which runs while the page waits."""
 
+NO_REFUSAL = "No get has returned ERR_DEP."
+
 
 @dataclass
 class GoalStep:
@@ -27,7 +32,7 @@ class GoalStep:
 
     line: int
     text: str
-    name: str
+    name: CommandName
     ids: list[int]
     key: str
     server: int | None
@@ -60,7 +65,7 @@ class Attempt:
             get for get in self.named("get") if not get.version and entries[get.line - 1]["answer"] == "ERR_DEP"
         ]
 
-    def named(self, name: str) -> list[GoalStep]:
+    def named(self, name: CommandName) -> list[GoalStep]:
         """Return the steps that ran this command."""
         return [step for step in self.steps if step.name == name]
 
@@ -68,7 +73,7 @@ class Attempt:
         """Return whether a write has been on all running servers at once, and on at least two."""
         return any(len(step.holders(put)) == len(step.links) > 1 for step in self.steps)
 
-    def with_earlier_puts(self, name: str) -> Iterator[tuple[GoalStep, GoalStep]]:
+    def with_earlier_puts(self, name: CommandName) -> Iterator[tuple[GoalStep, GoalStep]]:
         """Yield each step that ran this command, paired with each earlier put."""
         return ((step, put) for step, put in product(self.named(name), self.puts) if put.line < step.line)
 
@@ -103,112 +108,187 @@ def _steps(entries: Sequence[Json]) -> Iterator[GoalStep]:
             )
 
 
-def _relay_then_partition(attempt: Attempt) -> bool:
-    is_relayed = any(
-        (put.server, get.server, get.version) == (1, 2, put.version) and 1 not in get.links.get(2, ())
+def _relay_then_partition(attempt: Attempt) -> Iterator[str]:
+    def is_relay(step: GoalStep) -> bool:
+        return step.links.get(1) == step.links.get(2) == {0}
+
+    relayed = [
+        get
         for get, put in attempt.with_earlier_puts("get")
-    )
-    return is_relayed and any(
-        0 not in step.links and {1, 2} <= step.links.keys() and len(step.holders(put) & {1, 2}) == 1
-        for step, put in attempt.with_earlier_puts("stabilize")
-    )
+        if (put.server, get.server, get.version) == (1, 2, put.version) and 1 not in get.links[2]
+    ]
+    if not relayed and not any(map(is_relay, attempt.steps)):
+        yield "Servers 1 and 2 must be linked to server 0, but not to each other."
+    if not any(put.server == 1 for put in attempt.puts):
+        yield "No value has been written at server 1."
+    if not relayed:
+        yield "No get at server 2 has read the value from server 1 while their direct link was cut."
+    alone = [step for step in attempt.steps if 0 not in step.links and {1, 2} <= step.links.keys()]
+    if not alone:
+        yield "Server 0 has not been killed while servers 1 and 2 are running."
+    if not any(
+        step in alone and len(step.holders(put) & {1, 2}) == 1 for step, put in attempt.with_earlier_puts("stabilize")
+    ):
+        yield "With server 0 dead, no new value has stayed on one server after stabilize."
 
 
 def _rivals(attempt: Attempt, put: GoalStep) -> list[GoalStep]:
-    """Return the earlier writes to the same key that another server accepted during a partition."""
-    earlier = [other for other in attempt.puts if other.line < put.line and other.key == put.key]
-    return [other for other in earlier if other.server != put.server and other.is_partitioned and put.is_partitioned]
+    """Return the writes to the same key that other servers accepted, if all were made during a partition."""
+    others = [other for other in attempt.puts if other.key == put.key and other.server != put.server]
+    return [other for other in others if other.is_partitioned and put.is_partitioned]
 
 
-def _server_0_wins(attempt: Attempt) -> bool:
-    return any(put.server == 0 and _rivals(attempt, put) and attempt.has_won(put) for put in attempt.puts)
+def _wins_across_partition(attempt: Attempt, puts: list[GoalStep], count: int, name: str) -> Iterator[str]:
+    """Check that one of *puts*, which the task calls *name*, has won against *count* rivals."""
+    if not any(step.is_partitioned for step in attempt.steps):
+        yield "The servers have not been partitioned."
+    if not any(len(_rivals(attempt, put)) >= count for put in puts):
+        times = "once on each side" if count == 1 else "twice on one side and once on the other"
+        yield f"No key has been written {times} during the partition."
+    latest = [put for put in puts if sum(rival.line < put.line for rival in _rivals(attempt, put)) >= count]
+    if not latest:
+        yield f"{capital(name)} would lose: the other side wrote later."
+    if not any(map(attempt.has_won, latest)):
+        yield f"{capital(name)} is not on both servers."
 
 
-def _refused_then_answered(attempt: Attempt) -> bool:
-    return any(
-        (refusal.ids, refusal.key) == (read.ids, read.key)
+def _server_0_wins(attempt: Attempt) -> Iterator[str]:
+    puts = [put for put in attempt.puts if put.server == 0]
+    return _wins_across_partition(attempt, puts, 1, "the value written at server 0")
+
+
+def _single_write_wins(attempt: Attempt) -> Iterator[str]:
+    return _wins_across_partition(attempt, attempt.puts, 2, "the single write")
+
+
+def _refused_then_answered(attempt: Attempt) -> Iterator[str]:
+    if not attempt.refusals:
+        yield NO_REFUSAL
+    reads = [
+        read
+        for refusal, read in product(attempt.refusals, attempt.reads)
+        if (refusal.ids, refusal.key) == (read.ids, read.key)
         and refusal.line < read.line
         and read.server in refusal.connections
-        and read.is_partitioned
-        and not any(refusal.line < step.line < read.line for step in attempt.named("stabilize"))
+    ]
+    if not reads:
+        yield "The server that answered ERR_DEP has not given the same client a value for that key."
+    if not any(put.server == read.server and put.version == read.version for put, read in product(attempt.puts, reads)):
+        yield "The value that the client read was copied from another server. Find a way without stabilize or gossip."
+
+
+def _two_sessions_differ(attempt: Attempt) -> Iterator[str]:
+    if not attempt.refusals:
+        yield NO_REFUSAL
+    pairs = [
+        (refusal, read)
         for refusal, read in product(attempt.refusals, attempt.reads)
-    )
+        if refusal.ids != read.ids and refusal.key == read.key and read.server in refusal.connections
+    ]
+    if not pairs:
+        yield "No other client has read a value of that key from the server that answered ERR_DEP."
+    if not any(read.server in refusal.holders(read) for refusal, read in pairs):
+        yield "The server's value changed between the two gets. It must hold the same value for both."
 
 
-def _two_sessions_differ(attempt: Attempt) -> bool:
-    return any(
-        refusal.ids != read.ids
-        and refusal.key == read.key
-        and read.server in refusal.holders(read).intersection(refusal.connections)
-        for refusal, read in product(attempt.refusals, attempt.reads)
-    )
-
-
-def _single_write_wins(attempt: Attempt) -> bool:
-    return any(len(_rivals(attempt, put)) >= 2 and attempt.has_won(put) for put in attempt.puts)
-
-
-def _overwrite_elsewhere(attempt: Attempt) -> bool:
+def _overwrite_elsewhere(attempt: Attempt) -> Iterator[str]:
     authors = {put.version: put.ids for put in attempt.puts}
-    return any(
-        (read.ids, read.key) == (put.ids, put.key)
+    reads = [read for read in attempt.reads if authors.get(read.version) != read.ids]
+    if not reads:
+        yield "No client has read a value that the other one wrote."
+    overwrites = [
+        put
+        for read, put in product(reads, attempt.puts)
+        if (read.ids, read.key) == (put.ids, put.key)
         and read.line < put.line
-        and authors.get(read.version) != put.ids
         and not any(put.server in step.holders(read) for step in attempt.steps)
-        and attempt.has_won(put)
-        for read, put in product(attempt.reads, attempt.puts)
-    )
+    ]
+    if not overwrites:
+        yield "The reader has not overwritten that value at a server that never had it."
+    if not any(map(attempt.has_won, overwrites)):
+        yield "The new value is not on both servers."
 
 
-def _read_after_restart(attempt: Attempt) -> bool:
-    return any(
-        read.connections == kill.ids == [put.server] and read.version == put.version and kill.line < read.line
-        for (kill, put), read in product(attempt.with_earlier_puts("killServer"), attempt.reads)
-    )
+def _read_after_restart(attempt: Attempt) -> Iterator[str]:
+    if not attempt.puts:
+        yield "No value has been written."
+    kills = [(kill, put) for kill, put in attempt.with_earlier_puts("killServer") if kill.ids == [put.server]]
+    if not kills:
+        yield "The server that stored the value has not been killed."
+    reads = [
+        (kill, read)
+        for (kill, put), read in product(kills, attempt.reads)
+        if read.version == put.version and kill.line < read.line
+    ]
+    if not reads:
+        yield "The value has not been read back since the kill."
+    if not any(read.connections == kill.ids for kill, read in reads):
+        yield "The client that read the value must be connected only to the server that was killed."
 
 
-def _refused_without_cut(attempt: Attempt) -> bool:
+def _refused_without_cut(attempt: Attempt) -> Iterator[str]:
     cuts = [step for step in attempt.named("breakConnection") if set(step.ids) <= step.stores.keys()]
-    return any(all(refusal.line < cut.line for cut in cuts) for refusal in attempt.refusals)
+    if cuts and not any(refusal.line < cuts[0].line for refusal in attempt.refusals):
+        yield f"Line {cuts[0].line} cuts a link between two servers. Click the line before it, and go on from there."
+    if not attempt.refusals:
+        yield NO_REFUSAL
 
 
-def _star_without_hub(attempt: Attempt) -> bool:
+def _star_without_hub(attempt: Attempt) -> Iterator[str]:
     star = {0: {1, 2, 3, 4}, 1: {0}, 2: {0}, 3: {0}, 4: {0}}
-    return any(step.links == star for step in attempt.steps) and any(
+    if not any(step.links == star for step in attempt.steps):
+        yield "Servers 1 to 4 must each be linked to server 0, and to no other server."
+    if not any(step.links.keys() == star[0] for step in attempt.steps):
+        yield "No kill has cut server 1 off from the other three, with all four still running."
+    if not any(
         step.links.keys() == star[0] and step.holders(put) == {1}
         for step, put in attempt.with_earlier_puts("stabilize")
-    )
+    ):
+        yield "No write has stayed on server 1 alone after stabilize."
 
 
-def _only_copy_recovered(attempt: Attempt) -> bool:
-    return any(step.holders(put) == set(step.ids) for step, put in attempt.with_earlier_puts("joinServer"))
+def _only_copy_recovered(attempt: Attempt) -> Iterator[str]:
+    if not any(kill.ids == [put.server] for kill, put in attempt.with_earlier_puts("killServer")):
+        yield "No server has been killed after accepting a write."
+    if not any(step.holders(put) == set(step.ids) for step, put in attempt.with_earlier_puts("joinServer")):
+        yield "No server has restarted with a write that no other server has."
 
 
-def _lossy_then_broken(attempt: Attempt) -> bool:
-    return any(step.has_used_lossy_link for step in attempt.steps) and any(
-        0 < len(step.holders(put)) < len(step.links) for step, put in attempt.with_earlier_puts("stabilize")
-    )
+def _lossy_then_broken(attempt: Attempt) -> Iterator[str]:
+    if not any(step.has_used_lossy_link for step in attempt.steps):
+        yield "No write has crossed a link with 50% loss. To make one, type `shapeConnection 0 1 20ms 5ms 50%`."
+    if not any(0 < len(step.holders(put)) < len(step.links) for step, put in attempt.with_earlier_puts("stabilize")):
+        yield "No write has stayed on one side of a broken link after stabilize."
 
 
-def _stays_in_pair(attempt: Attempt) -> bool:
-    return any(
-        [len(part) for part in find_partitions(step.links)] == [2, 2] and len(step.holders(put)) == 2
-        for step, put in attempt.with_earlier_puts("stabilize")
-    )
+def _stays_in_pair(attempt: Attempt) -> Iterator[str]:
+    split = [step for step in attempt.steps if [len(part) for part in find_partitions(step.links)] == [2, 2]]
+    if not split:
+        yield "The servers have not been split into two pairs."
+    if not any(step in split and len(step.holders(put)) == 2 for step, put in attempt.with_earlier_puts("stabilize")):
+        yield "No write has stayed within one pair after stabilize."
 
 
-def _only_output(expected: bytes, attempt: Attempt) -> bool:
-    """Return whether client 6's latest read after client 5's write has one possible answer, even with gossip."""
-    gets = [get for get, put in attempt.with_earlier_puts("get") if (put.ids, get.ids, get.key) == ([5], [6], put.key)]
+def _only_output(expected: str, attempt: Attempt) -> Iterator[str]:
+    """Check that client 6's latest read after client 5's write has one possible answer, even with gossip."""
+    gets = [
+        get
+        for get, put in attempt.with_earlier_puts("get")
+        if (put.ids, put.key, get.ids, get.key) == ([5], "k", [6], "k")
+    ]
     if not gets:
-        return False
+        yield "The script does not have `put 5 k v` and, after it, `get 6 k`."
+        return
     before = [step for step in attempt.steps if step.line < gets[-1].line and step.name not in ("get", "printStore")]
     script = "".join(f"{step.text}\n" for step in (*before, gets[-1]))
     possible = outcomes(script.encode(), limit=2, steps=MAX_SEARCH_STEPS)
-    return possible.is_complete and possible.stdouts == {expected}
+    for other in sorted(possible.stdouts - {f"{expected}\n".encode()}):
+        yield f"The get in line {gets[-1].line} can print {other.decode().strip()}. Click a line to go on from there."
+    if not possible.is_complete:
+        yield "The script is too long to list its possible outputs. One added command is enough."
 
 
-GOALS: dict[str, list[Callable[[Attempt], bool]]] = {
+GOALS: dict[str, list[Callable[[Attempt], Iterator[str]]]] = {
     "1-partition": [_relay_then_partition, _server_0_wins],
     "2-sessions": [_refused_then_answered, _two_sessions_differ],
     "3-concurrent-writes": [_single_write_wins, _overwrite_elsewhere],
@@ -217,12 +297,11 @@ GOALS: dict[str, list[Callable[[Attempt], bool]]] = {
     "6-lost-disk": [_only_copy_recovered],
     "7-slow-links": [_lossy_then_broken],
     "8-rumours": [_stays_in_pair],
-    "9-outcomes": [partial(_only_output, b"k:ERR_KEY\n"), partial(_only_output, b"k:v\n")],
+    "9-outcomes": [partial(_only_output, "k:ERR_KEY"), partial(_only_output, "k:v")],
 }
 """The goals of each lesson's exercises, in order."""
 
 
-def is_solved(exercise: Exercise, entries: Sequence[Json]) -> bool | None:
-    """Return whether the executed entries of a script reach the exercise's goal, or None if it has no goal."""
-    goals = GOALS.get(exercise.lesson, [])
-    return goals[exercise.number](Attempt(entries)) if exercise.number < len(goals) else None
+def find_missing_part(exercise: Exercise, entries: Sequence[Json]) -> str | None:
+    """Describe the first part of an exercise that a script's executed entries have not done, or return None."""
+    return next(GOALS[exercise.lesson][exercise.number](Attempt(entries)), None)

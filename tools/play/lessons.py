@@ -19,11 +19,13 @@ from formats.text import capital
 ANSWER = "# Answer: "
 EXERCISE = "# Exercise: "
 
-UNLISTED = ("6-lost-disk", "8-rumours")
-"""The page does not offer these: one has the user delete files, and the other needs a hundred servers."""
+FIRST = "first-steps"
 
-WITH_CLOCKS = ("1-partition", "2-sessions", "3-concurrent-writes", "5-chain")
-"""These lessons and their exercises open with the vector clocks visible."""
+UNLISTED = ("6-lost-disk", "8-rumours", "tour")
+"""The page does not offer these: they have the user delete files, need a hundred servers, or repeat another lesson."""
+
+WITH_CLOCKS = ("3-concurrent-writes", "5-chain")
+"""These lessons and their exercises open with the vector clocks visible. The first of them teaches clocks."""
 
 
 class Exercise(NamedTuple):
@@ -77,7 +79,8 @@ class Lesson(NamedTuple):
 @cache
 def catalogue() -> dict[str, Lesson]:
     """Return all lessons by name, in order."""
-    texts = {name: Path(EXAMPLES, f"{name}.txt").read_text("utf-8", "replace") for name in example_names()}
+    names = sorted(example_names(), key=lambda name: name != FIRST)
+    texts = {name: Path(EXAMPLES, f"{name}.txt").read_text("utf-8", "replace") for name in names}
     return {name: Lesson(name, text.splitlines(), _read_exercises(name)) for name, text in texts.items() if text}
 
 
@@ -115,7 +118,7 @@ def is_lesson(lines: Sequence[str]) -> bool:
 
 def first_stop(lines: Sequence[str]) -> int:
     """Return how many lines run when a lesson is opened: its first block of commands, up to any get or printStore."""
-    start = next((index for index, line in enumerate(lines) if _is_command(line)), len(lines))
+    start = next((index for index, line in enumerate(lines) if is_command(line)), len(lines))
     stop = next_stop(lines, start)
     printing = (
         index for index in range(start, stop) if lines[index].lstrip().lower().startswith(("get", "printstore"))
@@ -126,12 +129,13 @@ def first_stop(lines: Sequence[str]) -> int:
 def next_stop(lines: Sequence[str], start: int) -> int:
     """Return the end of the step at *start*: a block of commands, its answer, and the next question."""
     stop = start
-    while stop < len(lines) and _is_command(lines[stop]):
+    while stop < len(lines) and is_command(lines[stop]):
         stop += 1
-    while stop < len(lines) and not _is_command(lines[stop]):
+    while stop < len(lines) and not is_command(lines[stop]):
         stop += 1
     return stop
 
 
-def _is_command(line: str) -> bool:
+def is_command(line: str) -> bool:
+    """Return whether a line is neither empty nor a comment."""
     return line.strip() != "" and not line.lstrip().startswith("#")

@@ -6,15 +6,18 @@ Timestamps and incarnation numbers differ from run to run, so the page gets name
 
 A *change* is an object with the fields that are not empty:
 
-    servers    {id: its neighbours, or null if it is dead}
-    clients    {id: its servers in order, or null if it is dead}
-    shapes     {"id id": delay, jitter and loss}
-    stores     {server: {key: version}}; `whole` lists the servers for which this is the entire store
-    seen       {client: {key: {version, clock}}}
-    clocks     {version: clock}
-    messages   in order, {from, to, vector, writes: [version]} for an exchange, or {from, to, lost: true}
-    told       the exchanges as [from, to, keys]
-    events     the texts of deaths and warnings
+    servers      {id: its neighbours, or null if it is dead}
+    clients      {id: its servers in order, or null if it is dead}
+    shapes       {"id id": delay, jitter and loss}
+    stores       {server: {key: version}}; `whole` lists the servers for which this is the entire store
+    seen         {client: {key: {version, clock}}}
+    clocks       {version: clock}
+    node_clocks  {server or client: its own clock}
+    relations    {version: {another version of the key: "before", "after" or "concurrent"}}; see write_relations.py
+    messages     in order, {from, to, lost: true}, or an exchange: {from, to, vector, writes: [version], clock, merged},
+                 where `clock` is the sender's, and `merged` is the receiver's afterwards
+    told         the exchanges that carried writes, as [from, to, keys]
+    events       the texts of deaths and warnings
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ from __future__ import annotations
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, assert_never
 
 from control import grammar
 from daadkvs import Run
@@ -80,7 +83,8 @@ class LiveCluster:
         """Return the change since the previous call."""
         snapshot = self._run.snapshot(self._snapshot_number)
         self._snapshot_number = snapshot["number"]
-        stores, exchanges = snapshot.get("clocks", []), snapshot.get("exchanges", [])
+        stores = snapshot.get("clocks", [])
+        exchanges = snapshot.get("exchanges", []) + snapshot.get("empty_exchanges", [])
         messages = sorted(exchanges + snapshot.get("lost", []), key=lambda message: message["time"])
         writes = [write for source in stores + exchanges for write in source["versions"]]
         change: Json = {
@@ -88,6 +92,7 @@ class LiveCluster:
             "stores": {store["id"]: {one["key"]: self._version(one) for one in store["versions"]} for store in stores},
             "seen": {session["id"]: self._seen(session) for session in snapshot.get("sessions", ())},
             "clocks": {self._version(write): self._clock(write["clock"]) for write in writes},
+            "node_clocks": {node["id"]: self._clock(node["clock"]) for node in snapshot.get("node_clocks", ())},
             "messages": [self._message(message) for message in messages],
             "told": [[told["from"], told["to"], told["keys"]] for told in snapshot.get("told", ())],
             "events": [event.text for event in self._run.events[self._reported_events :]],
@@ -120,7 +125,8 @@ class LiveCluster:
         ends = {"from": message["from"], "to": message["to"]}
         if "vector" not in message:
             return {**ends, "lost": True}
-        return {**ends, "vector": self._clock(message["vector"]), "writes": [*map(self._version, message["versions"])]}
+        clocks = {name: self._clock(message[name]) for name in ("vector", "clock", "merged")}
+        return {**ends, **clocks, "writes": [*map(self._version, message["versions"])]}
 
     def _version(self, write: Json) -> int:
         return self._versions.get(write["timestamp"], 0)
@@ -146,4 +152,12 @@ def _parse(line: str) -> Json:
         return {"type": "error", "error": str(error)}
     if command is None:
         return {"type": "skipped"}
-    return {"value": command.value.decode()[:MAX_VALUE_LENGTH]} if command.name == "put" else {}
+    match command.name:  # a command that reads or writes keys also needs its frames in page/timeline.js
+        case "put":
+            return {"value": command.value.decode()[:MAX_VALUE_LENGTH]}
+        case "get" | "printStore" | "stabilize" | "joinServer" | "killServer" | "joinClient":
+            return {}
+        case "breakConnection" | "createConnection" | "shapeConnection":
+            return {}
+        case _:
+            assert_never(command.name)

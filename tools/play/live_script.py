@@ -9,7 +9,8 @@ external kill, each line is observed again.
 
 An *entry* is a line and its result, in the form that the page receives. The first of its `changes` (see
 live_cluster.py) was made by the line itself; any others happened before the next line began. From these the page
-rebuilds the state of the cluster after any line.
+rebuilds the state of the cluster after any line. In a lesson, `origin` tells the lesson's own lines from the user's
+(see original_lesson.py).
 
 One worker thread executes the lines. Other threads call the public methods, of which only `updates` and `close` wait
 for the worker.
@@ -25,6 +26,8 @@ from daadkvs import DaadkvsError, Run
 from protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
 from tools.play.live_cluster import Json, LiveCluster
+from tools.play.original_lesson import OriginalLesson
+from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
 """How often an idle cluster is checked for deaths and gossip."""
@@ -44,6 +47,7 @@ class LiveScript:
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._changed = threading.Condition()
         self._entries: list[Json] = []
+        self._lesson = OriginalLesson([])
         self._released = 0
         """How many entries may be executed; the rest are WAITING."""
         self._revision = 1
@@ -120,6 +124,7 @@ class LiveScript:
         """Load a script and add a header that says how to run it. A lesson stops after its setup."""
         with self._changed:
             lines = [self._header(), *(lines[1:] if lines[0].startswith(HEADER) else lines)]
+            self._lesson = OriginalLesson(lines)
             self._opened += 1
             self._is_unsaved = False
             self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
@@ -128,21 +133,30 @@ class LiveScript:
         """Replace the script and execute all of it."""
         with self._changed:
             self._is_unsaved |= lines != self.lines()
+            if not lessons.is_lesson(self.lines()):
+                self._lesson = OriginalLesson(lines)
             self._rewrite(lines, len(lines))
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
         with self._changed:
             self._is_unsaved = True
+            entries = [_new_entry(line) for line in lines]
             if after is None or after >= self._released:
-                self._splice(self._released, self._released, lines, self._released + len(lines))
+                self._splice(self._released, self._released, entries, self._released + len(lines))
             else:
-                self._splice(after, len(self._entries), lines, after + len(lines))
+                self._splice(after, len(self._entries), entries, after + len(lines))
 
     def advance(self) -> None:
         """Execute the next step of a lesson."""
         with self._changed:
             self._splice(self._released, self._released, [], lessons.next_stop(self.lines(), self._released))
+
+    def go_back(self, count: int) -> None:
+        """Return to the cluster after the first *count* lines. The later lines wait to be executed again."""
+        with self._changed:
+            if count < self._released:
+                self._splice(count, len(self._entries), _reset(self._entries[count:]), count)
 
     def set_gossip(self, gossips: bool) -> None:
         """Switch gossip on or off by replaying the script in a new cluster."""
@@ -150,10 +164,12 @@ class LiveScript:
             if gossips == self._gossips:
                 return
             self._gossips = gossips
-            lines = [self._header() if line.startswith(HEADER) else line for line in self.lines()]
-            self._entries = []
+            entries, self._entries = _reset(self._entries), []
+            for entry in entries:
+                if entry["text"].startswith(HEADER):
+                    entry["text"] = self._header()
             self._restart(self._released)
-            self._splice(0, 0, lines, self._released)
+            self._splice(0, 0, entries, self._released)
 
     def mark_saved(self) -> None:
         """Record that the user has downloaded the script."""
@@ -169,16 +185,17 @@ class LiveScript:
         return f"{HEADER}. To replay it: ./master --gossip-interval 0 FILE"
 
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
+        old, new = _reset(self._entries), [*map(_new_entry, lines, self._lesson.origins(lines))]
         shared = 0
-        while shared < min(released, len(self._entries)) and lines[shared] == self._entries[shared]["text"]:
+        while shared < min(released, len(old)) and new[shared] == old[shared]:
             shared += 1
-        self._splice(shared, len(self._entries), lines[shared:], released)
+        self._splice(shared, len(old), new[shared:], released)
 
-    def _splice(self, start: int, end: int, lines: Sequence[str], released: int) -> None:
+    def _splice(self, start: int, end: int, entries: Sequence[Json], released: int) -> None:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
         if self._failure or any(entry["state"] >= RUNNING for entry in self._entries[start:end]):
             self._restart(start)
-        self._entries[start:end] = map(_new_entry, lines)
+        self._entries[start:end] = entries
         self._released = released
         self._publish()
         for index, entry in enumerate(self._entries):
@@ -190,7 +207,7 @@ class LiveScript:
         self._replayed, self._failure = replayed, ""
         shared = self._entries[:replayed]
         if self._gossips or any("events" in change for entry in shared for change in entry["changes"]):
-            self._entries[:replayed] = [_new_entry(entry["text"]) for entry in shared]
+            self._entries[:replayed] = _reset(shared)
         if self._run is not None:  # it may be busy with a slow command
             threading.Thread(target=self._run.close, daemon=True).start()
 
@@ -231,22 +248,25 @@ class LiveScript:
 
     def _execute(self, cluster: LiveCluster, generation: int) -> None:
         """Execute lines as they are released, until the cluster is replaced. Raises DaadkvsError."""
-        done = self._replay(cluster, generation)
+        relations = WriteRelations()
+        done = self._replay(cluster, relations, generation)
         while True:
             with self._changed:
                 self._changed.wait_for(partial(self._has_work, generation, done), POLL_SECONDS)
                 if self._is_replaced(generation):
                     return
                 entry = self._entries[done] if done < self._released else None
+                lesson, executed = self._lesson, self._entries[:done]
                 if entry:
                     self._update(entry, {"state": RUNNING})
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
             if done and should_observe and (change := cluster.observe()):
-                self._record(generation, done - 1, {}, change)
+                self._record(generation, done - 1, {}, relations.annotate(change))
             if entry:
                 (result,) = cluster.execute(done + 1, [entry["text"]])
-                self._record(generation, done, result, cluster.observe())
+                result |= lesson.check_answer(entry["origin"], executed, self._gossips)
+                self._record(generation, done, result, relations.annotate(cluster.observe()))
                 done += 1
 
     def _record(self, generation: int, index: int, result: Json, change: Json) -> None:
@@ -255,7 +275,7 @@ class LiveScript:
                 entry = self._entries[index]
                 self._update(entry, {**result, "state": DONE, "changes": [*entry["changes"], change]})
 
-    def _replay(self, cluster: LiveCluster, generation: int) -> int:
+    def _replay(self, cluster: LiveCluster, relations: WriteRelations, generation: int) -> int:
         """Execute the lines whose changes are known from the previous cluster, and return their number."""
         known = self.executed()
         if not known or self._is_replaced(generation):
@@ -266,10 +286,17 @@ class LiveScript:
             for entry, result in zip(known, results, strict=True):
                 if entry != entry | result:
                     self._update(entry, result)
+                for known_change in entry["changes"]:
+                    relations.annotate(known_change)
         if "events" in change:
             self._record(generation, len(known) - 1, {}, {**change, "messages": []})  # those have been shown
         return len(known)
 
 
-def _new_entry(line: str) -> Json:
-    return {"text": line, "state": QUEUED, "changes": [], "revision": 0}
+def _new_entry(line: str, origin: int | None = None) -> Json:
+    return {"text": line, "origin": origin, "state": QUEUED, "changes": [], "revision": 0}
+
+
+def _reset(entries: Sequence[Json]) -> list[Json]:
+    """Return new entries for the same lines, without their results."""
+    return [_new_entry(entry["text"], entry["origin"]) for entry in entries]

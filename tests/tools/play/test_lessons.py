@@ -6,31 +6,37 @@ from contextlib import closing
 from typing import Any
 
 import pytest
+from support.playing import PlayProcess
 
 from tools.dev.driver import wait_until
-from tools.play.goals import is_solved
+from tools.play.goals import GOALS, find_missing_part
 from tools.play.lessons import catalogue, first_stop
 from tools.play.live_script import LiveScript
 
 EXERCISES = {f"{name}/{one.number + 1}": one for name, lesson in catalogue().items() for one in lesson.exercises}
 
-NEAR_MISSES = {
-    "1-partition/1": ("breakConnection 1 2", ""),
-    "1-partition/2": ("breakConnection 0 1", ""),
-    "2-sessions/1": ("put 11 password friend", "createConnection 0 1\nstabilize"),
-    "2-sessions/2": ("joinClient 6 1", "joinClient 6 0"),
-    "3-concurrent-writes/1": ("put 10 colour orange", ""),
-    "3-concurrent-writes/2": ("get 11 colour", ""),
-    "4-revival/1": ("killServer 0", ""),
-    "4-revival/2": ("killServer 1", "breakConnection 0 1"),
-    "5-chain/1": ("killServer 0", "killServer 2"),
-    "6-lost-disk/1": ("killServer 1", ""),
-    "7-slow-links/1": ("50%", "1%"),
-    "8-rumours/1": ("breakConnection 1 3", ""),
-    "9-outcomes/1": ("breakConnection 0 1", ""),
-    "9-outcomes/2": ("stabilize", ""),
-}
-"""For each exercise, a replacement after which its solution no longer does what the task asks."""
+NEAR_MISSES = [
+    ("1-partition/1", "breakConnection 1 2", "", "but not to each other"),
+    ("1-partition/1", "killServer 0", "", "Server 0 has not been killed"),
+    ("1-partition/2", "breakConnection 0 1", "", "not been partitioned"),
+    ("1-partition/2", "put 10 menu salad", "put 10 menu salad\nput 11 menu pie", "the other side wrote later"),
+    ("2-sessions/1", "put 11 password friend", "createConnection 0 1\nstabilize", "copied from another server"),
+    ("2-sessions/1", "put 11 password friend", "", "has not given the same client a value"),
+    ("2-sessions/2", "joinClient 6 1", "joinClient 6 0", "No other client"),
+    ("2-sessions/2", "get 6 key", "put 6 key own\nget 6 key", "changed between the two gets"),
+    ("3-concurrent-writes/1", "put 10 colour orange", "", "twice on one side"),
+    ("3-concurrent-writes/1", "stabilize", "", "not on both servers"),
+    ("3-concurrent-writes/2", "get 11 colour", "", "No client has read"),
+    ("4-revival/1", "killServer 0", "", "has not been killed"),
+    ("4-revival/2", "killServer 1", "breakConnection 0 1", "Line 4 cuts a link"),
+    ("5-chain/1", "killServer 0", "killServer 2", "No kill has cut server 1 off"),
+    ("6-lost-disk/1", "killServer 1", "", "No server has been killed"),
+    ("7-slow-links/1", "50%", "1%", "50% loss"),
+    ("8-rumours/1", "breakConnection 1 3", "", "two pairs"),
+    ("9-outcomes/1", "breakConnection 0 1", "", "can print k:v"),
+    ("9-outcomes/2", "stabilize", "", "can print k:ERR_KEY"),
+]
+"""An exercise, a replacement after which its solution no longer does what the task asks, and what is then missing."""
 
 
 def execute(lines: list[str]) -> list[dict[str, Any]]:
@@ -44,8 +50,13 @@ def execute(lines: list[str]) -> list[dict[str, Any]]:
 def test_lesson_opens_with_servers(name: str) -> None:
     lines = catalogue()[name].lines
     opening = lines[: first_stop(lines)]
-    assert "joinServer 1" in opening
+    assert "joinServer 0" in opening
     assert not any(line.startswith(("get", "printStore", "# Answer")) for line in opening)
+
+
+def test_every_exercise_has_a_goal() -> None:
+    counts = {name: len(lesson.exercises) for name, lesson in catalogue().items() if lesson.exercises}
+    assert counts == {name: len(goals) for name, goals in GOALS.items()}
 
 
 def test_opening_stops_before_output() -> None:
@@ -60,12 +71,54 @@ def test_solution_is_accepted(name: str) -> None:
     pairs = [[(entry["key"], entry["answer"])] if "answer" in entry else entry.get("store", []) for entry in entries]
     assert "".join(f"{key}:{value}\n" for printed in pairs for key, value in printed) == exercise.output
     assert {entry["type"] for entry in entries} == {"ok"}
-    assert is_solved(exercise, entries)
-    assert is_solved(exercise, entries[: len(entries) // 2]) is False
+    assert find_missing_part(exercise, entries) is None
+    assert all(find_missing_part(exercise, entries[:count]) for count in range(len(entries) // 2 + 1))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", NEAR_MISSES)
-def test_near_miss_is_rejected(name: str) -> None:
-    lines = "\n".join(EXERCISES[name].commands).replace(*NEAR_MISSES[name]).split("\n")
-    assert is_solved(EXERCISES[name], execute(lines)) is False
+@pytest.mark.parametrize(("name", "old", "new", "missing"), NEAR_MISSES)
+def test_near_miss_says_what_is_missing(name: str, old: str, new: str, missing: str) -> None:
+    lines = "\n".join(EXERCISES[name].commands).replace(old, new).split("\n")
+    assert missing in (find_missing_part(EXERCISES[name], execute(lines)) or "solved")
+
+
+@pytest.mark.long
+def test_session_exercise_needs_no_partition() -> None:
+    exercise = EXERCISES["2-sessions/1"]
+    moves = ["put 10 k a", "createConnection 10 1", "breakConnection 10 0", "get 10 k", "put 11 k b", "get 10 k"]
+    assert find_missing_part(exercise, execute([*exercise.setup(), *moves])) is None
+
+
+def answers(play: PlayProcess) -> list[tuple[str | None, bool | None]]:
+    """Return how each answer that has been reached is qualified."""
+    entries = [entry for entry in play.until_done() if entry["text"].startswith("# Answer")]
+    return [(entry.get("altered_by"), entry.get("same_output")) for entry in entries]
+
+
+@pytest.mark.long
+def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
+    play.post("lesson", name="2-sessions")
+    play.post("go-on")
+    play.do("printStore 1", "killServer 7")
+    play.post("go-on")
+    assert answers(play) == [(None, None)]
+    play.do("createConnection 0 1", "stabilize")
+    play.post("go-on")
+    play.post("go-on")
+    assert answers(play) == [(None, None), ("commands", False), ("commands", True)]
+
+    saved = [entry["text"] for entry in play.post("news", seen=0)["entries"].values()]
+    play.post("new")
+    play.request("POST", "/open", "\n".join(saved).encode(), Daadkvs_Secret=play.secret)
+    for _ in range(4):
+        play.post("go-on")
+    assert answers(play) == [(None, None), ("commands", False), ("commands", True)]
+
+
+@pytest.mark.long
+def test_edited_lesson_of_the_users_own(play: PlayProcess) -> None:
+    text = "joinServer 0\njoinClient 1 0\n# Put?\nput 1 k v\n# Answer: yes\n# Get?\nget 1 k\n# Answer: v\n"
+    play.post("write", text=text)
+    assert answers(play) == [(None, None)] * 2
+    play.post("write", text=text.replace("k v", "k w"))
+    assert answers(play) == [("commands", None), ("commands", False)]

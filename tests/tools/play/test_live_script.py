@@ -9,6 +9,7 @@ import pytest
 from support.playing import INITIAL_LINES, PlayProcess
 
 from tools.dev.driver import processes, run
+from tools.play.write_relations import RECENT_WRITES
 
 
 def test_master_prints_the_same(play: PlayProcess) -> None:
@@ -32,6 +33,14 @@ def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     assert get["changes"] == [{"seen": {"10": {"k": {"version": len(kept), "clock": {"0.0": 1, "0.2": 1}}}}}]
     update = play.post("news", seen=0)
     assert (update["age"], update["kept"]) == (2, len(kept))
+
+
+def test_relations_reach_old_writes_and_survive_a_replay(play: PlayProcess) -> None:
+    rival, first = INITIAL_LINES + 1, INITIAL_LINES + 2
+    kept = play.do("put 11 k rival", *(f"put 10 k {number}" for number in range(RECENT_WRITES + 2)), "stabilize")[:-1]
+    last = play.do("put 10 k last", after=len(kept))[-1]
+    recent = {str(version): "before" for version in range(first + 2, last["version"])}
+    assert last["changes"][0]["relations"] == {str(last["version"]): {str(rival): "concurrent", **recent}}
 
 
 @pytest.mark.long

@@ -46,7 +46,7 @@ def follow_hints(page: Any) -> None:
     page.click("#inspector button:text('Get')")
     shown(page, 20)
     assert texts(page, '[data-id="10"] .answer') == ["ERR_DEP"]
-    assert texts(page, ".why summary") == ["Client 10 had seen pink, which had not reached server 2."]
+    assert texts(page, ".why summary") == ["Client 10 wrote pink, which had not reached server 2."]
     page.click(".why summary")
     expect(page, ".why p", "colour = pink in line 17")
 

@@ -4,51 +4,85 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import centre, expect, rows, run_step, shown, texts
+from support.play_page import centre, expect, open_lesson, rows, run_step, shown, texts
 from support.playing import PlayProcess
 
 
+def clocks(page: Any, *node_ids: int) -> list[str]:
+    """Return the clocks that the picture shows at some servers and clients."""
+    return [page.text_content(f'[data-id="{node_id}"] .clock') for node_id in node_ids]
+
+
 def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
-    play.post("lesson", name="3-concurrent-writes")
+    open_lesson(page, play, "3-concurrent-writes")
+    assert set(texts(page, ".picture .clock")) == {"[0, 0, 0]"}
     run_step(page)
-    assert texts(page, ".server .clock") == ["[1, 0, 0]", "[0, 1, 0]", "[0, 0, 1]"]
+    assert clocks(page, 0, 1, 2) == clocks(page, 10, 11, 12) == ["[1, 0, 0]", "[0, 1, 0]", "[0, 0, 1]"]
     assert rows(page, "#writes")[1:] == ["red 1 0 0 green, blue", "green 0 1 0 red, blue", "blue 0 0 1 red, green"]
     run_step(page)
-    assert texts(page, '[data-id="10"] .clock') == ["[1, 1, 0]"]
-    assert texts(page, ".exchange .clock") == ["[1, 0, 0]", "[0, 1, 0]"]  # the version vector, and the write sent
-    assert rows(page, ".conflict")[1:] == ["red 1 0 0 line 20", "green 0 1 0 line 21"]
+    assert clocks(page, 0, 1, 10, 11) == ["[1, 1, 0]", "[1, 1, 0]", "[1, 1, 0]", "[0, 1, 0]"]
+    assert texts(page, ".merging") == [
+        "Client 10 merges [1, 1, 0] into its clock: [1, 0, 0] → [1, 1, 0]",
+        "Server 1 merges [1, 1, 0] into its clock: [0, 1, 0] → [1, 1, 0]",
+        "Server 0 merges [0, 1, 0] into its clock: [1, 0, 0] → [1, 1, 0]",
+    ]
+    expect(page, ".exchange", "no write, only a clock")
+    expect(page, ".exchange", "its version vector [1, 0, 0]")
+    red, green = (int(row.split()[-1]) for row in rows(page, ".conflict")[1:])
+    assert rows(page, ".conflict")[1:] == [f"red 1 0 0 line {red}", f"green 0 1 0 line {red + 1}"]
     assert texts(page, ".conflict mark") == ["1", "0", "0", "1"]
-    assert texts(page, ".result") == ["Concurrent, so the later timestamp wins (line 21) and red is lost."]
+    assert texts(page, ".result") == [f"Concurrent, so the later timestamp wins (line {green}) and red is lost."]
     run_step(page)
     assert texts(page, ".put .result") == ["green happened before yellow, so it is replaced."]
     assert rows(page, "#writes")[-1] == "yellow 2 1 0 blue"
     expect(page, "#writes", "yellow has won")
     page.click("#clocks")
     page.locator("#writes").wait_for(state="hidden")
-    assert texts(page, ".picture .clock") == []
+    assert texts(page, ".clock") == []
+    assert texts(page, ".put .result") == ["yellow was written later, so green is replaced."]
 
 
 def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
     play.do("put 10 k old", "stabilize", "joinServer 5", "put 11 k rival", "put 10 k new", "breakConnection 10 0")
     play.do("joinClient 10 1", "joinClient 10 3", "joinClient 10 5", "get 10 k")
     shown(page, 18)
-    assert [text.removesuffix(", so the server answers ERR_DEP.") for text in texts(page, ".refused")] == [
-        "A missing value is older than new",
-        "Concurrent with rival, which has the earlier timestamp",
-        "old happened before new",
+    rule = "Client 10 wrote new and must never read an older value (Read Your Writes)."
+    assert texts(page, ".refused") == [
+        f"{rule} Server {held}, so it answers ERR_DEP."
+        for held in ("5 has no value", "3 has only rival", "1 has only old")
     ]
-    assert rows(page, ".refusal")[1:] == [
-        "client 10 saw new 2 0 0 0 0 0 line 13",
-        "server 5 has no value 0 0 0 0 0 0 –",
+    assert texts(page, ".refusal .conflict p") == [
+        "Concurrent, so the timestamps decide: rival is older.",
+        "old happened before new.",
     ]
+    assert rows(page, ".refusal .conflict")[1:] == [
+        "client 10 wrote new 2 0 0 0 0 0 line 13",
+        "server 3 has rival 1 0 0 1 0 0 line 12",
+    ]
+    assert texts(page, ".refusal .change") == ["[2, 0, 0, 0, 0, 0] → [2, 0, 0, 1, 0, 0]"]
+    assert clocks(page, 10) == ["[2, 0, 0, 1, 0, 0]"]
+    assert page.evaluate("panel.scrollWidth <= panel.clientWidth")
 
 
-def test_one_server_orders_its_writes(page: Any, play: PlayProcess) -> None:
+def test_server_passes_on_what_its_clients_knew(page: Any, play: PlayProcess) -> None:
     page.click("#clocks")
     shown(page, len(play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 k b", "put 10 k c")))
-    assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 c", "b 1 0 0 1 0 –", "c 2 0 0 0 0 a"]
+    assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 –", "b 1 0 0 1 0 –", "c 2 0 0 1 0 –"]
     assert texts(page, ".result") == ["b happened before c, so it is replaced."]
-    expect(page, ".conflict", "Server 0 accepted b")
+    expect(page, ".put", "merges [0, 0, 0, 1, 0] into its clock and adds 1 to S0: [0, 0, 0, 0, 0] → [1, 0, 0, 1, 0]")
+
+
+def test_server_ticks_before_the_reply_reaches_the_client(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    page.select_option("#speed", "0.25")
+    play.do("put 10 k red")
+    page.locator(".message.ok").dispatch_event("pointerdown")
+    expect(page, "#message", "Sender’s clock: [1, 0, 0, 0, 0]")
+    assert clocks(page, 0, 10) == ["[1, 0, 0, 0, 0]", "[0, 0, 0, 0, 0]"]
+    page.click("#pause")
+    shown(page, 9)
+    assert clocks(page, 10) == ["[1, 0, 0, 0, 0]"]
 
 
 def test_restart_adds_a_column(page: Any, play: PlayProcess) -> None:
@@ -58,9 +92,10 @@ def test_restart_adds_a_column(page: Any, play: PlayProcess) -> None:
     assert rows(page, "#writes") == [
         "S0 S0′ S1 S2 S3 S4 concurrent with",
         "a 1 0 0 0 0 0 –",
-        "b 2 0 0 0 0 0 c",
-        "c 1 1 0 0 0 0 b",
+        "b 2 0 0 0 0 0 –",
+        "c 2 1 0 0 0 0 –",
     ]
+    expect(page, ".put", "adds 1 to S0′")
 
 
 def test_25_servers(page: Any, play: PlayProcess) -> None:
@@ -72,5 +107,5 @@ def test_25_servers(page: Any, play: PlayProcess) -> None:
         play.do(f"joinClient 1{server_id} {server_id}", f"put 1{server_id} k v{server_id}")
     shown(page, 40)
     page.mouse.click(*centre(page, 24))
-    assert texts(page, "#inspector .clock") == ["{S24: 1}"]
+    assert texts(page, "#inspector .clock") == ["{S24: 1}"] * 2  # its own, and its value's
     assert page.evaluate("panel.scrollWidth <= panel.clientWidth")

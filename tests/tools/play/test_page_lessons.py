@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from support.play_page import PHONE, enter, expect, run_step, shown, texts
+import pytest
+from support.play_page import PHONE, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import PlayProcess
+
+from tools.play.lessons import UNLISTED, catalogue
 
 
 def test_question_then_answer_on_a_phone(page: Any) -> None:
@@ -23,12 +26,110 @@ def test_question_then_answer_on_a_phone(page: Any) -> None:
     expect(page, "#sentence", "Answer: ERR_DEP")
     expect(page, "#context", "What does it tell her?")
     expect(page, "#facts", "password:ERR_DEP")
+    expect(page, ".refused", "Client 10 wrote mellon and must never read an older value (Read Your Writes).")
+    assert_stacked(page, "#context", "#sentence", "#facts", "#stage", ".refusal", "#type")
+    for _ in range(3):
+        run_step(page)
+    page.click("#clocks")
+    page.locator("#writes").wait_for()
+    expect(page, ".refused", "Client 11 read mellon and must never read an older value (Monotonic Reads).")
+    assert_stacked(page, "#sentence", "#stage", ".refused", "#type")
+
+
+def assert_stacked(page: Any, *selectors: str) -> None:
+    """Assert that the elements are one above the other on a phone's first screen."""
+    page.evaluate("scrollTo(0, 0)")
     bottom = 0
-    for selector in ("#context", "#sentence", "#facts", "#stage", "#command"):
-        box = page.locator(selector).bounding_box()
+    for selector in selectors:
+        box = page.locator(selector).first.bounding_box()
         assert box["y"] >= bottom
         bottom = box["y"] + box["height"]
     assert bottom <= PHONE["height"]
+
+
+def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
+    jargon = re.compile("ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent", re.IGNORECASE)
+    assert not jargon.search(page.inner_text("body"))
+    page.click("#go-on:text('First lesson')")
+    expect(page, "#topic", "First steps")
+    expect(page, "#go-on", "Next")
+    assert texts(page, ".picture .id") == ["0", "10"]
+    defined = []
+    while page.inner_text("#go-on") != "More":
+        run_step(page)
+        for term in dict.fromkeys(jargon.findall(page.inner_text("body"))):
+            if term not in defined:
+                assert re.search(f"{term}, which means|called a {term}", page.inner_text("#sentence"))
+                defined.append(term)
+    assert defined == ["ERR_KEY", "stale", "ERR_DEP"]
+    page.click("#go-on")
+    titles = texts(page, "dialog li > :first-child")
+    assert titles[0] == "First steps"
+    assert not any("tour" in title for title in titles)
+
+
+def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "2-sessions")
+    run_step(page)
+    press(page, "PageDown", "Run")
+    enter(page, "createConnection 0 1")
+    page.click("#stabilize")
+    expect(page, "#playing", "stabilize")
+    press(page, "Space", "Next")  # the clicked button has the focus
+    expect(page, "#facts", "password:mellon")
+    assert page.inner_text("#sentence").startswith("Your commands changed this result. Without your commands: ERR_DEP")
+    press(page, "PageUp", "Run")
+    assert texts(page, ".server .value") == ["mellon"] * 2
+    press(page, "PageUp", "Next")
+    assert texts(page, ".server .value") == ["mellon", "swordfish"]
+    press(page, "PageDown", "Run")
+    assert texts(page, "#facts code")[:2] == ["createConnection 0 1", "stabilize"]
+
+
+@pytest.mark.parametrize("name", [name for name in catalogue() if name not in UNLISTED])
+def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess) -> None:
+    def slide() -> list[list[str]]:
+        nodes = sorted(texts(page, ".picture [data-id] title"))
+        return [nodes, *(texts(page, selector) for selector in ("#narration p", "#stores", "#lines code"))]
+
+    open_lesson(page, play, name)
+    slides = []
+    while (label := page.inner_text("#go-on")) != "More":
+        slides.append((label, slide()))
+        press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run")
+    page.keyboard.press("PageDown")  # a dialog would trap the remote
+    for label, expected in reversed(slides):
+        press(page, "PageUp", label)
+        assert slide() == expected
+    assert page.is_disabled("#go-back")
+    for label, expected in slides[1:5]:
+        press(page, "PageDown", label)
+        assert slide() == expected
+
+
+def test_presenter_keys_and_focus(page: Any) -> None:
+    page.click("#lessons")
+    page.focus("dialog button:text('First steps')")
+    page.keyboard.press("Enter")
+    expect(page, "#topic", "First steps")
+    expect(page, "#go-on", "Next")
+    for key, label in (("Space", "Run"), ("ArrowRight", "Next"), ("ArrowLeft", "Run")):
+        press(page, key, label)
+    page.click("#go-back")
+    expect(page, "#go-on", "Next")
+    page.focus("#command")
+    for key in ("Space", "ArrowRight", "PageDown"):
+        page.keyboard.press(key)
+    assert page.input_value("#command") == " "
+    page.focus("#clocks")
+    page.keyboard.press("Space")
+    page.locator("#clocks[aria-checked=true]").wait_for()
+    page.focus('[data-id="0"]')
+    for key in ("ArrowRight", "PageDown", "Space"):
+        page.keyboard.press(key)
+    expect(page, "#inspector", "Server 0")
+    shown(page)
+    assert page.inner_text("#topic") == "First steps"
 
 
 def test_unsaved_work_is_protected(page: Any, play: PlayProcess) -> None:
@@ -49,7 +150,7 @@ def test_exercise_verdict(page: Any) -> None:
     expect(page, "#verdict", "Not solved")
     enter(page, "put 10 pet cat", "killServer 0", "get 10 pet", "joinServer 0")
     expect(page, "#lines .error", "not running")
-    expect(page, "#verdict", "Not solved")
+    expect(page, "#verdict", "Not solved yet. The value has not been read back since the kill.")
     enter(page, "get 10 pet")
     expect(page, "#verdict", "✓ Solved")
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from math import dist
 from typing import Any
 
-from support.play_page import enter, expect, run_step, shown, texts
+from support.play_page import centre, enter, expect, middle, run_step, shown, texts
 from support.playing import PlayProcess
 
 from tools.dev.driver import wait_until
@@ -35,11 +36,11 @@ def is_moving(page: Any) -> bool:
 def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
     play.post("lesson", name="5-chain")
     run_step(page)
+    page.click("#clocks[aria-checked=true]")
     record_messages(page)
     run_step(page)
-    hops = [text for at in range(4) for text in (f"{at + 1}>{at} has [0, 0, 0, 0, 0]", f"{at}>{at + 1} one")]
-    messages = [text.partition(" → ")[0] for text in page.evaluate("messages")]
-    assert messages == ["10>0 one", "14>4 get", "4>14 ERR_KEY", *hops, "14>4 get", "4>14 one"]
+    hops = [text for at in range(4) for text in (f"{at + 1}>{at} pull", f"{at}>{at + 1} one")]
+    assert page.evaluate("messages") == ["10>0 one", "14>4 get", "4>14 ERR_KEY", *hops, "14>4 get", "4>14 one"]
 
 
 def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:
@@ -71,6 +72,41 @@ def test_slow_link_pause_and_reduced_motion(page: Any) -> None:
     assert is_moving(page)
     page.click("#pause")
     assert not is_moving(page)
+
+
+def test_paused_message_shows_direction_and_contents(page: Any, play: PlayProcess) -> None:
+    page.select_option("#speed", "0.25")
+    count = len(play.do("shapeConnection 10 0 1s", "put 10 k red"))
+    page.locator(".message.put").wait_for()
+    page.click("#pause")
+    label, arrow = (middle(page, f".message {part}") for part in ("rect", ".arrow"))
+    assert dist(arrow, centre(page, 0)) < dist(label, centre(page, 0))
+    page.mouse.click(*label)
+    expect(page, "#message", "From client 10 to server 0")
+    assert texts(page, "#message li") == ["Write: k = red (line 10)"]
+    page.select_option("#speed", "4")
+    page.click("#pause")
+    page.locator("#message").wait_for(state="hidden")
+    assert len(play.until_done()) == count  # the link under the message is not cut
+
+
+def test_gossip_goes_around_a_slow_link(page: Any, play: PlayProcess) -> None:
+    play.post("write", text="joinServer 0\njoinServer 1\njoinServer 2\njoinClient 10 0\nshapeConnection 0 1 30s\n")
+    expect(page, "#sentence", "Switch on Gossip")
+    page.click("#gossip")
+    record_messages(page)
+    enter(page, "put 10 k red")
+    expect(page, ".detour", "around the slow link from server 0")
+    assert [text for text in page.evaluate("messages") if "red" in text] == ["10>0 red", "0>2 red", "2>1 red"]
+
+
+def test_exchanges_of_a_large_cluster_share_a_card(page: Any, play: PlayProcess) -> None:
+    play.do(*(f"joinServer {server_id}" for server_id in range(5, 9)), "put 10 k red", "stabilize")
+    shown(page, len(play.do("put 10 k blue", "stabilize")))
+    assert texts(page, ".summary h2") == ["8 exchanges between serversline 16", "8 exchanges between serversline 14"]
+    assert texts(page, ".summary li") == ["k: blue reached 8 servers", "k: red reached 8 servers"]
+    assert texts(page, ".summary .result") == ["blue was written later, so red is replaced."]
+    assert page.locator(".exchange").count() == 0
 
 
 def test_lost_messages(page: Any, play: PlayProcess) -> None:

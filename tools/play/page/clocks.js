@@ -1,4 +1,4 @@
-// Compares and formats vector clocks.
+// Formats vector clocks. Whether one happened before another is decided in ../write_relations.py.
 
 import { element } from "./elements.js";
 import { compareIds } from "./state.js";
@@ -6,17 +6,11 @@ import { compareIds } from "./state.js";
 const MAX_COLUMNS = 6;
 const MAX_SPARSE_ENTRIES = 3;
 
-/** Returns whether no entry of `other` is larger than the same entry of `clock`. */
-export const covers = (clock, other) => Object.entries(other).every(([replica, n]) => n <= (clock[replica] ?? 0));
+export const isSameClock = (a, b) => Object.keys({ ...a, ...b }).every((replica) => a[replica] === b[replica]);
 
-/** Returns whether a write is in the past of another, or of a session: whether that clock covers the write's dot.
- *  Comparing all entries would call two writes of one replica concurrent if the first client had seen more. */
-export function happenedBefore({ server, clock }, later) {
-  const replica = sorted(Object.keys(clock)).findLast((name) => name.startsWith(`${server}.`));
-  return covers(later.clock, replica ? { [replica]: clock[replica] } : clock); // an uncertain put has no server
-}
-
-export const areConcurrent = (a, b) => !happenedBefore(a, b) && !happenedBefore(b, a);
+/** Returns the larger counter for each replica. */
+export const merge = (a, b) =>
+  Object.fromEntries(Object.keys({ ...a, ...b }).map((name) => [name, Math.max(a[name] ?? 0, b[name] ?? 0)]));
 
 function sorted(replicas) {
   const parts = [...new Set(replicas)].map((replica) => replica.split("."));
@@ -28,6 +22,10 @@ function heading(replica) {
   const [server, restarts] = replica.split(".");
   return `S${server}${["", "′", "″", "‴"][restarts] ?? `(${restarts})`}`;
 }
+
+/** Returns the heading of a server's latest incarnation in a clock. */
+export const ownHeading = (server, clock) =>
+  heading(sorted(Object.keys(clock)).findLast((replica) => replica.startsWith(`${server}.`)) ?? `${server}.0`);
 
 /** The columns that all clocks on the page share: one for each server, and one for each later incarnation that has
  *  accepted a write. If those are too many, the columns that are zero everywhere are dropped. If there are still too
@@ -44,13 +42,28 @@ export class ClockFormat {
     const columns = this.isSparse ? "{server: counter}" : `[${this.columns.map(heading).join(", ")}]`;
     const restarts = this.columns.some((replica) => !replica.endsWith(".0")) ? "; ′ marks a restart" : "";
     const omitted = this.isComplete ? "" : "; other entries are 0";
-    return this.columns.length ? `Vector clocks: ${columns}${omitted}${restarts}` : "";
+    return this.columns.length ? `Each node’s vector clock: ${columns}${omitted}${restarts}` : "";
+  }
+
+  /** Returns the text of a clock in pieces. `mark` is applied to each entry that differs from the clock `earlier`. */
+  pieces(clock, limit = MAX_SPARSE_ENTRIES, earlier = clock, mark = String) {
+    const columns = this.isSparse ? sorted(Object.keys(clock)) : this.columns;
+    const entries = columns.slice(0, this.isSparse ? limit : Infinity).map((replica) => {
+      const text = `${this.isSparse ? `${heading(replica)}: ` : ""}${clock[replica] ?? 0}`;
+      return clock[replica] === earlier[replica] ? text : mark(text);
+    });
+    if (entries.length < columns.length) entries.push("…");
+    const [open, close] = this.isSparse ? "{}" : "[]";
+    return [open, ...entries.flatMap((entry) => [", ", entry]).slice(1), close];
   }
 
   text(clock, limit = MAX_SPARSE_ENTRIES) {
-    if (!this.isSparse) return `[${this.columns.map((replica) => clock[replica] ?? 0).join(", ")}]`;
-    const entries = sorted(Object.keys(clock)).map((replica) => `${heading(replica)}: ${clock[replica]}`);
-    return `{${entries.slice(0, limit).join(", ")}${entries.length > limit ? ", …" : ""}}`;
+    return this.pieces(clock, limit).join("");
+  }
+
+  element(clock, earlier = clock) {
+    const mark = (entry) => element("span", { class: "advanced" }, entry);
+    return element("span", { class: "clock" }, this.pieces(clock, Infinity, earlier, mark));
   }
 
   /** Returns a table of clocks, one above the other. A row is {label, clock, remark, against}; its entries are marked

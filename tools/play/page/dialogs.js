@@ -5,7 +5,8 @@ import { request } from "./requests.js";
 
 const GESTURES =
   "Click a server or a client to control it. Click a link, or draw a line across several, to cut them. " +
-  "Click a dotted line to restore it. Drag a client to another server. Click a line of the script to go back to it.";
+  "Click a dotted line to restore it. Drag a client to another server. Click a line of the script to go back to it. " +
+  "Click a message to see its contents. In a lesson, PageDown, → and Space go forward; PageUp and ← go back.";
 
 export class Dialogs {
   dialog = byId("dialog");
@@ -32,6 +33,7 @@ export class Dialogs {
     try {
       await request(path, body);
       this.dialog.close();
+      if (path === "lesson") byId("narration").focus(); // on the Lessons button, Space would open the dialog again
     } catch (error) {
       if (!this.dialog.open) this.show("The script could not be opened", "", [], "Close");
       this.error.textContent = error.message;

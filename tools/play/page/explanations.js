@@ -1,14 +1,15 @@
-// The cards in the panel that explain puts, exchanges and gets without a value, newest first.
+// The cards in the panel that explain puts, gets and exchanges, newest first. They mention clocks only if those are on.
 //
 // The store itself compares only timestamps. Their order extends happened-before, so the clocks tell whether the later
 // write follows the earlier one or merely beats it.
 
-import { covers, happenedBefore } from "./clocks.js";
+import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { byId, element, shorten, update } from "./elements.js";
+import { byId, count, element, nameServers, shorten, update } from "./elements.js";
 
 const MAX_CARDS = 8;
 const MAX_WRITES = 4; // in one card
+const MAX_DETAILED_SERVERS = 6; // in a larger cluster, the exchanges of one line share a card
 
 const strong = (text) => element("strong", {}, text);
 const name = ({ value }) => element("em", {}, shorten(value));
@@ -22,103 +23,188 @@ function comparison({ format }, upper, lower) {
     label: write.label ?? swatch(write),
     clock: write.clock,
     against: other.clock,
-    remark: write.version ? `line ${write.version}` : "–",
+    remark: `line ${write.version}`,
   });
   return format.table([row(upper, lower), row(lower, upper)], "timestamp");
 }
 
-/** Explains why two writes are ordered although each clock is ahead in some entry, if that is the case. */
-function dotRule(earlier, later) {
-  if (!happenedBefore(earlier, later) || covers(later.clock, earlier.clock)) return null;
-  return sentence(
-    `Server ${earlier.server} accepted `,
-    name(earlier),
-    ", so its entry decides: a server’s writes are ordered.",
+/** Says how a node's clock changes from `own` to `merged` when it receives `clock`, if it does change. */
+function merging({ format, showsClocks }, node, { own, clock, merged }, tick = "") {
+  if (!showsClocks || isSameClock(own, merged)) return null;
+  const change = element("span", { class: "change" }, format.element(own), " → ", format.element(merged, own));
+  return element(
+    "p",
+    { class: "merging" },
+    `${node} merges `,
+    format.element(clock),
+    ` into its clock${tick}: `,
+    change,
   );
 }
 
 function conflict(view, { held, incoming }) {
   const [loser, winner] = [held, incoming].sort((a, b) => a - b).map((version) => view.timeline.write(version));
   const effect = loser.version === held ? "replaced" : "ignored";
-  const verdict = happenedBefore(loser, winner)
-    ? result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${effect}.`)
-    : result(
-        "concurrent",
-        strong("Concurrent"),
-        `, so the later timestamp wins (line ${winner.version}) and `,
-        name(loser),
-        " is lost.",
-      );
-  return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict, dotRule(loser, winner));
+  const verdicts = {
+    before: result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${effect}.`),
+    concurrent: result(
+      "concurrent",
+      strong("Concurrent"),
+      `, so the later timestamp wins (line ${winner.version}) and `,
+      name(loser),
+      " is lost.",
+    ),
+  };
+  const verdict = view.showsClocks && verdicts[view.timeline.relation(loser.version, winner.version)];
+  if (verdict) return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
+  return result("ordered", name(winner), " was written later, so ", name(loser), ` is ${effect}.`);
 }
 
-function put(view, note) {
-  const write = view.timeline.write(note.incoming);
+function put(view, { client, server, held, incoming, own, clock }) {
+  const write = view.timeline.write(incoming);
+  const tick = ` and adds 1 to ${ownHeading(server, write.clock)}`;
+  const first = [`Server ${server} had no value for ${shorten(write.key)}, and now stores `, swatch(write), "."];
   return {
-    title: `Client ${note.client} writes at server ${note.server}`,
-    body: [note.held ? conflict(view, note) : sentence(swatch(write), ` is its first value of ${shorten(write.key)}.`)],
+    title: `Client ${client} writes at server ${server}`,
+    body: [
+      held ? conflict(view, { held, incoming }) : sentence(first),
+      merging(view, `Server ${server}`, { own, clock, merged: write.clock }, tick),
+      view.showsClocks && element("p", { class: "merging" }, "The write gets this clock, and so does the client."),
+    ],
   };
 }
 
-function miss(_, { client, server, key }) {
-  const reason = `: the server has no value of ${shorten(key)}, and the client has seen none.`;
-  return { title: `Client ${client} reads at server ${server}`, body: [sentence(strong("ERR_KEY"), reason)] };
+const reply = (view, note) => merging(view, `Client ${note.client}`, note);
+
+function read(view, note) {
+  const { client, server, key, held } = note;
+  const answer = sentence(`It gets ${shorten(key)}: `, swatch(view.timeline.write(held)));
+  return { title: `Client ${client} reads at server ${server}`, body: [answer, reply(view, note)] };
 }
 
-function refusal(view, { client, server, seen, held, next }) {
-  const needed = view.timeline.write(seen.version);
-  const stored = held ? view.timeline.write(held) : { clock: {} };
-  const table = comparison(
-    view,
-    { ...needed, clock: seen.clock, label: owned(`client ${client} saw`, swatch(needed)) },
-    { ...stored, label: owned(`server ${server} has`, held ? swatch(stored) : "no value") },
+function miss(view, note) {
+  const { client, server, key } = note;
+  const reason = `: server ${server} has no value for ${shorten(key)}, and the client has never written or read one.`;
+  return {
+    title: `Client ${client} reads at server ${server}`,
+    body: [sentence(strong("ERR_KEY"), reason), reply(view, note)],
+  };
+}
+
+function refusal(view, note) {
+  const { client, server, seen, held, next } = note;
+  const [needed, stored] = [seen.version, held].map((version) => view.timeline.write(version));
+  const verdict = result(
+    "refused",
+    `Client ${client} ${seen.verb} `,
+    name(needed),
+    ` and must never read an older value (${seen.guarantee}). Server ${server} has `,
+    held ? ["only ", name(stored)] : "no value",
+    ", so it answers ",
+    strong("ERR_DEP"),
+    ".",
   );
-  let reason = ["A missing value is older than ", name(needed)];
-  if (held && happenedBefore(stored, needed)) {
-    reason = [name(stored), " ", strong("happened before"), " ", name(needed)];
-  } else if (held) {
-    // The session's clock merges all that it has read, so it may cover a write that its newest one does not.
-    const relation = happenedBefore(stored, seen) ? "The client’s clock covers " : [strong("Concurrent"), " with "];
-    reason = [relation, name(stored), ", which has the earlier timestamp"];
-  }
+  const reasons = {
+    before: [name(stored), " ", strong("happened before"), " ", name(needed), "."],
+    concurrent: [strong("Concurrent"), ", so the timestamps decide: ", name(stored), " is older."],
+  };
+  const reason = view.showsClocks && reasons[view.timeline.relation(held, seen.version)];
+  const rows = [
+    { ...needed, label: owned(`client ${client} ${seen.verb}`, swatch(needed)) },
+    { ...stored, label: owned(`server ${server} has`, swatch(stored)) },
+  ];
   return {
     title: `Server ${server} is behind client ${client}`,
     body: [
-      table,
-      result("refused", reason, ", so the server answers ", strong("ERR_DEP"), "."),
-      held && dotRule(stored, needed),
+      verdict,
+      reason && element("div", { class: "conflict" }, comparison(view, ...rows), sentence(reason)),
+      reply(view, note),
       next && sentence(`The client tries server ${next} next.`),
     ],
   };
 }
 
-function exchange(view, { from, to, vector, writes, conflicts }) {
-  const { timeline, format } = view;
-  const sent = writes.slice(0, MAX_WRITES).map((version) => timeline.write(version));
-  const clock = (entries) => element("span", { class: "clock" }, format.text(entries, Infinity));
-  const item = (write) => element("li", {}, `${shorten(write.key, 10)}: `, swatch(write), " ", clock(write.clock));
-  const more = writes.length - sent.length;
+/** Lists some writes. `describe(write)` returns what follows the value. */
+function writeList({ timeline }, versions, describe) {
+  const item = (write) => element("li", {}, `${shorten(write.key, 10)}: `, swatch(write), " ", describe(write));
+  const items = versions.slice(0, MAX_WRITES).map((version) => item(timeline.write(version)));
+  return element(
+    "ul",
+    {},
+    items,
+    versions.length > MAX_WRITES && element("li", {}, `and ${versions.length - MAX_WRITES} more`),
+  );
+}
+
+function exchange(view, note) {
+  const { format, showsClocks } = view;
+  const { from, to, vector, writes, conflicts, bypassed } = note;
+  const request = ["It sends its version vector ", format.element(vector), " and receives the writes beyond it:"];
+  const verdicts = conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one));
+  const missing = [
+    sentence(showsClocks ? request : "It receives what it was missing:"),
+    writeList(view, writes, (write) => showsClocks && format.element(write.clock)),
+  ];
   return {
-    title: `Server ${to} pulls from server ${from}`,
+    title: `Server ${to} ${showsClocks ? "pulls" : "copies"} from server ${from}`,
     body: [
-      sentence("It sends its version vector ", clock(vector), " and receives the writes beyond it:"),
-      element("ul", {}, sent.map(item), more > 0 && element("li", {}, `and ${more} more`)),
-      conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one)),
+      showsClocks && verdicts, // first, because the card is then too long to be seen whole
+      writes.length ? missing : sentence("The answer has no write, only a clock."),
+      !showsClocks && verdicts,
+      bypassed && element("p", { class: "detour" }, `This went around the slow link from server ${bypassed}.`),
+      merging(view, `Server ${to}`, note),
     ],
   };
 }
 
-const CARDS = { put, miss, refusal, exchange };
+function summary(view, { exchanges }) {
+  const receivers = (version) => [
+    ...new Set(exchanges.filter(({ writes }) => writes.includes(version)).map(({ to }) => to)),
+  ];
+  const versions = [...new Set(exchanges.flatMap(({ writes }) => writes))].sort((a, b) => b - a);
+  const conflicts = new Map(
+    exchanges.flatMap((one) => one.conflicts).map((one) => [`${one.held} ${one.incoming}`, one]),
+  );
+  const bypassing = exchanges.find(({ bypassed }) => bypassed);
+  return {
+    title: `${count(exchanges.length, "exchange")} between servers`,
+    body: [
+      writeList(view, versions, ({ version }) => `reached ${nameServers(receivers(version))}`),
+      bypassing &&
+        sentence(`Server ${bypassing.to} got a write around the slow link from server ${bypassing.bypassed}.`),
+      [...conflicts.values()].slice(-MAX_WRITES).map((one) => conflict(view, one)),
+      view.showsClocks && sentence("Each receiver merges the sender’s clock into its own."),
+    ],
+  };
+}
+
+const CARDS = { put, read, miss, refusal, exchange, summary };
+
+/** Returns the notes of some frames, each with its `line` and `isGossip`, and with similar exchanges combined. */
+function collectNotes(frames, showsClocks) {
+  const notes = [];
+  for (const { line, isGossip, state, notes: own } of frames) {
+    for (const note of own.filter(({ isClockOnly }) => showsClocks || !isClockOnly)) {
+      const last = notes.at(-1);
+      const continues = note.kind === "exchange" && last?.exchanges && last.line === line && last.isGossip === isGossip;
+      if (continues && state.servers.size > MAX_DETAILED_SERVERS) {
+        last.kind = "summary";
+        last.exchanges.push(note);
+      } else notes.push({ ...note, line, isGossip, exchanges: note.kind === "exchange" && [note] });
+    }
+  }
+  return notes;
+}
 
 /** Explains the frames from line `firstLine` up to the one on the screen. */
 export function renderExplanations(view, firstLine) {
   const frames = view.timeline.frames.slice(0, view.playback.index + 1).filter(({ line }) => line >= firstLine);
-  const notes = frames.flatMap((frame) => frame.notes.map((note) => [frame, note]));
-  const cards = notes.slice(-MAX_CARDS).map(([frame, note]) => {
+  const notes = collectNotes(frames, view.showsClocks);
+  const cards = notes.slice(-MAX_CARDS).map((note) => {
     const { title, body } = CARDS[note.kind](view, note);
-    const when = element("small", {}, frame.isGossip ? "gossip" : `line ${frame.line + 1}`);
+    const when = element("small", {}, note.isGossip ? "gossip" : `line ${note.line + 1}`);
     return element("section", { class: note.kind }, element("h2", {}, title, when), body);
   });
-  const placeholder = "Click a server or a client to control it. Writes, exchanges and refusals are explained here.";
+  const placeholder = "Click a server or a client to control it. What happens is explained here.";
   update(byId("explanations"), cards.length ? cards.reverse() : element("p", { class: "faint" }, placeholder));
 }

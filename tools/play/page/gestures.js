@@ -27,7 +27,7 @@ export class Gestures {
 
   onPress(press) {
     const { svg, lines, view } = this.picture;
-    if (press.button || !press.isPrimary || !view) return;
+    if (press.button || !press.isPrimary || !view || press.target.closest(".message")) return;
     const start = this.point(press);
     const id = press.target.closest("[data-id]")?.dataset.id ?? null;
     const line = lines.find(({ node }) => node.contains(press.target));

@@ -2,19 +2,44 @@
 
 import { shorten } from "./elements.js";
 
-const EXPLORE = "Cut links, kill servers, or write one key in two partitions and compare the clocks.";
+const EXPLORE = "Cut links, kill servers, or write one key on both sides of a cut and see which value wins.";
 
-export function hint({ timeline, playback, state, status }) {
-  const commands = timeline.entries.slice(0, playback.finished + 1).filter(({ type }) => type === "ok");
+const finishedCommands = ({ timeline, playback }) =>
+  timeline.entries.slice(0, playback.finished + 1).filter(({ type }) => type === "ok");
+
+/** Returns whether the script has done nothing but start servers and clients. */
+export const isUntouched = (view) => finishedCommands(view).every(({ f }) => f.startsWith("join"));
+
+/** Returns whether two servers with a slow link between them have a common neighbour over ordinary links. */
+function canBypass(state, ends) {
+  const isFast = (id) => ends.every((end) => state.servers.get(end)?.includes(id) && !state.shape(end, id));
+  return state.shape(...ends) && state.running.some(isFast);
+}
+
+export function hint(view) {
+  const { state, status } = view;
+  const commands = finishedCommands(view);
   const isRefused = (entry) => entry?.answer === "ERR_DEP" && !entry.version;
-  if (isRefused(commands.at(-1))) return "That is ERR_DEP: the server was behind what the client had already seen.";
+  if (isRefused(commands.at(-1))) {
+    const { ids, key } = commands.at(-1);
+    const { verb, guarantee } = state.seen(ids[0], key) ?? {};
+    if (verb)
+      return `That is ERR_DEP: the server refused to answer with anything older than what the client ${verb} (${guarantee}).`;
+  }
   if (!state.running.length) return "No server is running. Start one with “+ Server”.";
   const clients = [...state.clients.keys()].filter((id) => state.usable(id).length);
   if (!clients.length) return "No client can reach a server. Start one with “+ Client”.";
+  const { f, ids } = commands.at(-1) ?? {};
+  if (f === "shapeConnection" && canBypass(state, ids)) {
+    const start = status.gossip ? "Put a value" : "Switch on Gossip, put a value";
+    return `The link ${ids.join("–")} is slow. ${start} at one end, and watch for another path to the other.`;
+  }
   if (commands.some(isRefused) || state.running.length < 2) return EXPLORE;
 
   const put = commands.findLast(({ f, ids, key }) => f === "put" && state.seen(ids[0], key));
-  if (!put) return `Can you make a server answer ERR_DEP? First click client ${clients[0]} and put a value.`;
+  if (!put && isUntouched(view))
+    return `New here? Take the first lesson, or click client ${clients[0]} and put a value.`;
+  if (!put) return `Click client ${clients[0]} and put a value.`;
   const [client] = put.ids;
   const value = `“${shorten(put.value)}”`;
   if (!clients.includes(client)) return `Client ${client} has no running server. Drag it to one.`;
@@ -26,10 +51,10 @@ export function hint({ timeline, playback, state, status }) {
   const cutOff = partitions.find((members) => members.every((id) => stale.includes(id)));
   if (cutOff) return `Drag client ${client} to server ${cutOff[0]}, which ${value} cannot reach.`;
   if (stale.length) {
-    const advice = status.gossip ? "Watch gossip spread it." : "Stabilize or gossip spreads it.";
+    const advice = status.gossip ? "Watch gossip spread it." : "Press Stabilize to copy it to the others.";
     return `${value} is on ${state.running.length - stale.length} of ${state.running.length} servers. ${advice}`;
   }
   return partitions.length > 1
-    ? "Put another value. It cannot cross the partition."
-    : `Every server has ${value}. Now draw a line across the links to partition the cluster.`;
+    ? "Put another value. It cannot cross the cut."
+    : `Every server has ${value}. Now draw a line across the links to cut the cluster in two.`;
 }

@@ -87,7 +87,7 @@ export class Inspector {
     const actions = [this.action("Kill", [`killServer ${id}`]), links.length > 0 && this.action("Cut all links", cuts)];
     return [
       element("div", { class: "row" }, actions),
-      this.version("Holds", { version: state.held(id, key) }),
+      this.clocks("Holds", state.held(id, key)),
       element("p", {}, links.length ? `Linked to ${nameServers(links)}.` : "Isolated: it has no links."),
       this.linkButtons(others, links),
     ];
@@ -96,19 +96,21 @@ export class Inspector {
   client(connections) {
     const { state, key } = this.view;
     const servers = [...state.servers.keys()].filter((id) => state.servers.get(id) || connections.includes(id));
+    const seen = state.seen(this.id, key);
     return [
-      this.version("Has seen", state.seen(this.id, key)),
+      state.clients.get(this.id) && this.clocks(`Last ${seen?.verb}`, seen?.version),
       element("p", {}, connections.length ? `Asks server ${connections.join(", then ")}.` : "Not connected."),
       this.linkButtons(servers, connections),
     ];
   }
 
-  version(verb, { version, clock } = {}) {
-    const { timeline, format, showsClocks } = this.view;
-    if (!version || !showsClocks) return null;
+  /** Returns the node's own clock, and the clock of the write that it has for the selected key. */
+  clocks(verb, version) {
+    const { state, timeline, format, showsClocks } = this.view;
+    if (!showsClocks) return null;
     const write = timeline.write(version);
-    const entries = element("span", { class: "clock" }, format.text(clock ?? write.clock, Infinity));
-    return element("p", {}, `${verb} ${shorten(write.key)}: `, swatch(write), " ", entries);
+    const stamp = [`${verb} ${shorten(write.key)}: `, swatch(write), " ", format.element(write.clock)];
+    return [element("p", {}, "Its clock: ", format.element(state.clock(this.id))), version && element("p", {}, stamp)];
   }
 
   linkButtons(servers, linked) {

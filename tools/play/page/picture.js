@@ -1,4 +1,4 @@
-// Draws the cluster as SVG: partitions, links, servers, clients, and messages in flight.
+// Draws the cluster as SVG: partitions, links, servers and clients.
 
 import { CLIENT_RADIUS, LINE_HEIGHT, layOut, SERVER_RADIUS } from "./cluster-layout.js";
 import { shorten, svgElement, update } from "./elements.js";
@@ -14,14 +14,14 @@ const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
-/** Returns the {kind, write, value, clock, answer, description} of a server. */
+/** Returns the {kind, write, value, answer, description} of a server. */
 function serverLook({ state, timeline, key }, id) {
   if (!state.servers.get(id)) return { kind: "server dead", value: "killed", description: `server ${id}, killed` };
   const version = state.held(id, key);
   if (!version) return { kind: "server empty", description: `server ${id}, no value` };
   const write = timeline.write(version);
   const description = `server ${id}, ${key}: ${write.value}`;
-  return { kind: "server", write, value: shorten(write.value, 11), clock: write.clock, description };
+  return { kind: "server", write, value: shorten(write.value, 11), description };
 }
 
 function clientLook({ state, timeline, playback, key, command }, id) {
@@ -30,10 +30,10 @@ function clientLook({ state, timeline, playback, key, command }, id) {
   const isAnswered = command <= playback.finished && entry?.key === key && entry?.ids?.[0] === id;
   const answer = isAnswered && !entry.version ? entry.answer : undefined; // a value is shown as seen
   const seen = state.seen(id, key);
-  if (!seen) return { kind: "client empty", answer, description: `client ${id}, has seen no value` };
+  if (!seen) return { kind: "client empty", answer, description: `client ${id}, has not written or read a value` };
   const write = timeline.write(seen.version);
-  const description = `client ${id}, has seen ${write.value}`;
-  return { kind: "client", write, value: `saw ${shorten(write.value, 10)}`, clock: seen.clock, answer, description };
+  const description = `client ${id}, ${seen.verb} ${write.value}`;
+  return { kind: "client", write, value: `${seen.verb} ${shorten(write.value, 9)}`, answer, description };
 }
 
 /** Yields the lines to draw, as {kind, pairs, isBroken, shape}. One broken line may stand for many pairs of servers. */
@@ -79,13 +79,10 @@ export class Picture {
   render(view) {
     const { state, format, showsClocks } = view;
     const isSameTopology = ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]);
-    const clocks = [
-      ...state.running.map((id) => serverLook(view, id).clock),
-      ...[...state.clients.keys()].map((id) => clientLook(view, id).clock),
-    ].filter(Boolean);
+    const clocks = showsClocks ? [...state.clocks.values()] : [];
     const clockWidth = CHARACTER_WIDTH * Math.max(...[{}, ...clocks].map((clock) => format.text(clock).length));
     this.view = view;
-    this.label = { width: Math.max(96, showsClocks ? clockWidth : 0), height: LINE_HEIGHT * (showsClocks ? 2 : 1) };
+    this.label = { width: Math.max(104, showsClocks ? clockWidth : 0), height: LINE_HEIGHT * (showsClocks ? 2 : 1) };
     ({ positions: this.targets, scale: this.scale } = layOut(state, this.size, this.label));
     this.renderNodes();
     if (!isSameTopology) this.renderLines();
@@ -111,13 +108,14 @@ export class Picture {
   }
 
   renderNode({ id, isClient, isCrowded }) {
-    const { format, showsClocks, selected, timeline, command } = this.view;
-    const { kind, write, value, clock, answer, description } = (isClient ? clientLook : serverLook)(this.view, id);
-    const clockText = showsClocks && clock && format.text(clock);
+    const { state, earlier, format, showsClocks, selected, timeline, command } = this.view;
+    const { kind, write, value, answer, description } = (isClient ? clientLook : serverLook)(this.view, id);
+    const clock = showsClocks && (isClient ? state.clients : state.servers).get(id) && state.clock(id);
+    const mark = (entry) => svgElement("tspan", { class: "advanced" }, entry);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
     const labels = Object.entries({
       [`answer ${answer}`]: answer,
-      ...(isLabelled && { value, clock: clockText }),
+      ...(isLabelled && { value, clock: clock && format.pieces(clock, undefined, earlier.clock(id), mark) }),
     }).filter(([, content]) => content);
     const top = isClient ? 10 - CLIENT_RADIUS - labels.length * LINE_HEIGHT : SERVER_RADIUS + LINE_HEIGHT;
     const side = 2 * CLIENT_RADIUS;
@@ -132,7 +130,7 @@ export class Picture {
     node.style.setProperty("--on-fill", write?.ink ?? null);
     update(
       node,
-      svgElement("title", {}, [description, clockText, answer].filter(Boolean).join(", ")),
+      svgElement("title", {}, [description, clock && format.text(clock), answer].filter(Boolean).join(", ")),
       body,
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
       labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
@@ -225,27 +223,6 @@ export class Picture {
     const side = isCrowded ? inset : this.label.width / 2 + 10 - CORNER_RADIUS;
     const rows = [-inset, inset + (isCrowded ? 0 : this.label.height + 2)];
     return rows.flatMap((dy) => [-side, side].map((dx) => ({ x: x + dx * this.scale, y: y + dy * this.scale })));
-  }
-
-  /** Draws a message, and returns {move(progress), remove()}. With reduced motion it rests on its link. */
-  launch({ from, to, label, version, vector, kind = "" }) {
-    if (!this.view) return { move() {}, remove() {} };
-    const { timeline, format, showsClocks } = this.view;
-    const content = vector && showsClocks ? `has ${format.text(vector)}` : label;
-    const caption = text("label", 0, reducedMotion.matches ? `${content} → ${to}` : content);
-    const { fill = null, ink = null } = version ? timeline.write(version) : {};
-    const attributes = { class: `message ${kind}`, "data-from": from, "data-to": to, "--fill": fill, "--on-fill": ink };
-    const node = this.layers.overlay.appendChild(svgElement("g", attributes, caption));
-    const width = caption.getComputedTextLength() + 20;
-    node.prepend(svgElement("rect", { x: -width / 2, y: -13, width, height: 26, rx: 13 }));
-    const move = (progress) => {
-      const [start, end] = [from, to].map((id) => this.positions.get(id));
-      const fraction = Math.min(0.15 + 0.7 * progress, kind === "lost" ? 0.5 : 1);
-      node.setAttribute("visibility", start && end ? "visible" : "hidden");
-      if (start && end)
-        this.moveTo(node, between(start, end, reducedMotion.matches ? 0.5 : fraction), Math.max(0.7, this.scale));
-    };
-    return { move, remove: () => node.remove() };
   }
 
   focus(id) {

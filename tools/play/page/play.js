@@ -8,19 +8,20 @@ import { button, byId, element, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
+import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
+import { bindPresenterKeys } from "./presenter-keys.js";
 import { RefusedError, request, subscribe } from "./requests.js";
 import { ScriptList } from "./script.js";
 import { renderKeys, renderStores } from "./stores.js";
-import { RUNNING, Timeline, WAITING } from "./timeline.js";
+import { RUNNING, START, Timeline, WAITING } from "./timeline.js";
 import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
 const FLASH_MS = 15_000;
 
 let status = {}; // the latest update from the server
-let showsClocks = false;
 let selectedKey = null; // {key, line}: the user's choice, which holds until the next put or get
 let flash = null; // a temporary notice
 let isSlow = false;
@@ -30,7 +31,8 @@ let pending = Promise.resolve(); // requests are sent one at a time, to keep the
 
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
-const playback = new Playback(timeline, (message) => picture.launch(message), scheduleRender);
+const messages = new Messages(picture, (isSelected) => (isSelected ? showMessage() : scheduleRender()));
+const playback = new Playback(timeline, (message) => messages.launch(message), scheduleRender);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({ text: () => timeline.text, isUnsaved: () => status.unsaved, save });
 const inspector = new Inspector(run, () => {
@@ -39,7 +41,10 @@ const inspector = new Inspector(run, () => {
 });
 const caption = new Caption({
   advance,
+  goBack: (lines) => send("go-back", { lines }),
+  redraw: scheduleRender,
   selectKey,
+  showFirstLesson: () => dialogs.replaceScript("lesson", { name: dialogs.lessons[0][0] }),
   showLessons: () => dialogs.showLessons(),
   showSolution: () => dialogs.replaceScript("solution"),
 });
@@ -80,6 +85,19 @@ async function advance() {
   if (!(await send("go-on"))) status.isAdvancing = false;
 }
 
+/** Moves "forward" or "back" in a lesson, and returns whether there is one. */
+function moveInLesson(direction) {
+  if (playback.replayed !== null) return status.lesson;
+  const content = caption.content(currentView());
+  content[direction]?.();
+  return Boolean(content.step);
+}
+
+function showMessage() {
+  playback.setPaused(true);
+  requestAnimationFrame(() => byId("message").scrollIntoView({ block: "nearest" }));
+}
+
 function step() {
   playback.step();
   if (playback.isAtEnd && timeline.entries[timeline.done]?.state === WAITING) advance();
@@ -97,7 +115,7 @@ async function toggleGossip() {
 }
 
 function toggleClocks() {
-  showsClocks = !showsClocks;
+  playback.showsClocks = !playback.showsClocks;
   scheduleRender();
 }
 
@@ -106,8 +124,8 @@ function select(id) {
   scheduleRender();
 }
 
-function selectKey(key) {
-  selectedKey = { key, line: timeline.done - 1 };
+function selectKey(key, line = timeline.done - 1) {
+  selectedKey = { key, line };
   scheduleRender();
 }
 
@@ -130,14 +148,16 @@ function currentKey(entries, keys) {
 
 /** Returns everything that the parts of the page draw from. */
 function currentView() {
-  const { state } = playback.frame;
+  const { state, showsClocks } = playback;
   const { line } = playback.active ?? playback.frame;
   const entries = timeline.entries.slice(0, line + 1);
   const keys = timeline.keys(line);
   const key = currentKey(entries, keys);
   const command = entries.findLastIndex(({ type }) => type !== "skipped");
   const format = new ClockFormat(state);
-  return { timeline, playback, status, state, line, command, keys, key, format, showsClocks, selected: inspector.id };
+  const { state: earlier } = timeline.frames[timeline.endOf(command - 1)] ?? START; // before the latest command
+  const selected = inspector.id;
+  return { timeline, playback, status, state, earlier, line, command, keys, key, format, showsClocks, selected };
 }
 
 function scheduleRender() {
@@ -162,6 +182,7 @@ function render() {
   byId("stage").classList.toggle("rewound", isRewound);
   byId("stage").classList.toggle("waiting", isSlow);
   picture.render(view);
+  messages.render(view);
   inspector.render(view);
   renderControls(view);
   renderWrites(view);
@@ -206,9 +227,9 @@ function onHello({ report, lessons, commands }) {
 
 function onUpdate(latest) {
   if (latest.opened !== status.opened) {
-    if (latest.lesson || latest.exercise) showsClocks = latest.clocks;
+    if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
     selectedKey = flash = inspector.id = null;
-    caption.dismissed = -1;
+    caption.reset();
     playback.isPaused = false;
   }
   status = latest;
@@ -229,6 +250,7 @@ function onConnection(isConnected) {
 
 new Gestures(picture, run, select);
 bindControls(timeline, playback, dialogs, { run, save, step, toggleGossip, toggleClocks });
+bindPresenterKeys(moveInLesson);
 addEventListener("keydown", ({ key }) => key === "Escape" && playback.rewound !== null && playback.skip());
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 

@@ -20,7 +20,9 @@ export class Playback {
   position = -1; // the index of the last frame that has been played
   rewound = null; // the index of an earlier frame that the user has selected
   active = null; // the frame whose messages are in flight
+  midway = null; // the cluster as those messages have changed it so far
   speed = 1;
+  showsClocks = false;
   isPaused = false;
   isLesson = false;
   isBusy = false;
@@ -41,6 +43,10 @@ export class Playback {
 
   get frame() {
     return this.timeline.frames[this.index] ?? START;
+  }
+
+  get state() {
+    return this.midway ?? this.frame.state;
   }
 
   /** The index of the last line whose output may be shown. */
@@ -103,7 +109,7 @@ export class Playback {
   #jump(position) {
     this.#jumps++;
     this.#steps = 0;
-    Object.assign(this, { position, rewound: null, active: null });
+    Object.assign(this, { position, rewound: null, active: null, midway: null });
   }
 
   get #isFrozen() {
@@ -117,7 +123,7 @@ export class Playback {
     while (!this.isAtEnd && this.replayed === null && this.rewound === null) {
       const frame = this.timeline.frames[this.position + 1];
       const isComment = this.timeline.entries[frame.line].type === "skipped";
-      if (!frame.legs.length && (isComment || frame.isGossip)) this.position++;
+      if (!this.#visibleLegs(frame).length && (isComment || !frame.isFinal || frame.isGossip)) this.position++;
       else if (this.#isFrozen) break;
       else await this.#playFrame(frame);
     }
@@ -125,12 +131,22 @@ export class Playback {
     this.render();
   }
 
+  #visibleLegs({ legs }) {
+    const isVisible = ({ isClockOnly }) => this.showsClocks || !isClockOnly;
+    return legs.map((leg) => leg.filter(isVisible)).filter((leg) => leg.length);
+  }
+
   async #playFrame(frame) {
+    const legs = this.#visibleLegs(frame);
     const jumps = this.#jumps;
     const isCancelled = () => jumps !== this.#jumps;
     this.active = frame;
     this.render();
-    for (const leg of frame.legs) {
+    for (const leg of legs) {
+      if (frame.midway && leg[0] === frame.legs.at(-1)[0]) {
+        this.midway = frame.midway;
+        this.render();
+      }
       const flights = leg.map(async (message) => {
         const sprite = this.launch(message);
         await this.#elapse(travelTime(frame.state, message), isCancelled, sprite.move);
@@ -139,10 +155,10 @@ export class Playback {
       await Promise.all(flights);
       if (isCancelled()) return;
     }
-    this.active = null;
+    this.active = this.midway = null;
     this.position++;
     this.#steps = 0;
-    const rest = frame.legs.length ? READING_MS : this.isLesson ? COMMAND_MS : 0;
+    const rest = legs.length ? READING_MS : this.isLesson ? COMMAND_MS : 0;
     this.render();
     await this.#elapse(rest, () => isCancelled() || this.isPaused);
   }

@@ -37,8 +37,9 @@ function foldedText(entries) {
 function refusalSummary(timeline, line) {
   const { ids, key } = timeline.entries[line];
   const { state } = timeline.frames.find((frame) => frame.line === line && frame.isFinal);
-  const { value } = timeline.write(state.seen(ids[0], key)?.version);
-  return `Client ${ids[0]} had seen ${shorten(value)}, which had not reached ${nameServers(state.usable(ids[0]))}.`;
+  const { version, verb } = state.seen(ids[0], key) ?? {};
+  const { value } = timeline.write(version);
+  return `Client ${ids[0]} ${verb} ${shorten(value)}, which had not reached ${nameServers(state.usable(ids[0]))}.`;
 }
 
 export class ScriptList {

@@ -3,6 +3,9 @@
 
 export const compareIds = (a, b) => a.length - b.length || a.localeCompare(b);
 
+const WRITTEN = { verb: "wrote", guarantee: "Read Your Writes" };
+const READ = { verb: "read", guarantee: "Monotonic Reads" };
+
 const linkName = (ends) => [...ends].sort(compareIds).join(" ");
 
 function mergeNodes(nodes, changed) {
@@ -15,15 +18,17 @@ export class ClusterState {
   clients = new Map(); // id → its servers in order, or null if it is dead
   shapes = new Map(); // link name → delay, jitter and loss
   stores = new Map(); // server → key → version
-  sessions = new Map(); // client → key → {version, clock}
+  sessions = new Map(); // client → key → {version, verb, guarantee}
+  clocks = new Map(); // id → the node's own vector clock
   writers = new Set(); // the replicas that have accepted a write
 
   copy(fields = {}) {
     return Object.assign(new ClusterState(), this, fields);
   }
 
-  /** Returns the state with everything in a change applied except the stores, which change hop by hop. */
-  withStatus({ servers, clients, shapes, seen, clocks }) {
+  /** Returns the state after a change, except for the stores and the nodes' clocks, which change hop by hop.
+   *  `written` is the version that the change's own line would write. */
+  withStatus({ servers, clients, shapes, seen, clocks }, written) {
     const next = this.copy({ sessions: new Map(this.sessions) });
     if (servers) next.servers = mergeNodes(this.servers, servers);
     if (clients) next.clients = mergeNodes(this.clients, clients);
@@ -33,7 +38,10 @@ export class ClusterState {
     }
     if (clocks) next.writers = new Set([...this.writers, ...Object.values(clocks).flatMap(Object.keys)]);
     for (const [id, versions] of Object.entries(seen ?? {})) {
-      next.sessions.set(id, new Map([...(this.sessions.get(id) ?? []), ...Object.entries(versions)]));
+      const newer = Object.entries(versions)
+        .filter(([key, { version }]) => version !== this.seen(id, key)?.version)
+        .map(([key, { version }]) => [key, { version, ...(version === written ? WRITTEN : READ) }]);
+      next.sessions.set(id, new Map([...(this.sessions.get(id) ?? []), ...newer]));
     }
     for (const [id, connections] of next.clients) if (!connections) next.sessions.delete(id);
     return next;
@@ -46,6 +54,15 @@ export class ClusterState {
     return this.copy({ stores: new Map(this.stores).set(server, store) });
   }
 
+  /** Returns the state with new clocks for some nodes, given as {id: clock}. */
+  withClocks(clocks) {
+    return this.copy({ clocks: new Map([...this.clocks, ...Object.entries(clocks)]) });
+  }
+
+  clock(id) {
+    return this.clocks.get(id) ?? {};
+  }
+
   get running() {
     return [...this.servers.keys()].filter((id) => this.servers.get(id));
   }
@@ -55,7 +72,7 @@ export class ClusterState {
     return this.stores.get(server)?.get(key) ?? 0;
   }
 
-  /** Returns the {version, clock} that a client has seen, if any. */
+  /** Returns the newest version that a client has written or read, if any, as {version, verb, guarantee}. */
   seen(client, key) {
     return this.sessions.get(client)?.get(key);
   }

@@ -1,12 +1,16 @@
 // The executed script as a sequence of frames. A frame is one step of the animation, such as one hop of a write:
 //
 //   line       the index of its line in the script
-//   legs       lists of messages, {from, to, label, version, kind}; those in one list travel together
+//   legs       lists of messages (see messages.js); those in one list travel together
 //   state      the cluster afterwards
+//   midway     the cluster during the last leg, if the earlier legs have changed it
 //   notes      what explanations.js says about it
 //   isFinal    whether the line's command has finished, so that its output may be shown
 //   isGossip   whether it happened on its own, after the command
+//
+// A message or a note that `isClockOnly` is shown only with the clocks.
 
+import { merge } from "./clocks.js";
 import { colourOf } from "./colours.js";
 import { count, shorten } from "./elements.js";
 import { ClusterState } from "./state.js";
@@ -21,6 +25,7 @@ export class Timeline {
   entries = [];
   frames = [];
   clocks = new Map(); // version → clock
+  relations = new Map(); // version → {another version: how that one relates to it}
   writes = new Map(); // key → its versions, oldest first
 
   /** Applies an update from the server, and rebuilds the frames from the first line that has changed. */
@@ -63,6 +68,11 @@ export class Timeline {
     return { version, key, value, server, clock: this.clocks.get(version) ?? {}, ...colour };
   }
 
+  /** Returns "before" if an older write happened before a newer one, or "concurrent". See ../write_relations.py. */
+  relation(older, newer) {
+    return this.relations.get(newer)?.[older];
+  }
+
   /** Returns the keys that have been used up to a line. */
   keys(line) {
     return [...new Set(this.entries.slice(0, line + 1).flatMap(({ key }) => key ?? []))];
@@ -70,18 +80,21 @@ export class Timeline {
 
   addChange(line, change, isGossip) {
     for (const [version, clock] of Object.entries(change.clocks ?? {})) this.clocks.set(Number(version), clock);
+    for (const [version, others] of Object.entries(change.relations ?? {})) this.relations.set(Number(version), others);
     const entry = this.entries[line];
     const before = (this.frames.at(-1) ?? START).state;
     const messages = (change.messages ?? []).map((one) => ({ ...one, from: String(one.from), to: String(one.to) }));
     const isClients = ({ from, to }) => before.clients.has(from) || before.clients.has(to);
-    let state = before.withStatus(change);
-    const isOperation = !isGossip && entry.type === "ok" && entry.key !== undefined;
-    const frames = isOperation ? operationFrames(entry, before, state, messages.filter(isClients)) : [];
+    const clocks = change.node_clocks ?? {};
+    let state = before.withStatus(change, line + 1);
+    const operation = !isGossip && entry.type === "ok" && OPERATIONS[entry.f];
+    const send = sender(messages.filter(isClients));
+    const frames = operation ? operation(entry, { before, after: state, clocks, send, timeline: this }) : [];
     for (const round of rounds(messages.filter((message) => !isClients(message)))) {
       frames.push(this.exchangeFrame(round, frames.at(-1)?.state ?? state));
     }
     if (!frames.length) frames.push({ legs: [], notes: [], state });
-    state = frames.at(-1).state;
+    state = frames.at(-1).state.withClocks(clocks);
     for (const [server, store] of Object.entries(change.stores ?? {})) {
       state = state.withWrites(server, Object.entries(store), change.whole.map(String).includes(server));
     }
@@ -93,7 +106,7 @@ export class Timeline {
   exchangeFrame(messages, before) {
     const [requests, replies, notes] = [[], [], []];
     let state = before;
-    for (const { from, to, lost, vector, writes } of messages) {
+    for (const { from, to, lost, vector, writes, clock, merged } of messages) {
       if (lost) {
         requests.push(lostMessage({ from, to }));
         continue;
@@ -102,45 +115,67 @@ export class Timeline {
       const conflicts = received
         .map(({ key, version }) => ({ server: to, held: state.held(to, key), incoming: version }))
         .filter(({ held, incoming }) => held && held !== incoming);
-      const label = writes.length > 1 ? count(writes.length, "write") : shorten(received[0].value);
-      requests.push({ from: to, to: from, label: "pull", vector });
-      replies.push({ from, to, label, version: writes[0] });
-      notes.push({ kind: "exchange", from, to, vector, writes, conflicts });
+      const label = writes.length === 1 ? shorten(received[0].value) : count(writes.length, "write");
+      const isClockOnly = !writes.length;
+      const origins = received.map(({ server }) => server).filter((server) => server !== from);
+      const bypassed =
+        !state.shape(from, to) && origins.find((id) => state.servers.get(to)?.includes(id) && state.shape(id, to));
+      requests.push({ from: to, to: from, kind: "pull", label: "pull", vector, isClockOnly });
+      replies.push({ from, to, kind: "updates", label, writes, clock, isClockOnly });
+      const clocks = { own: state.clock(to), clock, merged };
+      notes.push({ kind: "exchange", from, to, vector, writes, conflicts, bypassed, isClockOnly, ...clocks });
       const pairs = received.map(({ key, version }) => [key, version]);
-      state = state.withWrites(to, pairs);
+      state = state.withWrites(to, pairs).withClocks({ [to]: merged });
     }
     return { legs: [requests, replies].filter((leg) => leg.length), notes, state };
   }
 }
 
-const lostMessage = ({ from, to }) => ({ from, to, label: "lost", kind: "lost" });
+const lostMessage = ({ from, to }) => ({ from, to, kind: "lost", label: "lost" });
 
-/** Returns the frame of a put, or one frame for each server that a get asks. */
-function operationFrames({ f, ids: [client], key, value, server, version, answer }, before, after, lost) {
-  const dropped = (from, to) =>
-    lost.filter((one) => one.from === from && one.to === to).map((one) => [lostMessage(one)]);
-  const send = (from, to, message) => [...dropped(from, to), [{ from, to, ...message }]];
-  if (f === "put") {
-    const legs = send(client, server, { label: shorten(value), version });
-    if (after.shape(client, server)) legs.push(...send(server, client, { label: "ok" }));
-    const notes = [{ kind: "put", client, server, held: before.held(server, key), incoming: version }];
-    return [{ legs, notes, state: after.withWrites(server, [[key, version]]) }];
-  }
+/** Returns a function that gives the legs of a message between a client and a server: its lost copies, then itself. */
+const sender = (lost) => (from, to, message) => [
+  ...lost.filter((one) => one.from === from && one.to === to).map((one) => [lostMessage(one)]),
+  [{ from, to, ...message }],
+];
+
+function putFrames({ ids: [client], key, value, server, version }, { before, after, clocks, send, timeline }) {
+  const [own, clock, stamp] = [before.clock(server), before.clock(client), timeline.write(version).clock];
+  const legs = [
+    ...send(client, server, { kind: "put", label: shorten(value), writes: [version], clock }),
+    ...send(server, client, { kind: "ok", label: "ok", clock: stamp, isClockOnly: !after.shape(client, server) }),
+  ];
+  const notes = [{ kind: "put", client, server, held: before.held(server, key), incoming: version, own, clock }];
+  const stored = after.withWrites(server, [[key, version]]).withClocks({ [server]: stamp });
+  const midway = stored.copy({ sessions: before.sessions });
+  return [{ legs, notes, midway, state: stored.withClocks({ [client]: clocks[client] ?? clock }) }];
+}
+
+/** Returns one frame for each server that a get asks. */
+function getFrames({ ids: [client], key, server, version, answer }, { before, after, clocks, send }) {
   const usable = after.usable(client);
   const seen = before.seen(client, key);
   const asked = server ? usable.slice(0, usable.indexOf(server) + 1) : usable;
+  let merged = before.clock(client);
   return asked.map((id, index) => {
-    const isRefused = id !== server;
-    const label = isRefused ? "ERR_DEP" : shorten(answer);
-    const reply = !isRefused && version ? { label, version } : { label, kind: label };
-    const note = { client, server: id, key, seen, held: before.held(id, key), next: asked[index + 1] };
+    const [own, clock, next] = [merged, before.clock(id), asked[index + 1]];
+    merged = next ? merge(own, clock) : (clocks[client] ?? own); // the cluster reports only the last
+    const error = id !== server ? "ERR_DEP" : !version && "ERR_KEY";
+    const reply = error ? { kind: error, label: error } : { kind: "value", label: shorten(answer), writes: [version] };
+    const kind = { ERR_DEP: "refusal", ERR_KEY: "miss", value: "read" }[reply.kind];
+    const held = error ? before.held(id, key) : version;
     return {
-      legs: [...send(client, id, { label: "get" }), ...send(id, client, reply)],
-      notes: reply.version ? [] : [{ kind: seen ? "refusal" : "miss", ...note }],
-      state: id === asked.at(-1) ? after : before,
+      legs: [
+        ...send(client, id, { kind: "get", label: "get", key, seen: seen?.version }),
+        ...send(id, client, { ...reply, key, clock }),
+      ],
+      notes: [{ kind, client, server: id, key, seen, held, next, own, clock, merged }],
+      state: (next ? before : after).withClocks({ [client]: merged }),
     };
   });
 }
+
+const OPERATIONS = { put: putFrames, get: getFrames };
 
 /** Splits messages into rounds, so that a server passes a write on only after it has received it. */
 function rounds(messages) {

@@ -1,6 +1,5 @@
 // The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins.
 
-import { areConcurrent } from "./clocks.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
 
@@ -28,8 +27,9 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
   byId("writes").hidden = !showsClocks || !all.length;
   if (byId("writes").hidden) return;
   const listed = all.filter(({ version }, index) => held.has(version) || index >= all.length - RECENT);
+  const areConcurrent = (a, b) => timeline.relation(Math.min(a, b), Math.max(a, b)) === "concurrent";
   const rows = listed.map((write) => {
-    const remark = summarize(all.filter((other) => areConcurrent(other, write)));
+    const remark = summarize(listed.filter((other) => areConcurrent(other.version, write.version)));
     return { label: swatch(write), clock: write.clock, remark };
   });
   const { value, version } = all.at(-1);
@@ -42,11 +42,6 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
     element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope)),
     format.table(rows, "concurrent with"),
     hasWon && element("p", {}, winner),
-    hasRivals &&
-      element(
-        "p",
-        { class: "faint" },
-        "Concurrent: neither clock counts the other write. The store compares only timestamps, whose order extends happened-before.",
-      ),
+    hasRivals && element("p", { class: "faint" }, "Concurrent: each clock is ahead in some entry."),
   );
 }

@@ -1,0 +1,124 @@
+// Draws the messages in flight, and shows the contents of the one that the user has clicked.
+//
+// A message is {from, to, kind, label}, and what it carries: a `key`, `writes` (versions), the `seen` version that a get
+// requires, a version `vector`, and the sender's vector `clock`.
+
+import { swatch } from "./colours.js";
+import { byId, element, shorten, svgElement, update } from "./elements.js";
+import { between } from "./geometry.js";
+
+const HALF_HEIGHT = 13;
+const MAX_WRITES = 8;
+
+const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
+
+const DESCRIPTIONS = {
+  put: "A put: store this value.",
+  ok: "The reply to a put: the value is stored.",
+  get: "A get: send the value of this key.",
+  value: "The reply to a get.",
+  ERR_KEY: "The reply to a get: the server has no value for this key.",
+  ERR_DEP: "The reply to a get: the server is behind what the client wrote or read.",
+  pull: "A pull: send the writes that this server is missing.",
+  updates: "The answer to a pull.",
+  lost: "The link loses this message.",
+};
+
+/** Returns the transform that puts an arrowhead at the edge of a message, pointing from `start` to `end`. */
+function arrowTransform(start, end, halfWidth) {
+  const angle = Math.atan2(end.y - start.y, end.x - start.x);
+  const straight = halfWidth - HALF_HEIGHT; // the rest is a semicircle
+  const [along, across] = [Math.abs(Math.cos(angle)), Math.abs(Math.sin(angle))];
+  const reach =
+    HALF_HEIGHT * along < straight * across
+      ? HALF_HEIGHT / across
+      : straight * along + Math.sqrt(HALF_HEIGHT ** 2 - (straight * across) ** 2);
+  return `rotate(${(angle * 180) / Math.PI}) translate(${reach} 0)`;
+}
+
+function contents({ kind, key, writes = [], seen, vector, clock }, { timeline, format, showsClocks }) {
+  const row = (name, ...value) => element("li", {}, element("span", { class: "faint" }, `${name}: `), ...value);
+  const write = (version) => {
+    const one = timeline.write(version);
+    const stamp = showsClocks && kind === "updates" && [" ", format.element(one.clock)];
+    return row("Write", `${shorten(one.key)} = `, swatch(one), ` (line ${version})`, stamp);
+  };
+  return [
+    key !== undefined && !writes.length && row("Key", shorten(key)),
+    seen && row("Nothing older than", `line ${seen}`),
+    writes.slice(0, MAX_WRITES).map(write),
+    writes.length > MAX_WRITES && element("li", {}, `and ${writes.length - MAX_WRITES} more`),
+    kind === "updates" && !writes.length && row("Writes", "none"),
+    showsClocks && vector && row("Version vector", format.element(vector)),
+    showsClocks && kind !== "lost" && row("Sender’s clock", clock ? format.element(clock) : "not sent"),
+  ];
+}
+
+export class Messages {
+  selected = null;
+
+  /** `onChange` is called with true when the user selects a message, and with false when that message arrives. */
+  constructor(picture, onChange) {
+    Object.assign(this, { picture, onChange });
+  }
+
+  /** Draws a message, and returns {move(progress), remove()}. With reduced motion it rests on its link. */
+  launch(message) {
+    const { picture } = this;
+    if (!picture.view) return { move() {}, remove() {} };
+    const { timeline, format, showsClocks } = picture.view;
+    const { from, to, kind, label, writes = [], clock } = message;
+    const text = [label, showsClocks && clock && format.text(clock)].filter(Boolean).join(" ");
+    const caption = svgElement("text", { class: "label" }, text);
+    const arrow = svgElement("path", { class: "arrow", d: "M3 -9L18 0L3 9Z" });
+    const { fill = null, ink = null } = writes.length ? timeline.write(writes[0]) : {};
+    const select = () => {
+      this.selected = message;
+      this.onChange(true);
+    };
+    const node = svgElement("g", {
+      class: `message ${kind}`,
+      role: "button",
+      tabindex: 0,
+      "aria-label": `Message from ${from} to ${to}: ${text}`,
+      "data-from": from,
+      "data-to": to,
+      "--fill": fill,
+      "--on-fill": ink,
+      onpointerdown: select,
+      onkeydown: ({ key }) => ["Enter", " "].includes(key) && select(),
+    });
+    picture.layers.overlay.appendChild(node).append(caption);
+    const width = Math.max(2 * HALF_HEIGHT, caption.getComputedTextLength() + 20);
+    const box = { x: -width / 2, y: -HALF_HEIGHT, width, height: 2 * HALF_HEIGHT, rx: HALF_HEIGHT };
+    node.prepend(arrow, svgElement("rect", box));
+    const move = (progress) => {
+      const [start, end] = [from, to].map((id) => picture.positions.get(id));
+      node.setAttribute("visibility", start && end ? "visible" : "hidden");
+      if (!start || !end) return;
+      const fraction = reducedMotion.matches ? 0.5 : Math.min(0.15 + 0.7 * progress, kind === "lost" ? 0.5 : 1);
+      picture.moveTo(node, between(start, end, fraction), Math.max(0.7, picture.scale));
+      arrow.setAttribute("transform", arrowTransform(start, end, width / 2));
+    };
+    const remove = () => {
+      node.remove();
+      if (this.selected !== message) return;
+      this.selected = null;
+      this.onChange(false);
+    };
+    return { move, remove };
+  }
+
+  render(view) {
+    const message = this.selected;
+    byId("message").hidden = !message;
+    if (!message) return;
+    const name = (id) => `${view.state.clients.has(id) ? "client" : "server"} ${id}`;
+    update(
+      byId("message"),
+      element("h2", {}, `From ${name(message.from)} to ${name(message.to)}`),
+      element("p", {}, DESCRIPTIONS[message.kind]),
+      element("ul", {}, contents(message, view)),
+    );
+  }
+}

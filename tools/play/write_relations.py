@@ -1,0 +1,46 @@
+"""Which writes to a key happened before which, as `VectorClock.compare` decides. The page compares no clocks itself.
+
+Comparing all pairs would take quadratic time. A new write is compared with the writes that the page can show beside
+it: the key's most recent ones, and those that a server holds or a session remembers, which are all that it can meet.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+
+from tools.play.live_cluster import Json
+from vector_clock import Replica, VectorClock
+
+RECENT_WRITES = 10
+
+
+class WriteRelations:
+    """Follows the changes of a cluster (see live_cluster.py), and compares each write when it first appears."""
+
+    def __init__(self) -> None:
+        self._clocks: dict[int, VectorClock] = {}
+        self._recent: dict[str, deque[int]] = defaultdict(lambda: deque(maxlen=RECENT_WRITES))
+        self._held: dict[str, dict[int, int]] = defaultdict(dict)
+        """For each key, the version that each server holds and each client remembers."""
+
+    def annotate(self, change: Json) -> Json:
+        """Return the next change, with the field `relations` if it has a write that can meet another."""
+        stored = [
+            (node, key, version) for node, store in change.get("stores", {}).items() for key, version in store.items()
+        ]
+        relations = {}
+        for version, key in sorted({(version, key) for _, key, version in stored if version not in self._clocks}):
+            clock = self._clocks[version] = _parse_clock(change["clocks"][version])
+            if others := {*self._recent[key], *self._held[key].values()} & self._clocks.keys():
+                relations[version] = {other: self._clocks[other].compare(clock).value for other in sorted(others)}
+            self._recent[key].append(version)
+        for server, key, version in stored:
+            self._held[key][server] = version
+        for client, session in change.get("seen", {}).items():
+            for key, seen in session.items():
+                self._held[key][client] = seen["version"]
+        return change | {"relations": relations} if relations else change
+
+
+def _parse_clock(counters: dict[str, int]) -> VectorClock:
+    return VectorClock({Replica(*map(int, replica.split("."))): counter for replica, counter in counters.items()})
