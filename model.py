@@ -10,7 +10,8 @@ write. Every replica applies the same total order, so replicas that have receive
 whatever the order of arrival.
 
 Writes spread by *anti-entropy*: replica A *pulls* from replica B. A sends its context, and B answers with its current
-writes that this context does not cover. If the answer contains all of them, B adds its own context.
+writes that this context does not cover. If the answer contains all of them, B adds its own context, without the
+entries that A has already.
 
     A                                              B
     | -- PullRequest(A's context, cursor) -------> |   finds the current writes that A is missing,
@@ -241,21 +242,20 @@ class Model:
 
     def answer(self, request: PullRequest) -> PullAnswer:
         """Answer a peer's pull with the next chunk of the writes that it is missing."""
-        theirs, cursor = request
-        missing = self.missing_in(Context.from_wire(theirs), Dot.from_wire(cursor) if cursor else None)
+        theirs, cursor = Context.from_wire(request.context), request.cursor
+        missing = self.missing_in(theirs, Dot.from_wire(cursor) if cursor else None)
         chunk, clock = take_chunk(missing, CHUNK_BYTES), self.clock.read()
         if next(missing, None) is not None:
             last = chunk[-1]
             return PullAnswer(pack_delta(chunk, None, clock), (last.server, last.incarnation, last.counter))
         is_complete = cursor is None
-        return PullAnswer(pack_delta(chunk, self.context if is_complete else None, clock), None)
+        return PullAnswer(pack_delta(chunk, self.context.beyond(theirs) if is_complete else None, clock), None)
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
         """Yield the current writes that *context* does not cover, in dot order, starting *after* the given dot."""
-        for replica in sorted(Replica(*origin) for origin, keys in self._index.items() if keys):
+        beyond = self.context.beyond(context)
+        for replica in sorted(replica for replica in {*beyond.vector, *beyond.cloud} if replica in self._index):
             known = context.vector.get(replica, 0)
-            if known >= self._newest[replica]:
-                continue
             if after is not None:
                 if replica < after.replica:
                     continue

@@ -386,15 +386,20 @@ class Context:
 
     def includes(self, other: Context) -> bool:
         """Return whether this context covers every dot that *other* covers."""
-        return all(counter <= self.vector.get(replica, 0) for replica, counter in other.vector.items()) and all(
-            self._covers_range(*span) for span in other._cloud_unless_in(self)
-        )
+        beyond = other.beyond(self)
+        return not beyond.vector and not beyond.cloud
 
-    def _cloud_unless_in(self, other: Context) -> Iterator[tuple[Replica, int, int]]:
-        """Yield the ranges of the cloud, except for replicas whose cloud is the same in *other*."""
+    def beyond(self, other: Context) -> Context:
+        """Return the entries of the vector and of the cloud that *other* does not fully cover."""
+        beyond = Context()
+        known = other.vector
+        beyond.vector = {
+            replica: counter for replica, counter in self.vector.items() if counter > known.get(replica, 0)
+        }
         for replica, ranges in self.cloud.items():
-            if ranges != other.cloud.get(replica):
-                yield from ((replica, start, stop) for start, stop in ranges)
+            if ranges != other.cloud.get(replica) and not all(other._covers_range(replica, *span) for span in ranges):
+                beyond.cloud[replica] = Ranges(ranges.bounds)
+        return beyond
 
     def add(self, dot: Dot) -> None:
         """Add one dot."""
@@ -403,11 +408,12 @@ class Context:
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""
-        for replica, counter in other.vector.items():
-            if counter > self.vector.get(replica, 0):
-                self._add_range(replica, 1, counter + 1)
-        for span in other._cloud_unless_in(self):
-            self._add_range(*span)
+        beyond = other.beyond(self)
+        for replica, counter in beyond.vector.items():
+            self._add_range(replica, 1, counter + 1)
+        for replica, ranges in beyond.cloud.items():
+            for start, stop in ranges:
+                self._add_range(replica, start, stop)
 
     def _add_range(self, replica: Replica, start: int, stop: int) -> None:
         known = self.vector.get(replica, 0)

@@ -543,6 +543,18 @@ def test_write_during_pull(small_chunks: None, server: int) -> None:
     assert a.context == b.context
 
 
+@pytest.mark.parametrize("keys", [range(2, 2000), range(2, 2000, 2)], ids=["one gap", "many gaps"])
+def test_lasting_cloud_is_not_sent_again(keys: range) -> None:
+    """A corrupt record leaves one gap. An interrupted transfer of overwritten keys leaves many."""
+    a, b = replica(0), replica(1)
+    b.apply(write_of(b"%d" % counter, b"v", counter, Dot(Replica(7, 1), counter)) for counter in keys)
+    exchange(a, b)
+    b.put(b"x", b"y", 2000)
+    assert len(b.answer(Pull(a).request()).delta) < 100
+    exchange(a, b)
+    assert a.context == b.context
+
+
 def test_lost_disk_is_refilled() -> None:
     a, b = replica(0, 1), replica(1)
     a.put(b"k", b"v", 1)
