@@ -6,6 +6,7 @@
     scripts/bench.py --json             print JSON
     scripts/bench.py --profile          show the CPU time of a put in the master, clients and servers
     scripts/bench.py --against COMMAND  compare with another implementation of the nine commands
+    scripts/bench.py --release FOLDER   compare CPU time and memory with a checkout of another release
     scripts/bench.py --plot FILE        chart the figures against cluster and store size (needs matplotlib)
 
 docs/performance.md describes the method.
@@ -28,6 +29,9 @@ import os
 import socket
 import statistics
 import time
+from collections.abc import Callable, Iterable
+from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from scripts.shared import need, run_main
@@ -35,6 +39,7 @@ from tools.dev.benchmarks import BENCHMARKS, profile
 from tools.dev.charts import plot
 from tools.dev.comparison import compare
 from tools.dev.measure import Row
+from tools.dev.release_comparison import compare_release
 
 
 def main() -> int:
@@ -45,7 +50,10 @@ def main() -> int:
     parser.add_argument("--profile", action="store_true", help="only show what a put costs each kind of process")
     parser.add_argument("--plot", metavar="FILE", help="only draw the charts, as SVG")
     parser.add_argument("--against", metavar="COMMAND", help="only compare with this program")
+    parser.add_argument("--release", metavar="FOLDER", type=Path, help="only compare with this checkout")
     arguments = parser.parse_args()
+    if arguments.release and not (arguments.release / "master.py").is_file():
+        parser.error(f"{arguments.release} is not a checkout: it has no master.py")
     if arguments.profile:
         profile()
         return 0
@@ -62,8 +70,10 @@ def main() -> int:
         for comparison in compare(arguments.against):
             print(comparison(), flush=True)
         rows: list[Row] = []
+    elif arguments.release:
+        rows = _run([partial(compare_release, arguments.release.resolve())], arguments.json)
     else:
-        rows = _run(arguments.names or list(BENCHMARKS), arguments.json)
+        rows = _run([BENCHMARKS[name] for name in arguments.names or BENCHMARKS], arguments.json)
     after = calibrate()
     print(f"after: {after}", file=sys.stderr)
     if why := warning(before, after):
@@ -71,13 +81,13 @@ def main() -> int:
     return 0 if all(row.met for row in rows) else 1
 
 
-def _run(names: list[str], as_json: bool) -> list[Row]:
+def _run(benchmarks: Iterable[Callable[[], Iterable[Row]]], as_json: bool) -> list[Row]:
     """Run benchmarks, and print what they find."""
     rows: list[Row] = []
     if not as_json:
         print("| what | figure | baseline | measured | goal | met |\n|---|---|---|---|---|---|")
-    for name in names:
-        for row in BENCHMARKS[name]():
+    for benchmark in benchmarks:
+        for row in benchmark():
             rows.append(row)
             if not as_json:
                 goal = "" if row.goal is None else f"{'≥' if row.at_least else '≤'} {row.goal:g} {row.unit}"

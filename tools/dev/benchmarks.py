@@ -19,6 +19,7 @@ from tools.dev import workload_benchmarks
 from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
 from tools.dev.batch_benchmarks import batches
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
+from tools.dev.clock_benchmarks import clocks
 from tools.dev.driver import ROOT
 from tools.dev.host_benchmarks import hosts, hosts_100
 from tools.dev.measure import (
@@ -477,6 +478,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "batches": batches,
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
+    "clocks": clocks,
     "restarts": workload_benchmarks.restarts,
     "non-ascii": workload_benchmarks.non_ascii,
     "frozen": workload_benchmarks.frozen_servers,

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -55,8 +55,8 @@ def run_script(script: str, *options: str, prefix: tuple[str, ...] = ()) -> floa
 class TimedMaster:
     """A running master whose commands are timed. Unlike `driver.MasterProcess`, it never polls."""
 
-    def __init__(self, *options: str, prefix: tuple[str, ...] = ()) -> None:
-        command = [*prefix, *MASTER, *options]
+    def __init__(self, *options: str, prefix: tuple[str, ...] = (), program: Sequence[str] = MASTER) -> None:
+        command = [*prefix, *program, *options]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         assert self.process.stdin and self.process.stdout
         self.input, self.output = self.process.stdin, self.process.stdout
