@@ -28,6 +28,8 @@ class _Row:
     submission: int
     """An index into `Marksheet.submissions`."""
     student: Student | None = None
+    why_unmatched: str = ""
+    """Why a submission has no student, although there is a class list."""
     why_unchanged: str = ""
     """Why the student's gradebook cell was not filled in."""
 
@@ -39,7 +41,7 @@ class Marksheet:
         self.submissions: list[Submission] = []
         """What to grade, in row order. A team's submission appears once, and a missing one has a placeholder."""
         self.unmatched: list[str] = []
-        """The names of the submissions that match no row, or none with certainty."""
+        """The names of the submissions that match no row."""
         self._rows: list[_Row] = []
         self._results: list[SubmissionResult] = []
         platforms = {submission.account.platform for submission in submissions if submission.account}
@@ -48,7 +50,9 @@ class Marksheet:
         self._is_anonymous = is_canvas and platforms == {Platform.ANONYMOUS_CANVAS}
         self._class_problem = _ANONYMOUS if self._is_anonymous else ""  # why no cell at all can be filled in
         positions: dict[int, int] = {}
+        doubtful: set[int] = set()
         for student, match in match_students(roster, submissions).items() if roster else ():
+            doubtful.update(match.candidates)
             if match.submission is None:
                 position = self._add(self._placeholder(student, match))
             elif match.submission in positions:
@@ -59,9 +63,13 @@ class Marksheet:
         for index, submission in enumerate(submissions):
             if index in positions:
                 continue
-            if roster and not self._is_anonymous:
+            row = _Row(submission.name, self._add(submission))
+            if index in doubtful:
+                row.why_unmatched = "it is not certain whose submission this is"
+            elif roster and not self._is_anonymous:
+                row.why_unmatched = "it matches no row of the class list"
                 self.unmatched.append(submission.name)
-            self._rows.append(_Row(submission.name, self._add(submission)))
+            self._rows.append(row)
         self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
 
     def fill(self, results: Iterable[SubmissionResult]) -> Iterator[SubmissionResult]:
@@ -105,8 +113,8 @@ class Marksheet:
             reasons = [*concerns(submission, result.cases)]
             if submission.fault is Fault.REVIEW or (not guesses_only and submission.fault is not Fault.EMPTY):
                 reasons.append(submission.problem)
-            if not guesses_only and self.unmatched and not row.student:
-                reasons.append("it matches no row of the class list")
+            if not guesses_only:
+                reasons.append(row.why_unmatched)
             if len(cells := spellings[row.submission]) > 1:
                 reasons.append(f"{listed(sorted(cells))} in the class list were taken for one team's submission")
             if row.student and result.cases and _is_unfinished(row.student):

@@ -36,12 +36,14 @@ _SUFFIXES = (".zip", ".tar", ".tgz", ".gz", ".bz2", ".xz", ".py", ".sh")
 
 
 class Match(NamedTuple):
-    """The result of matching one student. Both fields are empty if no submission may be the student's."""
+    """The result of matching one student. All fields are empty if no submission may be the student's."""
 
     submission: int | None = None
     """The index of the submission that is certainly the student's."""
     doubt: str = ""
     """Why no submission is certain, although some may be the student's."""
+    candidates: tuple[int, ...] = ()
+    """The indexes of those submissions."""
 
 
 class _Claim(NamedTuple):
@@ -71,9 +73,13 @@ def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[St
 
 def _decide(doubts: dict[int, str], submissions: Sequence[Submission]) -> Match:
     """Match one student. *doubts* has an entry, which may be empty, for each submission that the student claims."""
+    if not doubts:
+        return Match()
     if len(doubts) > 1:
-        return Match(doubt=f"several submissions match this student: {listed(submissions[i].name for i in doubts)}")
-    return next((Match(doubt=doubt) if doubt else Match(index) for index, doubt in doubts.items()), Match())
+        names = listed(submissions[index].name for index in doubts)
+        return Match(None, f"several submissions match this student: {names}", tuple(doubts))
+    ((index, doubt),) = doubts.items()
+    return Match(None, doubt, (index,)) if doubt else Match(index)
 
 
 def _claims_by_cell(students: Sequence[Student], submissions: Sequence[Submission]) -> list[list[_Claim]]:

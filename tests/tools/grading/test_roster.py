@@ -53,6 +53,7 @@ def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
     done = grade(tests, "--submissions", *sorted(folder.iterdir()), "--class", tmp_path / "class.csv")
     assert done.returncode == 0
     assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout
+    assert done.stdout.endswith("  ann.sh: it is not certain whose submission this is\n")
 
 
 def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> list[tuple[str, int | str | None]]:
