@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from tools.grading.case import Case, Line, from_text, to_text
+from formats.text import from_text, to_text
+from tools.grading.case import Case, Line
 
 
 class ParsedOutput:

@@ -16,7 +16,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
-from tools.grading.case import Case, from_text, to_text
+from formats.text import from_text, to_text
+from tools.grading.case import Case
 from tools.grading.output import ParsedOutput, read_lines
 
 _MAX_LAYOUTS = 4

@@ -27,6 +27,13 @@ def test_output_that_is_cut_off_violates_nothing(ending: str, status: int) -> No
             assert violation.kind in (Kind.HANG, Kind.CRASH)
 
 
+def test_store_that_is_cut_off_violates_nothing() -> None:
+    test = case(b"joinServer 0\njoinClient 5 0\nput 5 x v1\nput 5 y v22\nprintStore 0", check="guarantees")
+    for size in range(len(b"x:v1\ny:v22\n")):
+        (hang,) = check_run(test, RunResult(b"x:v1\ny:v22"[:size], b"", "time")).violations
+        assert hang.unanswered == 5
+
+
 def test_wrong_answer_before_a_hang_is_reported() -> None:
     violations = check_run(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).violations
     assert [violation.kind for violation in violations] == [Kind.HANG, Kind.READ_YOUR_WRITES]

@@ -1,14 +1,21 @@
-"""The search doesn't shrink a reliable failure into a flaky one."""
+"""The search and its reports, on small real programs."""
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import islice
 from pathlib import Path
 
 import pytest
+from submissions import variants
 
 from rpc.process_table import HAS_PROC
+from scripts.short_scripts import short_scripts
+from tools.grading.bug_search.report import describe
 from tools.grading.bug_search.runner import TrialRunner
-from tools.grading.bug_search.search import BugSearch
+from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.settings import CaseSettings
 from tools.grading.submissions import Submission
 from tools.grading.suite import make_case
@@ -26,13 +33,62 @@ test $(($(wc -l < "$runs") % 3)) = 0
 """Always crashes on a stabilize. On any other script, it crashes twice and then works once."""
 
 
+SETTINGS = CaseSettings(check="guarantees")
+CORRECT = f"{sys.executable} -S {variants.__file__} Plain"
+
+
+@contextmanager
+def searching(shell: str, *arguments: str, shrink_seconds: float = 600) -> Iterator[BugSearch]:
+    program = Submission("program", command=("/bin/sh", "-c", shell, "sh", *arguments))
+    with Workers(1, isolate=False) as workers:  # Isolation would discard the flaky program's count of its runs.
+        yield BugSearch(TrialRunner(program, workers, 1), SETTINGS, shrink_seconds, lambda *_: None)
+
+
+def report(search: BugSearch) -> str:
+    (finding,) = search.findings.values()
+    return "\n".join(describe(finding, ""))
+
+
+def test_random_scripts_have_their_own_time() -> None:
+    with searching(CORRECT) as search:
+        assert search.smoke_test()
+        search.run_random(islice(short_scripts(0), 5), 1e-9)
+    assert search.random_scripts_run == 1
+
+
+def test_shrinking_runs_out_of_time() -> None:
+    with searching("exit 1", shrink_seconds=0) as search:
+        search.run_suite([make_case("test", [b"joinServer 0", b"stabilize"], SETTINGS)])
+    assert "Shrinking ran out of time" in report(search)
+
+
+@pytest.mark.parametrize(
+    "shell", ["echo usage: master FILE; exit 2", "read line || exit 0; echo usage: master FILE >&2; exit 2"]
+)
+def test_program_that_refuses_to_start(shell: str) -> None:
+    with searching(shell) as search, pytest.raises(CannotRunError, match=r"(?s)status 2.*usage: master FILE"):
+        search.smoke_test()
+
+
+def test_error_status_after_answers_is_a_format_problem() -> None:
+    with searching(f"{CORRECT} | sed 's/^/> /'; exit 1") as search:
+        assert search.smoke_test()
+    assert search.suggested_pattern
+
+
+def test_no_pattern_that_leaves_answers_wrong() -> None:
+    with searching(f"{CORRECT} | sed 's/^/> /; s/v1/v2/'; seq 3 >&2") as search:
+        assert not search.smoke_test()
+    text = report(search)
+    assert not search.suggested_pattern and "Expected on stdout: one line key:value" in text
+    assert "\n>     > x:ERR_KEY\n" in text and "End of stderr:\n      1\n      2\n      3" in text
+
+
 def test_flaky_script_is_rejected(tmp_path: Path) -> None:
-    program = Submission("flaky", command=("/bin/sh", "-c", FLAKY, "sh", str(tmp_path)))
-    settings = CaseSettings(check="guarantees")
-    with Workers(1, isolate=False) as workers:  # Isolation would discard the program's count of its runs.
-        search = BugSearch(TrialRunner(program, workers, 1), settings, 600, lambda *_: None)
-        search.run_suite([make_case("test", [b"joinServer 0", b"joinServer 1", b"stabilize"], settings)])
+    with searching(FLAKY, str(tmp_path)) as search:
+        search.run_suite([make_case("test", [b"joinServer 0", b"joinServer 1", b"stabilize"], SETTINGS)])
     (finding,) = search.findings.values()
     assert b"stabilize" in finding.trial.case.script
     assert (finding.reproduced, finding.repetitions) == (10, 10)
+    assert not finding.out_of_time
     assert any(tmp_path.iterdir()), "no flaky script was tried"
