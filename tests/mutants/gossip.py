@@ -111,7 +111,7 @@ MUTANTS = [
         "a new server contacts only its current partners",
         "protocol/gossip.py",
         "self._partners_of_round() | self.first_contacts",
-        "self._partners_of_round() | self._router.partners()",
+        "self._partners_of_round() | (self.first_contacts and self._router.partners())",
         exhaustive_search("bridge_partitions"),
     ),
     Mutant(

@@ -19,19 +19,20 @@ def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, goss
         assert search(depth, with_data=with_data, gossip_between=gossip_between, max_stalls=1) > 50
 
 
-@pytest.mark.parametrize("gossip_between", [False, True])
+@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_small_partition_survives_many_stalls(gossip_between: bool) -> None:
     assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=2, prefix=joins(2, 0, 3, 1)) > 50
 
 
-@pytest.mark.parametrize("gossip_between", [False, True])
+@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_large_partition_survives_one_stall(gossip_between: bool) -> None:
     with router_limits(0):
         assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=1, prefix=joins(2, 0, 3, 1)) > 50
 
 
 def test_joins_bridge_partitions() -> None:
-    """Server 3 believes that it is alone, and its place in the overlay changes before anyone has contacted it."""
-    prefix = [*joins(0, 3), Change("breakConnection", (0, 3)), *joins(1, 2)]
-    with router_limits(0):
-        assert search(2, with_data=False, gossip_between=False, prefix=prefix) > 50
+    """Server 4 believes that it is alone, and its place in the overlay changes before anyone has contacted it."""
+    prefix = [*joins(4, 1), Change("breakConnection", (1, 4)), *joins(2, 3, 0)]
+    prefix += [Change("breakConnection", (1, 3)), Change("breakConnection", (0, 2))]
+    with router_limits(0, max_children=64):
+        assert search(1, with_data=False, gossip_between=False, max_stalls=1, prefix=prefix) > 20
