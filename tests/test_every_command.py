@@ -1,4 +1,4 @@
-"""Every command passes through every tool: the history, `check`, `outcomes`, `report` and `grade`.
+"""Every command passes through every tool: the history, `check`, `outcomes`, snapshots, `report` and `grade`.
 
 A new command needs an entry in `EXAMPLES`. Each tool must then agree with the real run.
 """
@@ -10,7 +10,7 @@ import shlex
 import subprocess
 import sys
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -80,6 +80,20 @@ def test_history_and_check(recorded: RecordedRun) -> None:
 def test_outcomes(recorded: RecordedRun) -> None:
     found = json.loads(recorded.tool("outcomes", "--json", "tests/script.txt"))
     assert ([output["stdout"] for output in found["outputs"]], found["errors"]) == ([recorded.stdout], [])
+
+
+def test_snapshots(recorded: RecordedRun) -> None:
+    """The changes after each line add up to the stores of a complete snapshot."""
+    polled = "".join(f"{line}\nsnapshot {number}\n" for number, line in enumerate(recorded.lines))
+    result = run(f"{polled}snapshot 0\n", "--json", "--record", "--gossip-interval", "0")
+    *changes, whole = [reply for reply in map(json.loads, result.stdout.splitlines()) if reply["type"] == "snapshot"]
+    assert (result.status, len(changes)) == (0, len(recorded.lines))
+    stores: dict[int, dict[str, Any]] = {}
+    for store in (store for change in changes for store in change.get("stores", ())):
+        before = {} if "whole" in store else stores[store["id"]]
+        stores[store["id"]] = before | {entry[0]: entry for entry in store["entries"]}
+    for store in whole["stores"]:
+        assert stores[store["id"]] == {entry[0]: entry for entry in store["entries"]}
 
 
 def test_report(recorded: RecordedRun) -> None:
