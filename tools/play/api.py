@@ -44,7 +44,7 @@ class PlayApi:
         """The title of the current lesson or exercise, or else the name of the script's file."""
         lines = self.script.lines()
         if exercise := lessons.find_exercise(lines):
-            return f"{lessons.catalogue()[exercise.lesson].title}, exercise {exercise.number + 1}"
+            return f"{lessons.catalogue()[exercise.lesson].title} · exercise {exercise.number + 1}"
         lesson = lessons.find_lesson(lines)
         return lesson.title if lesson else self._file_name or UNTITLED
 

@@ -197,6 +197,7 @@ class LiveScript:
             self._restart(start)
         self._entries[start:end] = entries
         self._released = released
+        self._replayed = min(self._replayed, released)  # the script may be cut while it is being replayed
         self._publish()
         for index, entry in enumerate(self._entries):
             if entry["state"] < RUNNING:

@@ -35,6 +35,14 @@ def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     assert (update["age"], update["kept"]) == (2, len(kept))
 
 
+def test_script_is_cut_during_a_replay(play: PlayProcess) -> None:
+    """The page waits for the kept lines, so there must never be more of them than will run."""
+    play.do("put 10 k red", "put 10 k blue")
+    play.post("gossip", on=True)
+    play.post("go-back", lines=INITIAL_LINES)
+    assert len(play.until_done()) == play.post("news", seen=0)["kept"] == INITIAL_LINES
+
+
 def test_relations_reach_old_writes_and_survive_a_replay(play: PlayProcess) -> None:
     rival, first = INITIAL_LINES + 1, INITIAL_LINES + 2
     kept = play.do("put 11 k rival", *(f"put 10 k {number}" for number in range(RECENT_WRITES + 2)), "stabilize")[:-1]

@@ -91,13 +91,15 @@ def test_paused_message_shows_direction_and_contents(page: Any, play: PlayProces
 
 
 def test_gossip_goes_around_a_slow_link(page: Any, play: PlayProcess) -> None:
-    play.post("write", text="joinServer 0\njoinServer 1\njoinServer 2\njoinClient 10 0\nshapeConnection 0 1 30s\n")
+    play.do("shapeConnection 0 1 30s")
     expect(page, "#sentence", "Switch on Gossip")
     page.click("#gossip")
     record_messages(page)
     enter(page, "put 10 k red")
     expect(page, ".detour", "around the slow link from server 0")
-    assert [text for text in page.evaluate("messages") if "red" in text] == ["10>0 red", "0>2 red", "2>1 red"]
+    expect(page, "#sentence", "Every server has")
+    (arrival,) = [text for text in page.evaluate("messages") if text.endswith(">1 red")]
+    assert arrival != "0>1 red"
 
 
 def test_exchanges_of_a_large_cluster_share_a_card(page: Any, play: PlayProcess) -> None:

@@ -55,7 +55,7 @@ function qualifiedAnswer({ answer }, { altered_by: cause, same_output: isSame })
 
 function caveat({ status, timeline }) {
   const isAdded = ({ origin, type, f }) => origin === null && type === "ok" && f !== "printStore";
-  if (timeline.entries.some(isAdded)) return " · the text does not allow for your commands";
+  if (timeline.entries.some(isAdded)) return " · the text ignores your commands";
   return status.gossip ? " · the text assumes that gossip is off" : "";
 }
 

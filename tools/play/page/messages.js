@@ -68,8 +68,8 @@ export class Messages {
     if (!picture.view) return { move() {}, remove() {} };
     const { timeline, format, showsClocks } = picture.view;
     const { from, to, kind, label, writes = [], clock } = message;
-    const text = [label, showsClocks && clock && format.text(clock)].filter(Boolean).join(" ");
-    const caption = svgElement("text", { class: "label" }, text);
+    const caption = svgElement("text", { class: "label" }, label);
+    const stamp = svgElement("text", { class: "stamp" }, showsClocks && clock && format.text(clock));
     const arrow = svgElement("path", { class: "arrow", d: "M3 -9L18 0L3 9Z" });
     const { fill = null, ink = null } = writes.length ? timeline.write(writes[0]) : {};
     const select = () => {
@@ -80,7 +80,7 @@ export class Messages {
       class: `message ${kind}`,
       role: "button",
       tabindex: 0,
-      "aria-label": `Message from ${from} to ${to}: ${text}`,
+      "aria-label": `Message from ${from} to ${to}: ${label}`,
       "data-from": from,
       "data-to": to,
       "--fill": fill,
@@ -88,7 +88,7 @@ export class Messages {
       onpointerdown: select,
       onkeydown: ({ key }) => ["Enter", " "].includes(key) && select(),
     });
-    picture.layers.overlay.appendChild(node).append(caption);
+    picture.layers.overlay.appendChild(node).append(caption, stamp);
     const width = Math.max(2 * HALF_HEIGHT, caption.getComputedTextLength() + 20);
     const box = { x: -width / 2, y: -HALF_HEIGHT, width, height: 2 * HALF_HEIGHT, rx: HALF_HEIGHT };
     node.prepend(arrow, svgElement("rect", box));
@@ -99,6 +99,7 @@ export class Messages {
       const fraction = reducedMotion.matches ? 0.5 : Math.min(0.15 + 0.7 * progress, kind === "lost" ? 0.5 : 1);
       picture.moveTo(node, between(start, end, fraction), Math.max(0.7, picture.scale));
       arrow.setAttribute("transform", arrowTransform(start, end, width / 2));
+      stamp.setAttribute("y", end.y < start.y - 1 ? 30 : -20); // away from the arrow
     };
     const remove = () => {
       node.remove();

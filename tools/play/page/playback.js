@@ -66,7 +66,7 @@ export class Playback {
     else if (age !== this.#generation) {
       this.#jump(-1);
       this.replayed = kept;
-    }
+    } else if (this.replayed !== null) this.replayed = kept;
     this.#generation = age;
     if (this.replayed !== null && done >= this.replayed) {
       this.#jump(frames.findLastIndex(({ line, isGossip }) => line < this.replayed && !isGossip));

@@ -10,7 +10,7 @@
 //
 // A message or a note that `isClockOnly` is shown only with the clocks.
 
-import { merge } from "./clocks.js";
+import { isSameClock, merge } from "./clocks.js";
 import { colourOf } from "./colours.js";
 import { count, shorten } from "./elements.js";
 import { ClusterState } from "./state.js";
@@ -91,7 +91,8 @@ export class Timeline {
     const send = sender(messages.filter(isClients));
     const frames = operation ? operation(entry, { before, after: state, clocks, send, timeline: this }) : [];
     for (const round of rounds(messages.filter((message) => !isClients(message)))) {
-      frames.push(this.exchangeFrame(round, frames.at(-1)?.state ?? state));
+      const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state);
+      if (frame.legs.length) frames.push(frame);
     }
     if (!frames.length) frames.push({ legs: [], notes: [], state });
     state = frames.at(-1).state.withClocks(clocks);
@@ -112,6 +113,8 @@ export class Timeline {
         continue;
       }
       const received = writes.map((version) => this.write(version));
+      const isDuplicate = received.every(({ key, version }) => state.held(to, key) === version);
+      if (isDuplicate && isSameClock(state.clock(to), merged)) continue; // another neighbour answered first
       const conflicts = received
         .map(({ key, version }) => ({ server: to, held: state.held(to, key), incoming: version }))
         .filter(({ held, incoming }) => held && held !== incoming);
