@@ -232,6 +232,7 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
 
 def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> tuple[BugSearch, bool]:
     """Search or replay with a progress bar. Also return whether Ctrl-C ended it."""
+    tqdm.monitor_interval = 0  # Its thread would accept the signals that the workers block while they clean up.
     layout = "{desc}" if options.replay or not options.time else "{percentage:3.0f}% |{bar:20}| {desc}"
     with tqdm(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
 

@@ -173,9 +173,9 @@ class Workers:
 
     def _reap(self, fd: int) -> None:
         worker = self._workers.pop(fd)
-        worker.process.wait()
         with suppress(OSError):  # Its last job may still be in the buffer.
-            worker.stream.close()
+            worker.stream.close()  # This also wakes a worker whose SIGTERM arrived just before it began to read.
+        worker.process.wait()
 
 
 @contextmanager

@@ -1,0 +1,41 @@
+"""Correct multi-process solutions pass `daadkvs test` with the command that starts them in a shell."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.grades import SCRIPT, hand_in, require_namespaces
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = pytest.mark.long
+
+COMMANDS = {
+    "python": ["--master", "python3 master.py"],
+    "go": ["--master", "go run *.go"],
+    "java": ["--build", "javac *.java", "--master", "java Master"],
+    "node": ["--master", "node master.js"],
+}
+
+
+@pytest.mark.parametrize("language", COMMANDS)
+def test_correct_solution_passes(language: str, tmp_path: Path) -> None:
+    """Both modes are in one test, since two tests without namespaces could use the solution's ports at once."""
+    tool = COMMANDS[language][1].split()[0]
+    if not shutil.which(tool):
+        pytest.skip(f"needs {tool}")
+    folder = ROOT / "tests" / "solutions" / language
+    if language == "go":  # Its author has run it before, which fills Go's cache.
+        subprocess.run(["go", "run", "main.go"], cwd=folder, stdin=subprocess.DEVNULL, check=True)
+    suite = hand_in(tmp_path, {"one.txt": SCRIPT})
+    command = [sys.executable, ROOT / "scripts" / "test.py", *COMMANDS[language], "--tests", suite]
+    for mode in (["--no-namespaces"], []):
+        if not mode:
+            require_namespaces()
+        options = [*mode, "--scripts", "2", "--seed", "0", "--output", tmp_path / "failures"]
+        done = subprocess.run([*command, *options], cwd=folder, capture_output=True, timeout=10 * LIMIT_SECONDS)
+        assert (done.returncode, done.stderr) == (0, b""), done.stdout
