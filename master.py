@@ -73,7 +73,7 @@ def run(arguments: Arguments) -> int:
         runner.cluster.close()
 
     if tracing.failure:
-        runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace ends before the run")
+        runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
     return status
 
 
@@ -88,7 +88,7 @@ def start_cluster(arguments: Arguments, settings: Settings, runner: CommandRunne
     except OSError as error:
         raise StartupError(f"{error.filename or 'could not be started'}: {error.strerror}") from error
     except MemoryError as error:
-        raise StartupError("could not be started: no memory is left") from error
+        raise StartupError("could not be started: out of memory") from error
 
 
 def run_commands(arguments: Arguments, runner: CommandRunner, prompt: Prompt | None) -> int:

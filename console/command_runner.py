@@ -169,7 +169,7 @@ class CommandRunner:
         elif isinstance(error, transport.CallInterruptedError):
             transport.clear_interrupt()
             is_read_only = command.name in ("get", "printStore")
-            text = "gave up waiting" if is_read_only else "gave up waiting; it may still be carried out"
+            text = "gave up waiting" if is_read_only else "gave up waiting; it may still take effect"
         else:
             text = describe_internal_error(error)
         if self.history is not None:
@@ -193,6 +193,6 @@ def describe_internal_error(error: Exception) -> str:
     if "DAADKVS_DEBUG" in os.environ:
         traceback.print_exception(error)
     if isinstance(error, MemoryError):
-        return "no memory is left"
+        return "out of memory"
     first_line = str(error).strip().partition("\n")[0]
     return f"internal error: {type(error).__name__}: {first_line}"

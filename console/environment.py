@@ -78,7 +78,7 @@ def _report_startup_error(kind: "type[BaseException]", error: BaseException, tra
     if isinstance(error, ImportError):
         _fail(culprit(error))
     if isinstance(error, MemoryError):
-        _fail("could not be started: no memory is left")
+        _fail("could not be started: out of memory")
     sys.__excepthook__(kind, error, traceback)
 
 

@@ -103,7 +103,7 @@ class Cleanup:
         except ConnectionRefusedError:
             pass  # so the host is up
         except OSError:
-            ends = f"what is left there ends by itself {agent.host_timeout:g} s after it was cut off"
+            ends = f"its processes exit by themselves {agent.host_timeout:g} s after losing the connection"
             self._fail(f"host {agent.host} can't be reached; {ends}")
 
     def _fail(self, text: str) -> None:
@@ -118,7 +118,7 @@ class Cleanup:
         elif owner is not None:
             self._kill_matching("master", lambda pid, _: _is_process(pid, owner.master))
         if not _wait_for_unlock(run):
-            self._fail(f"{run.path}: its master cannot be ended from here; perhaps it runs in another container")
+            self._fail(f"{run.path}: its master cannot be stopped from here; perhaps it runs in another container")
             return
         while self._kill_matching("process", lambda pid, argv: _belongs_to_run(pid, argv, run, owner)):
             pass  # again, since they may have started others meanwhile
@@ -139,7 +139,7 @@ class Cleanup:
                 _write(1, _line(f"ended {label} {pid}"))
                 killed += 1
             else:
-                self._fail(f"{label} {pid} was killed, but does not end")
+                self._fail(f"{label} {pid} was killed, but has not exited")
         return killed
 
     def _remove(self, run: _OpenRunDirectory, parent: int, owner: Owner | None) -> None:

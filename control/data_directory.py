@@ -78,7 +78,7 @@ class DataDirectory:
                 raise CorruptClockError(f"{file}: missing, although there are stores") from None
             return 0
         except ValueError:
-            raise CorruptClockError(f"{file}: not a clock's bound") from None
+            raise CorruptClockError(f"{file}: not a valid timestamp") from None
         except OSError as error:
             kind = CorruptClockError if error.errno == errno.EIO else StorageError
             raise kind(f"{file}: {error.strerror}") from error
@@ -147,10 +147,10 @@ class DataDirectory:
         except OSError as error:
             raise StorageError(f"{file}: {error.strerror}") from error
         except ValueError as error:
-            raise StorageError(f"{file}: not what a master writes") from error
+            raise StorageError(f"{file}: invalid format") from error
         matches = [re.fullmatch(r"([0-9]{1,18}) (\S+)", line) for line in lines]
         if None in matches:
-            raise StorageError(f"{file}: line {matches.index(None) + 1} does not say on which host a server is")
+            raise StorageError(f"{file}: line {matches.index(None) + 1} is not of the form `ID HOST`")
         return {int(match[1]): unquote(match[2]) for match in matches if match}
 
     def write_hosts(self, hosts: Mapping[int, str]) -> None:

@@ -146,7 +146,7 @@ class LocalHost:
     def host_for_server(self, server_id: int) -> Host:
         if server_id in self._remote_stores:
             raise CommandError(
-                f"its store is on host {self._remote_stores[server_id]}, which takes --hosts or --engine"
+                f"its store is on host {self._remote_stores[server_id]}, so it needs --hosts or --engine"
             )
         return self
 

@@ -54,9 +54,7 @@ class Launcher:
             raise CommandError(f"gave up waiting; server {server_id} was not started") from None
         if store_is_lost:
             folder = server.host.folder(server_id)
-            self._warn(
-                f"{folder}: missing or empty; what server {server_id} had will be fetched from servers that have it"
-            )
+            self._warn(f"{folder}: missing or empty; server {server_id} will fetch its data from servers that have it")
 
     def _start_on_host(self, server: ServerEntry) -> int:
         """Start a server, wait for its recovery, and return its largest timestamp. On any error, call `_discard`."""
@@ -110,7 +108,7 @@ class Launcher:
                 largest, corruptions = details
                 for problem in corruptions:
                     self._warn(
-                        f"{problem}; the file is set aside, and what is lost will be fetched from servers that have it"
+                        f"{problem}; the file is set aside, and lost writes will be fetched from servers that have them"
                     )
                 return int(largest)
             (bytes_done,) = details

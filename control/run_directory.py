@@ -192,7 +192,7 @@ def _is_private(folder: int) -> bool:
 
 
 def _not_private(path: str) -> PermissionError:
-    return PermissionError(errno.EPERM, "not a folder that this user alone can enter", path)
+    return PermissionError(errno.EPERM, "not a private folder of this user", path)
 
 
 def check_length(stores: Path) -> None:
@@ -201,7 +201,7 @@ def check_length(stores: Path) -> None:
         os.lstat(stores / LONGEST_NAME)
     except OSError as error:
         if error.errno == errno.ENAMETOOLONG:
-            raise OSError(error.errno, "the path is too long for the files of stores", str(stores)) from error
+            raise OSError(error.errno, "the path is too long for the servers' data files", str(stores)) from error
 
 
 def is_in_use(folder: int) -> bool:

@@ -57,9 +57,9 @@ def link_target(link: Path) -> Path:
     target = link.parent / link.readlink()
     after = link.lstat()
     if before.st_uid not in (0, os.geteuid()):
-        raise PermissionError(errno.EPERM, "a link that another user has made", str(link))
+        raise PermissionError(errno.EPERM, "a symbolic link owned by another user", str(link))
     if (before.st_ino, before.st_ctime_ns) != (after.st_ino, after.st_ctime_ns):
-        raise PermissionError(errno.EPERM, "a link that is being changed", str(link))
+        raise PermissionError(errno.EPERM, "the symbolic link changed while it was read", str(link))
     return target
 
 
@@ -127,7 +127,7 @@ def check_owner(folder: Path) -> None:
     if folder.is_symlink():
         link_target(folder)
     if folder.stat().st_uid not in trusted:
-        raise PermissionError(errno.EPERM, "a folder that another user has made", str(folder))
+        raise PermissionError(errno.EPERM, "a folder owned by another user", str(folder))
 
 
 class Lock:

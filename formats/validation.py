@@ -105,5 +105,5 @@ def unpack(packed: bytes, is_expected: Check, unicode_errors: str = "strict") ->
     except Exception as error:  # msgpack raises half a dozen kinds
         raise ValueError(f"not a message: {error}") from error
     if not is_expected(value):
-        raise ValueError("not the message that is expected here")
+        raise ValueError("unexpected message format")
     return value

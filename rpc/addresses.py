@@ -113,7 +113,7 @@ def check_socket_directory(directory: str) -> None:
         cause = error if isinstance(error, OSError) else error.__cause__
         number = cause.errno if isinstance(cause, OSError) else None
         reason = os.strerror(number) if number else str(error)
-        raise OSError(number or errno.EIO, f"no sockets can be made there: {reason}", directory) from error
+        raise OSError(number or errno.EIO, f"can't create sockets there: {reason}", directory) from error
 
 
 _master: int | None = None
@@ -168,7 +168,7 @@ def _try_connect(address: str) -> socket.socket | None:
     try:
         sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     except OSError as error:  # out of descriptors
-        raise ResourceLimitError(f"no connection can be opened: {error.strerror}") from error
+        raise ResourceLimitError(f"can't open a connection: {error.strerror}") from error
     sock.setblocking(False)
     try:
         with _path_of(address) as path:

@@ -78,7 +78,7 @@ class RemoteError(CallError):
 def describe_error(error: BaseException) -> str:
     """Describe an error in one line, without its type."""
     if isinstance(error, MemoryError):
-        return "no memory is left"
+        return "out of memory"
     text = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
     return text.partition("\n")[0]
 
@@ -191,7 +191,7 @@ class SocketStream(Stream):  # type: ignore[misc]
 
     def read(self, count: int) -> bytes:
         if count > MAX_MESSAGE:
-            self.fail("a message of absurd length")
+            self.fail("a message exceeds the size limit")
         if self._start == len(self._buffer):
             self._buffer, self._start = self._receive(count), 0
         end = self._start + count
@@ -250,7 +250,7 @@ class SocketStream(Stream):  # type: ignore[misc]
         poller.register(self._open(), event)
         if not Deadline(self.stall_timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
             self.close()
-            raise StalledError("silence in the middle of a message")
+            raise StalledError("timed out in the middle of a message")
 
     def fail(self, reason: str) -> NoReturn:
         """Close, and raise EOFError."""

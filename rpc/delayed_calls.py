@@ -102,7 +102,7 @@ def run_to_completion(steps: Generator[float, None, Any], connection_fd: int, ca
                 steps.close()
                 raise CallCancelledError
             if connection_fd in events:
-                due = steps.throw(transport.CallError("the connection has ended"))
+                due = steps.throw(transport.CallError("the connection is closed"))
             else:
                 time.sleep(max(0.0, due - time.monotonic()))  # less than a millisecond, the unit of poll
                 due = next(steps)

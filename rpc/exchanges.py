@@ -212,7 +212,7 @@ class Exchanges:
             if ended is None or failure is None or isinstance(failure, NotLinkedError):
                 continue
             if isinstance(failure, transport.ResourceLimitError):
-                refusal = f"no updates can be fetched from server {ended.neighbour}: {failure}"
+                refusal = f"can't fetch updates from server {ended.neighbour}: {failure}"
             elif isinstance(failure, transport.RemoteError):
                 faulty.append((ended.neighbour, str(failure)))
             elif isinstance(failure, transport.CallError):

@@ -97,7 +97,7 @@ def fork_listening(
     except (OSError, MemoryError) as error:
         if listener is not None:
             transport.discard(address)
-        return f"no process can be started: {transport.describe_error(error)}"
+        return f"can't start a process: {transport.describe_error(error)}"
     finally:
         if listener is not None:
             listener.close()

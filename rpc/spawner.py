@@ -210,7 +210,7 @@ class ForkServer:
     def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
         """Start a watchdog or client; see the function `start`."""
         self._was_used = True
-        return start(self._remote, "the process that starts all others", role, node_id, name, "; start Daadkvs anew")
+        return start(self._remote, "the fork server", role, node_id, name, "; restart Daadkvs")
 
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill any process of this run, and return whether it is gone within *timeout* seconds.

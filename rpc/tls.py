@@ -279,7 +279,7 @@ def connect(address: str, timeout: float) -> socket.socket:
     except ValueError as error:
         raise UnreachableError(describe_error(error)) from error
     except OSError as error:  # no descriptor is left
-        raise ResourceLimitError(f"no connection can be opened: {describe_error(error)}") from error
+        raise ResourceLimitError(f"can't open a connection: {describe_error(error)}") from error
     try:
         _connect_tcp(plain, Endpoint(ip, port), deadline)
         _prepare(plain)

@@ -75,7 +75,7 @@ STALL_SECONDS = 3600.0
 """How long a caller may stall in the middle of a message. Generous, because it may be stopped or busy."""
 
 NO_THREAD = (
-    "no thread can be started: the system's limit on processes or on memory is reached (ulimit -u, ulimit -v, pids.max)"
+    "can't start a thread: the system's limit on processes or on memory is reached (ulimit -u, ulimit -v, pids.max)"
 )
 
 REFUSAL_SECONDS = 5.0
@@ -249,7 +249,7 @@ class Remote:
 
     def close_after_hangup(self) -> CallError:
         """Close a connection that the peer has closed, and return the error, with its reason if it gave one."""
-        return self._close_with_error(self._drain() or EOFError("the connection has ended"))
+        return self._close_with_error(self._drain() or EOFError("the connection is closed"))
 
     def _drain(self) -> EOFError | None:
         """Read what the peer sent before closing, and return the resulting error, which may carry a close reason."""

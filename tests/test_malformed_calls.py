@@ -350,7 +350,7 @@ def test_spawner_rejects_bad_arguments(tmp_path: Path, arguments: tuple[Any, ...
         with pytest.raises(transport.RemoteError, match="no such method"):
             caller.call("kill")
         reason = caller.call("start", "client", 1, "nowhere/x")
-        assert reason == "no process can be started: No such file or directory"
+        assert reason == "can't start a process: No such file or directory"
 
 
 @pytest.mark.parametrize("address", ["", "unix:", "unix:/nowhere", "unix:" + "x" * 200, "\0", "tls:x", "unix:a\0b"])

@@ -90,7 +90,7 @@ class ScheduleStep(NamedTuple):
             raise ValueError(f"a step is a word and two whole numbers, like put 0 1; not {line.strip()[:40]!r}")
         words = [name.removeprefix("_step_") for name in vars(Simulation) if name.startswith("_step_")]
         if match[1] not in words:
-            raise ValueError(f"no step is called {match[1][:40]!r}; there are {', '.join(words)}")
+            raise ValueError(f"unknown step {match[1][:40]!r}; there are {', '.join(words)}")
         return cls(match[1], int(match[2]), int(match[3]))
 
 

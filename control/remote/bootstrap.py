@@ -72,7 +72,7 @@ def run_agent(payload: bytes, report: Callable[[str], object], is_needed: Callab
                 report(line)
                 has_reported = True
         if not has_reported:
-            report(json.dumps({"error": "the agent has ended as it started"}))
+            report(json.dumps({"error": "the agent exited during start-up"}))
     except BaseException as error:
         if not has_reported:
             report(json.dumps({"error": f"{type(error).__name__}: {error}"}))

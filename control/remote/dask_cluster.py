@@ -100,7 +100,7 @@ class DaskCluster:
         except TimeoutError:
             return "it does not answer"
         except UnicodeError:
-            return "no host can have this name"
+            return "invalid host name"
         except OSError as error:
             return _reason(error)
 

@@ -70,7 +70,7 @@ def parse_hosts(text: str) -> list[str]:
     for name in names:
         _check_name(name)
     if not names:
-        raise ValueError("no host is named")
+        raise ValueError("the list of hosts is empty")
     return list(names)
 
 

@@ -131,7 +131,7 @@ class SshHosts:
                 _wait(process)  # its error message may follow the end of its output
             _kill(process)
             if greeting is None:
-                raise EngineError("no agent has started there in time")
+                raise EngineError("its agent did not start in time")
             stderr.seek(0)
             raise self._login_error(route, stderr.read().decode("utf-8", "replace"))
 
@@ -157,7 +157,7 @@ class SshHosts:
 
     def _login_error(self, route: _Route, stderr: str) -> EngineError:
         """Pick the cause of a failed login out of ssh's error output."""
-        lines = [line.strip() for line in stderr.splitlines() if line.strip()] or ["ssh has ended"]
+        lines = [line.strip() for line in stderr.splitlines() if line.strip()] or ["ssh exited"]
         while len(lines) > 1 and lines[-1].startswith(("kex_exchange_identification", "Connection closed by UNKNOWN")):
             lines.pop()  # these only say that the proxy failed
         reason = printable(lines[-1], 500)

@@ -74,7 +74,7 @@ def test_private_folder_is_accepted(tmp_path: Path) -> None:
 def test_other_folders_are_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
     if prepare is foreign and os.geteuid() != 0:
         pytest.skip("only root can give a folder away")
-    with pytest.raises(PermissionError, match="this user alone"):
+    with pytest.raises(PermissionError, match="not a private folder"):
         open_private(str(prepare(tmp_path / "run")))
 
 
@@ -100,7 +100,7 @@ def test_unsafe_run_directory_is_refused(prepare: Callable[[Path], Path], tmp_pa
         check=False,
     )
     assert (done.stdout, done.returncode) == (b"", 2)
-    assert done.stderr == f"error: {folder}: not a folder that this user alone can enter\n".encode()
+    assert done.stderr == f"error: {folder}: not a private folder of this user\n".encode()
     assert sorted(path.name for path in tmp_path.rglob("*")) in (["run"], ["run", "target"])
 
 
@@ -141,7 +141,7 @@ def test_foreign_link_in_data_directory(data: Path, name: str, text: str) -> Non
     (data / name).symlink_to(target)
     os.lchown(data / name, NOBODY, NOBODY)
     result = run(SCRIPT, "--data-dir", str(data))
-    assert result == Result(b"", f"error: {data / name}: a link that another user has made\n", 2)
+    assert result == Result(b"", f"error: {data / name}: a symbolic link owned by another user\n", 2)
     assert target.read_text() == text
 
 
@@ -155,22 +155,22 @@ def test_foreign_link_in_server_folder(data: Path, name: str) -> None:
     for path in (folder, folder / name):
         os.lchown(path, NOBODY, NOBODY)
     result = run("joinServer 0\njoinServer 1\n", "--data-dir", str(data))
-    reported = f"server 0 could not be started: {folder / name}: a link that another user has made"
+    reported = f"server 0 could not be started: {folder / name}: a symbolic link owned by another user"
     assert result == Result(b"", f"error: line 1: joinServer: {reported}\n", 1)
     assert target.read_text() == "precious\n"
 
 
 @needs_other_user
-@pytest.mark.parametrize("what", ["a link", "a folder"])
+@pytest.mark.parametrize("what", ["a symbolic link", "a folder"])
 def test_foreign_server_folder(data: Path, what: str) -> None:
     folder, target = data / "server-0", private(data.with_name("target"))
-    if what == "a link":
+    if what == "a symbolic link":
         folder.symlink_to(target)
     else:
         private(folder).chmod(0o777)
     os.lchown(folder, THIRD, THIRD)
     result = run(SCRIPT, "--data-dir", str(data))
-    reported = f"server 0 could not be started: {folder}: {what} that another user has made"
+    reported = f"server 0 could not be started: {folder}: {what} owned by another user"
     assert result.stderr.startswith(f"error: line 1: joinServer: {reported}\n")
     assert (list(folder.iterdir()), list(target.iterdir()), result.status) == ([], [], 1)
 

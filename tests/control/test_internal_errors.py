@@ -62,7 +62,7 @@ NOT_STARTED = "joinServer: server 0 could not be started: "
 
 ON_PURPOSE = "RuntimeError: on purpose"
 
-SPAWNER = "the process that starts all others has failed: "
+SPAWNER = "the fork server has failed: "
 
 TWO = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 5 1\nput 5 k v\n"
 
@@ -106,7 +106,7 @@ CLIENT = "client 5 failed, and was killed: "
         (
             "replace(P, 'exposed_start', fail)",
             "joinServer 0",
-            [f"{NOT_STARTED}{SPAWNER}{ON_PURPOSE}; start Daadkvs anew"],
+            [f"{NOT_STARTED}{SPAWNER}{ON_PURPOSE}; restart Daadkvs"],
         ),
         ("replace(W, 'exposed_start', fail)", "joinServer 0", [NOT_STARTED + ON_PURPOSE]),
         ("W.exposed_kill = fail", "joinServer 0\nkillServer 0\njoinServer 0\nkillServer 0", []),

@@ -20,7 +20,7 @@ from tools.dev.driver import processes, send_signal, state, titles, wait_until
 CTRL_C = "\x03"
 NOT_STARTED = "gave up waiting; {} was not started"
 DONE = "(the command completed anyway)"
-MAY_BE = "gave up waiting; it may still be carried out"
+MAY_BE = "gave up waiting; it may still take effect"
 GAVE_UP = "gave up waiting"
 
 

@@ -125,7 +125,7 @@ def test_lost_clock_is_rebuilt(content: str | None, tmp_path: Path) -> None:
     what = (
         "missing, although there are stores; "
         if content is None
-        else "not a clock's bound; the file is set aside, and "
+        else "not a valid timestamp; the file is set aside, and "
     )
     warning = f"{clock}: {what}timestamps continue above the largest one in all stores there"
     assert result.stderr == f"warning: {warning}\n"

@@ -180,14 +180,14 @@ def test_tmpdir_too_long(elsewhere: Path, length: int) -> None:
     make_deep(folder)
     stdout, stderr, status = run_without_tmp(RESTART_SCRIPT, folder)
     assert (stdout, status) == (b"", 2)
-    assert re.fullmatch("error: .*: (File name too long|the path is too long for the files of stores)\n", stderr)
+    assert re.fullmatch("error: .*: (File name too long|the path is too long for the servers' data files)\n", stderr)
     assert not [name for _, folders, files in os.walk(elsewhere) for name in folders + files if "daadkvs" in name]
 
 
 def test_data_directory_too_long(tmp_path: Path) -> None:
     folder = deep(tmp_path, 4030)
     result = run(RESTART_SCRIPT, "--data-dir", str(folder))
-    assert result == (b"", f"error: {folder}: the path is too long for the files of stores\n", 2)
+    assert result == (b"", f"error: {folder}: the path is too long for the servers' data files\n", 2)
 
 
 @pytest.mark.long

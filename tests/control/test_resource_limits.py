@@ -22,9 +22,9 @@ pytestmark = pytest.mark.long
 
 NO_GOSSIP = ("--gossip-interval", "0")
 NO_THREAD = (
-    "no thread can be started: the system's limit on processes or on memory is reached (ulimit -u, ulimit -v, pids.max)"
+    "can't start a thread: the system's limit on processes or on memory is reached (ulimit -u, ulimit -v, pids.max)"
 )
-NO_PROCESS = "no process can be started: Resource temporarily unavailable"
+NO_PROCESS = "can't start a process: Resource temporarily unavailable"
 
 _uids = itertools.count(300_000 + os.getpid() * 50)
 
@@ -72,7 +72,7 @@ NOT_RUNNING = r"(server|client) \d is not running|client \d has only server \d, 
 LIMIT_REACHED = f"({re.escape(NO_THREAD)}|{NO_PROCESS})"
 KNOWN = re.compile(
     rf"error: line \d+: \w+: ({NOT_RUNNING}|(server|client) \d could not be started: {LIMIT_REACHED}"
-    rf"|server \d: {LIMIT_REACHED}|server \d: no updates can be fetched from server \d: {LIMIT_REACHED})"
+    rf"|server \d: {LIMIT_REACHED}|server \d: can't fetch updates from server \d: {LIMIT_REACHED})"
 )
 
 
@@ -98,7 +98,11 @@ def test_every_process_limit(
         seen |= {re.sub(r"line \d+|\d", "", error) for error in result.errors}
     else:
         pytest.fail("no limit was high enough")
-    for what in ("server  could not be started: no p", "server  could not be started: no t", "put: server : no thread"):
+    for what in (
+        "server  could not be started: can't start a p",
+        "server  could not be started: can't start a t",
+        "put: server : can't start a t",
+    ):
         assert any(what in error for error in seen), (what, seen)
 
 
@@ -149,7 +153,7 @@ def test_server_at_thread_limit(commands: str) -> None:
         lift_limit = master.limit("server 0")
         names = [command.split()[0] for command in commands.splitlines()]
         assert master.do(commands).errors == [f"{name}: server 0: {NO_THREAD}" for name in names]
-        reported = f"stabilize: server 1: no updates can be fetched from server 0: {NO_THREAD}"
+        reported = f"stabilize: server 1: can't fetch updates from server 0: {NO_THREAD}"
         assert master.do("get 4 m\nput 4 m w\nstabilize") == (b"m:v\n", [reported])
         lift_limit()
         assert master.do("put 5 k v\nstabilize\nprintStore 1") == (b"k:v\nm:w\n", [])
@@ -171,10 +175,10 @@ joinServer 1
 get 6 k
 """
 NO_MEMORY = re.compile(
-    rf"error: (line \d+: )?(\w+: )?({NOT_RUNNING}|(could not be started: )?no memory is left"
-    rf"|(server|client) \d failed, and was killed: no memory is left|server \d: {LIMIT_REACHED}"
+    rf"error: (line \d+: )?(\w+: )?({NOT_RUNNING}|(could not be started: )?out of memory"
+    rf"|(server|client) \d failed, and was killed: out of memory|server \d: {LIMIT_REACHED}"
     rf"|(server|client) \d could not be started: .*(memory|{re.escape(NO_THREAD)})"
-    rf"|server \d: no updates can be fetched from server \d: {LIMIT_REACHED}"
+    rf"|server \d: can't fetch updates from server \d: {LIMIT_REACHED}"
     rf"|client \d is not running; uncertain: .*|uncertain: the server was lost before it answered; .*)"
 )
 
@@ -200,6 +204,6 @@ def test_soft_descriptor_limit_is_raised() -> None:
 
 def test_hard_descriptor_limit() -> None:
     result = run(JOINS + "stabilize\n", *NO_GOSSIP, prefix=("sh", "-c", 'ulimit -n 24; exec "$0" "$@"'))
-    reason = "could not be started: no connection can be opened: Too many open files"
+    reason = "could not be started: can't open a connection: Too many open files"
     reported = re.compile(rf"error: line \d+: joinServer: server \d+ {reason}")
     assert len(result.errors) > 3 and all(reported.fullmatch(error) for error in result.errors)

@@ -68,7 +68,7 @@ def test_full_disk_warning(tmp_path: Path) -> None:
     limited = (sys.executable, "-c", limit)  # enough for the log
     result = run(script, "--trace", str(tmp_path), "--no-pipeline", prefix=limited)
     assert (result.stdout, result.status) == (b"k:v\n", 0)
-    assert re.fullmatch(rf"warning: {tmp_path}: .*; the trace ends before the run\n", result.stderr)
+    assert re.fullmatch(rf"warning: {tmp_path}: .*; the trace is incomplete\n", result.stderr)
     assert len(build_timeline(read_run(tmp_path)).operations) > 10
 
 

@@ -59,9 +59,7 @@ def test_invalid_step(tmp_path: Path, text: str) -> None:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr.startswith(f"error: {tmp_path}/schedule: line 4: ")
-    assert ("a word and two whole numbers" in done.stderr) != (
-        "no step is called 'jump'; there are join, " in done.stderr
-    )
+    assert ("a word and two whole numbers" in done.stderr) != ("unknown step 'jump'; there are join, " in done.stderr)
 
 
 def test_missing_schedule(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -121,7 +121,7 @@ def listening(handle: Callable[[socket.socket], object]) -> Iterator[int]:
         listener.close()
 
 
-@pytest.mark.parametrize("expected", ["no host can have this name", "Connection refused"])
+@pytest.mark.parametrize("expected", ["invalid host name", "Connection refused"])
 def test_unreachable_scheduler(expected: str) -> None:
     pytest.importorskip("distributed", reason="needs scripts/requirements-cluster.txt")
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -231,7 +231,7 @@ def test_bad_placement_file(tmp_path: Path) -> None:
 def test_local_run_refuses_remote_store(tmp_path: Path) -> None:
     (tmp_path / "hosts").write_text("1 beta\n")
     result = run("joinServer 0\njoinServer 1\n", "--data-dir", str(tmp_path))
-    expected = "server 1 could not be started: its store is on host beta, which takes --hosts or --engine"
+    expected = "server 1 could not be started: its store is on host beta, so it needs --hosts or --engine"
     assert result.errors == [f"error: line 2: joinServer: {expected}"]
     assert (tmp_path / "server-0").is_dir()
     assert not (tmp_path / "server-1").exists()
