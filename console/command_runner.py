@@ -17,7 +17,7 @@ from control.history import History, begin_history
 from control.script_reader import ScriptStep, parse_step
 from control.settings import Arguments, begin_trace
 from formats.causes import OTHER, Cause
-from formats.messages import Command, Outcome
+from formats.messages import Command, CommandOutcome
 from rpc import tracing, transport
 
 
@@ -119,7 +119,7 @@ class CommandRunner:
         except Exception as error:
             self.internal_error(inspection.name, error)
 
-    def complete(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
+    def complete(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         """Record a successful command. Its answer is printed by the next `flush`."""
         if self.history is not None:
             self.history.complete(command, outcome)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import time
-from typing import Any
+from typing import Any, assert_never
 
 from console.snapshots import SnapshotTracker
 from console.status import count_missing
@@ -21,7 +21,18 @@ from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import ScriptStep
 from formats.commands import data_field_names
-from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.messages import (
+    Command,
+    CommandOutcome,
+    Done,
+    Missing,
+    NoValue,
+    PrintedStore,
+    Store,
+    Stored,
+    Unsatisfied,
+    Value,
+)
 from formats.text import to_text
 
 FORMAT = 1
@@ -54,7 +65,7 @@ class JsonOutput(TrackedOutput):
 
     # -- replies -------------------------------------------------------------------------------------------
 
-    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         super().answer(step, command, outcome)
         self._snapshots.note(command, outcome)
         fields, now = self._reply_fields(step, "ok"), time.monotonic_ns()
@@ -73,6 +84,10 @@ class JsonOutput(TrackedOutput):
                     "server": server,
                     "timestamps": [timestamp for _, _, timestamp in entries],
                 }
+            case PrintedStore() | Done():
+                pass
+            case _:
+                assert_never(outcome)
         self._add_timed(fields, now)
 
     def status(self, step: ScriptStep, overview: Overview) -> None:

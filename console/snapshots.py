@@ -15,22 +15,19 @@ import codecs
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, assert_never
 
 import msgpack
 
 from control.cluster import Cluster
 from control.membership import Overview
 from formats.delta import unpack_delta
-from formats.messages import Command, NoValue, Outcome, Stored, Unsatisfied, Value
+from formats.messages import Command, CommandOutcome, Stored
 from rpc import tracing
 from vector_clock import Context, VectorClock, Version, clock_of
 
 MAX_VALUE_BYTES = 100
 """Longer values are truncated."""
-
-REPLICATING_COMMANDS = ("stabilize", "joinServer")
-"""The commands after which any store may have changed."""
 
 EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
 
@@ -65,16 +62,23 @@ class SnapshotTracker:
         self._describe = describe
         self._baseline: _Baseline | None = None
 
-    def note(self, command: Command, outcome: Outcome) -> None:
+    def note(self, command: Command, outcome: CommandOutcome) -> None:
         """Record what a successful command may have changed."""
         if self._baseline is None:
             return
-        if command.name in REPLICATING_COMMANDS:
-            self._baseline.may_have_replicated = True
-        if isinstance(outcome, Stored):
-            self._baseline.dirty_servers.add(outcome.server)
-        if isinstance(outcome, Stored | Value | NoValue | Unsatisfied):  # any reply may change the client's clock
-            self._baseline.dirty_keys[command.ids[0]].add(command.key)
+        match command.name:
+            case "stabilize" | "joinServer":
+                self._baseline.may_have_replicated = True
+            case "put" | "get":  # any reply may change the client's clock
+                self._baseline.dirty_keys[command.ids[0]].add(command.key)
+                if isinstance(outcome, Stored):
+                    self._baseline.dirty_servers.add(outcome.server)
+            case "killServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
+                pass  # every snapshot compares the status
+            case "printStore":
+                pass
+            case _:
+                assert_never(command.name)
 
     def note_failure(self) -> None:
         """Record a failed command. An uncertain put or an interrupted stabilize may have changed any store."""

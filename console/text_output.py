@@ -11,7 +11,7 @@ from control.explain import Explanations, SessionTracker
 from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import ScriptStep
-from formats.messages import Command, NoValue, Outcome, Unsatisfied, Value
+from formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Value
 from formats.output import printed
 from formats.text import visible
 from rpc import tracing
@@ -37,7 +37,7 @@ class TextOutput:
     def __init__(self) -> None:
         self._chunks: list[bytes] = []
 
-    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         """Buffer the answer to a successful command."""
         self._chunks += printed(command, outcome)
 
@@ -109,7 +109,7 @@ class TrackedOutput(TextOutput):
     def begin_step(self, step: ScriptStep) -> None:
         self._step = step
 
-    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         super().answer(step, command, outcome)
         self.tracker.done(command, outcome, step.where)
 
@@ -139,7 +139,7 @@ class PromptOutput(TrackedOutput):
         self.explanations = explanations
         self._unexplained: tuple[str, Command] | None = None
 
-    def answer(self, step: ScriptStep, command: Command, outcome: Outcome) -> None:
+    def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
             self.explanations.add(step.where, command, self.tracker.why_answered(command, outcome), outcome)
         super().answer(step, command, outcome)

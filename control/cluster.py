@@ -36,10 +36,10 @@ from formats.causes import Cause
 from formats.limits import PROBE_SECONDS, client_timeout
 from formats.messages import (
     Command,
+    CommandOutcome,
     Done,
     NoValue,
-    OperationOutcome,
-    Outcome,
+    OperationSuccess,
     PrintedStore,
     Refusal,
     ServerChanges,
@@ -127,7 +127,7 @@ class Cluster:
 
     # -- commands ------------------------------------------------------------------------------------------
 
-    def execute(self, command: Command, timestamp: int | None = None) -> Outcome:
+    def execute(self, command: Command, timestamp: int | None = None) -> CommandOutcome:
         """Execute a command and return its outcome. Raises CommandError."""
         self._supervisor.notice_deaths(self._used_by(*command.ids) if command.name in ("put", "get") else None)
         try:
@@ -136,7 +136,7 @@ class Cluster:
             if self._hosts.has_new_loss():  # report all processes of a lost host together
                 self.notice_deaths()
 
-    def _dispatch(self, command: Command) -> Outcome:
+    def _dispatch(self, command: Command) -> CommandOutcome:
         match command.name:
             case "put":
                 return self._put_or_get(command, command.value)
@@ -245,7 +245,7 @@ class Cluster:
             method = "print_more"
         self._members.running_server(server_id)
 
-    def _put_or_get(self, command: Command, value: bytes | None) -> OperationOutcome:
+    def _put_or_get(self, command: Command, value: bytes | None) -> OperationSuccess:
         """Execute a put, or a get if *value* is None."""
         (client_id,) = command.ids
         client = self._members.running_client(client_id)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from formats.messages import Command, NoValue, Outcome, Stored, Value
+from formats.messages import Command, CommandOutcome, NoValue, Stored, Value
 from formats.text import capital, listed, shown
 from vector_clock import is_older
 
@@ -225,7 +225,7 @@ class SessionTracker:
         self._authors: dict[int, tuple[int, str]] = {}  # timestamp of a put -> its client and line
         self._put_order: deque[int] = deque()
 
-    def done(self, command: Command, outcome: Outcome, where: str) -> None:
+    def done(self, command: Command, outcome: CommandOutcome, where: str) -> None:
         """Record the outcome of the command at *where*."""
         if command.name == "joinServer":
             self._incarnations[command.ids[0]] = self._incarnations.get(command.ids[0], 0) + 1

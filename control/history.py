@@ -21,7 +21,18 @@ from typing import Any, assert_never
 from control.grammar import UncertainPutError
 from control.settings import Arguments, StartupError
 from formats.causes import Cause
-from formats.messages import Command, Missing, NoValue, Outcome, Store, Stored, Unsatisfied, Value
+from formats.messages import (
+    Command,
+    CommandOutcome,
+    Done,
+    Missing,
+    NoValue,
+    PrintedStore,
+    Store,
+    Stored,
+    Unsatisfied,
+    Value,
+)
 from formats.text import to_text
 
 FORMAT = 1
@@ -59,7 +70,7 @@ class History:
             self.in_flight += 1
         self.flush()
 
-    def complete(self, command: Command, outcome: Outcome) -> None:
+    def complete(self, command: Command, outcome: CommandOutcome) -> None:
         """Record that a command has succeeded, with this outcome. Does not flush."""
         value = extra = ""
         match outcome:
@@ -74,6 +85,10 @@ class History:
             case Store(server, entries):
                 value = f"[{', '.join(_pair(key, read) for key, read, _ in entries)}]"
                 extra = f', "server": {server}, "timestamp": {[timestamp for _, _, timestamp in entries]}'
+            case PrintedStore() | Done():
+                pass
+            case _:
+                assert_never(outcome)
         self.in_flight -= 1
         self._add("ok", command, time.monotonic_ns() - self._start, extra, value)
 

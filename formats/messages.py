@@ -245,11 +245,14 @@ class Done(NamedTuple):
     """A command succeeded and has no result."""
 
 
-OperationOutcome = Stored | Value | NoValue | Unsatisfied | Refusal | UncertainPut | Unusable
+OperationSuccess = Stored | Value | NoValue | Unsatisfied
+"""The result of a put or get that did not fail."""
+
+OperationOutcome = OperationSuccess | Refusal | UncertainPut | Unusable
 """The result of a put or get, which the client returns to the master."""
 
-Outcome = OperationOutcome | PrintedStore | Store | Done
-"""The result of any command."""
+CommandOutcome = OperationSuccess | PrintedStore | Store | Done
+"""The result of any command that did not fail."""
 
 _TYPES: dict[str, Callable[..., OperationOutcome]] = {
     "stored": Stored,
@@ -263,7 +266,7 @@ _TYPES: dict[str, Callable[..., OperationOutcome]] = {
 _NAMES = {kind: name for name, kind in _TYPES.items()}
 
 
-def outcome_of(answer: Any, server: int) -> OperationOutcome:
+def outcome_of(answer: Any, server: int) -> OperationSuccess:
     """Convert a server's answer to a get (see `answer_to_get`) into an outcome."""
     if isinstance(answer, str):
         return NoValue(server) if answer == Missing.KEY.value else Unsatisfied(server)

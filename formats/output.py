@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, assert_never
 
 from formats.messages import (
     Command,
+    CommandOutcome,
+    Done,
     Missing,
     NoValue,
-    Outcome,
     PrintedStore,
     Store,
+    Stored,
     Unsatisfied,
     Value,
     Write,
@@ -35,7 +37,7 @@ def store_lines(writes: Iterable[Write]) -> Iterator[bytes]:
         yield b"".join([part for write in chunk for part in line(write.key, write.value)])
 
 
-def printed(command: Command, outcome: Outcome) -> list[bytes]:
+def printed(command: Command, outcome: CommandOutcome) -> list[bytes]:
     """Return the output of a command with this outcome, in chunks."""
     match outcome:
         case Value(value):
@@ -48,4 +50,7 @@ def printed(command: Command, outcome: Outcome) -> list[bytes]:
             return chunks
         case Store(_, entries):
             return [chunk for key, value, _ in entries for chunk in line(key, value)]
-    return []
+        case Stored() | Done():
+            return []
+        case _:
+            assert_never(outcome)

@@ -44,7 +44,7 @@ from typing import Any, Literal, NamedTuple, Protocol
 
 import msgpack
 
-from formats.messages import Columns, Missing, Operation, OperationOutcome, Stored, answer_to_get, outcome_of
+from formats.messages import Columns, Missing, Operation, OperationSuccess, Stored, answer_to_get, outcome_of
 from formats.output import answer_line
 from model import Decision
 from protocol.session import Session
@@ -351,9 +351,9 @@ class Batch:
         answers = {client: iter(gets) for client, gets in committed.answers.items()}
         return [chunk for client, key in self._gets for chunk in answer_line(key, next(answers[client]))]
 
-    def outcomes(self, committed: Committed) -> list[OperationOutcome]:
+    def outcomes(self, committed: Committed) -> list[OperationSuccess]:
         """Return the outcome of each command, in script order."""
-        outcomes: dict[int, OperationOutcome] = {}
+        outcomes: dict[int, OperationSuccess] = {}
         for client, gets in committed.answers.items():
             server, answers = self._sent[client].server, iter(gets)
             _, values, positions = self.sub_batches[client]
