@@ -29,6 +29,7 @@ from scripts.shared import need, run_main
 ROOT = Path(__file__).resolve().parent.parent
 
 USER_PAGES = [
+    "contents",
     "play",
     "reference",
     "semantics",
