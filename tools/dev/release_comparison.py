@@ -30,10 +30,10 @@ def _workloads() -> Iterator[tuple[str, str, tuple[str, ...], float]]:
     gets = cluster(5, 5) + puts(5, 5, 16, 5) + "stabilize\n" + "get 100 k1\n" * 5000
     yield "5,000 gets, one at a time", gets, ("--no-pipeline",), 1.15
     for size, goal in ((50, 1.15), (200, 1.4)):
-        rounds = (puts(10 * size, 10 * size, 16, size) + "stabilize\n") * 3
+        rounds = (puts(10 * size, 10 * size, 16, size, first=1000) + "stabilize\n") * 3
         yield (
             f"{size} servers and {size} clients, 3 rounds of puts and stabilize",
-            cluster(size, size) + rounds,
+            cluster(size, size, first=1000) + rounds,
             (),
             goal,
         )
