@@ -2,6 +2,7 @@
 # make run      show the tour line by line; SCRIPT=path runs another script, SCRIPT=- reads standard input
 # make play     open a live cluster in the browser; ARGS=2-sessions opens a lesson
 # make test     run the quick tests; ARGS=--all runs all of them, ARGS="tests/test_model.py -k pull" a selection
+# make coverage run the quick tests and list the branches that they miss, subprocesses included; ARGS as for make test
 # make check    run ruff, mypy (for Linux and macOS) and Biome
 # make lesson   run a random script, check its history and write lesson/report.html;
 #               ARGS="--operations 100 --kill-every 20" configures the script, SCRIPT=path (or -) replaces it
@@ -43,6 +44,13 @@ play: master daadkvs
 
 test: .venv/dev
 	@eval "set -- $$words" && $(IN_VENV) -m pytest -n 4 --dist worksteal "$$@"
+
+coverage: .venv/dev
+	@cp tools/dev/coverage_plugin.py "$$($(IN_VENV) -c 'import site; print(site.getsitepackages()[0])')/daadkvs_coverage.py"
+	@rm -rf .coverage
+	-@eval "set -- $$words" && $(IN_VENV) -m coverage run -m pytest -n 4 --dist worksteal "$$@"
+	@$(IN_VENV) -m coverage combine --quiet
+	@$(IN_VENV) -m coverage report
 
 check: .venv/dev
 	@$(IN_VENV) -m ruff check .
@@ -88,7 +96,7 @@ lock: .venv/ready
 		&& lock tests/requirements-slurm.txt -c scripts/requirements-cluster.txt --group slurm "$$@"
 
 clean:
-	rm -rf .venv master daadkvs lesson book .hypothesis .mypy_cache .ruff_cache
+	rm -rf .venv master daadkvs lesson book .coverage .hypothesis .mypy_cache .ruff_cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
 
 .venv/ready: $(STALE)
@@ -99,4 +107,4 @@ clean:
 	@$(INSTALL) -r requirements-dev.txt >&2
 	@cp requirements-dev.txt $@
 
-.PHONY: commands run play test check lesson pages book plots lock clean stale
+.PHONY: commands run play test coverage check lesson pages book plots lock clean stale
