@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 
-from tools.dev.driver import ROOT
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 pytestmark = pytest.mark.long
 
@@ -38,6 +39,24 @@ def test_lesson_accepts_any_file_name(checkout: Path) -> None:
     assert "$HOME $(x.txt" in (checkout / folder / "report.html").read_text()
     done = make(checkout, "lesson", "SCRIPT=-", stdin=SCRIPT.decode(), CDPATH="/tmp")
     assert "valid: 4 operations" in done.stdout
+
+
+@needs_venv
+def test_ctrl_c_with_bsd_env(checkout: Path, tmp_path: Path) -> None:
+    env = tmp_path / "bin" / "env"
+    env.parent.mkdir()
+    env.write_text('#!/bin/sh\ncase $1 in --*) exit 1 ;; esac\nexec /usr/bin/env "$@"\n')
+    env.chmod(0o755)
+    assert make(checkout, "daadkvs", PATH=f"{env.parent}:{os.environ['PATH']}").returncode == 0
+    command = [checkout / "daadkvs", "generate", "--operations", "100000000"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        try:
+            process.stdout.readline()
+            process.send_signal(signal.SIGINT)
+            process.communicate(timeout=LIMIT_SECONDS)
+        finally:
+            process.kill()
+    assert process.returncode in (130, -signal.SIGINT)
 
 
 @needs_venv

@@ -203,7 +203,7 @@ def test_grade_and_autograder(installed: Path, tmp_path: Path) -> None:
     command = str(installed / "bin" / "daadkvs")
     for arguments, expected in (
         (["grade", "tests", "--master", command], "daadkvs: 1 of 1 points\n  ok    one  1/1  correct\n"),
-        (["autograder", "tests"], "autograder.zip: 1 test, worth 1 in all\n"),
+        (["autograder", "tests"], "autograder.zip: 1 test, 1 point\n"),
     ):
         done = subprocess.run(
             [command, *arguments], cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False

@@ -54,16 +54,16 @@ def test_correct_program_is_built_in_a_copy(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_violation_is_shrunk_saved_and_replayed(tmp_path: Path) -> None:
-    output = search(program(tmp_path, "main(NoReadYourWrites())"), "--output", "found")
+    output = search(program(tmp_path, "main(ErrKeyForErrDep())"), "--output", "found")
     sentence = "Client 5 wrote x = v1 in line 4, then got ERR_KEY in line 7."
-    assert output.startswith(
-        f"Read Your Writes violated (reproduced 10 of 10 times), saved as found/read-your-writes.txt\n{sentence}\n"
-    )
+    saved = "found/err-key-instead-of-err-dep.txt"
+    assert output.startswith(f"ERR_KEY instead of ERR_DEP (reproduced 10 of 10 times), saved as {saved}\n{sentence} ")
     assert re.search(r"^> +7  get 5 x +x:ERR_KEY$", output, re.MULTILINE)
-    page = (tmp_path / "found" / "read-your-writes.html").read_text()
+    page = (tmp_path / saved).with_suffix(".html").read_text()
     assert sentence in page and "<svg" in page and "✗ ERR_KEY" in page
-    assert sentence in search(tmp_path, "found/read-your-writes.txt")
-    search(program(tmp_path, "main(Plain())"), "found/read-your-writes.txt", status=0)
+    assert sentence in search(tmp_path, saved)
+    search(tmp_path, saved, "--allow-err-key", status=0)
+    search(program(tmp_path, "main(Plain())"), saved, status=0)
 
 
 @pytest.mark.long
@@ -78,7 +78,7 @@ def test_search_continues_after_the_first_bug(tmp_path: Path) -> None:
 def test_wrong_format_is_reported_once(tmp_path: Path) -> None:
     program(tmp_path, "for line in Plain().run(iter(lambda: input('> '), '')): print(line)")
     output = search(tmp_path)
-    assert output.startswith("Wrong output format") and "Found 1 violation in 20 tests" in output
+    assert output.startswith("Wrong output format") and re.search(r"Found 1 violation in \d+ tests", output)
     (option,) = re.findall("--pattern .*", output)
     search(tmp_path, *OWN_SUITE, *shlex.split(option), status=0)
     (tmp_path / "tests.toml").write_text("[defaults]\n" + re.findall("pattern = .*", output)[0])

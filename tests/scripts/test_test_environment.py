@@ -18,9 +18,8 @@ from rpc import process_table
 from rpc.deadline import Deadline
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.interpreters import shell_command
-from tools.grading.scratch import remove_abandoned
 
-TEST = [str(ROOT / "scripts" / "test.py"), "--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
+OPTIONS = ["--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
 
 
 @pytest.fixture(params=["namespaces", "no-namespaces"])
@@ -51,7 +50,7 @@ def run_test(
     project: Path, *options: str, python: str | Path = sys.executable, status: int = 0, **variables: str
 ) -> subprocess.CompletedProcess[str]:
     done = subprocess.run(
-        [python, *TEST, *options],
+        [python, ROOT / "scripts" / "test.py", *OPTIONS, *options],
         cwd=project,
         env=os.environ | variables,
         capture_output=True,
@@ -174,11 +173,12 @@ subprocess.Popen(["sleep", "100"], stdin=lock, process_group=0)"""
     assert "the network" in done.stdout and "sysctl" not in done.stdout
 
 
-def start_hanging(project: Path, temporary: Path) -> subprocess.Popen[bytes]:
+def start_hanging(project: Path, temporary: Path, checkout: Path = ROOT) -> subprocess.Popen[bytes]:
     """Start a search in its own process group, and wait until the program runs."""
     master(project, "import time; open('started', 'w'); time.sleep(100)")
     variables = os.environ | {"TMPDIR": str(hand_in(temporary, {}))}
-    process = subprocess.Popen([sys.executable, *TEST], cwd=project, env=variables, start_new_session=True)
+    command = [sys.executable, checkout / "scripts" / "test.py", *OPTIONS]
+    process = subprocess.Popen(command, cwd=project, env=variables, start_new_session=True)
     assert Deadline(LIMIT_SECONDS).poll(lambda: any(temporary.glob("*/*/submission/started")), 0.01)
     return process
 
@@ -190,11 +190,19 @@ def test_repeated_sigterm_leaves_no_folder(project: Path, tmp_path: Path) -> Non
     assert not os.listdir(tmp_path / "tmp")
 
 
-def test_only_an_abandoned_folder_is_removed(project: Path, tmp_path: Path) -> None:
-    bases = [str(tmp_path / "tmp")]
-    with start_hanging(project, tmp_path / "tmp") as process:
-        assert not [*remove_abandoned(bases)]
+@pytest.mark.long
+def test_cleanup_removes_only_an_abandoned_folder(project: Path, tmp_path: Path, checkout: Path) -> None:
+    temporary = tmp_path / "tmp"
+
+    def cleanup() -> str:
+        command = [sys.executable, checkout / "scripts" / "cleanup.py"]
+        return subprocess.check_output(command, env=os.environ | {"TMPDIR": str(temporary)}, text=True)
+
+    with start_hanging(project, temporary, checkout) as process:
+        (folder,) = temporary.iterdir()
+        assert cleanup() == ""
+        os.killpg(process.pid, signal.SIGSTOP)  # Otherwise a worker might see its parent die, and clean up.
         os.killpg(process.pid, signal.SIGKILL)
-    foreign = hand_in(tmp_path / "tmp" / "daadkvs-grade-other", {"checkout": "/another/checkout"})
-    assert len([*remove_abandoned(bases)]) == 1
-    assert [*foreign.parent.iterdir()] == [foreign]
+    foreign = hand_in(temporary / "daadkvs-grade-other", {"checkout": "/another/checkout"})
+    assert cleanup() == f"removed {folder}\n"
+    assert [*temporary.iterdir()] == [foreign]
