@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import Any
 
 from formats.commands import Command
+from formats.text import from_text, to_text
 from tools.grading.allowed import Allowed
 from tools.grading.settings import CaseSettings
 
@@ -20,16 +21,6 @@ Line = tuple[bytes, bytes]
 
 ERRORS = (b"ERR_KEY", b"ERR_DEP")
 """What a get may print instead of a value."""
-
-
-def to_text(data: bytes) -> str:
-    """Decode bytes reversibly."""
-    return data.decode("utf-8", "surrogateescape")
-
-
-def from_text(text: str) -> bytes:
-    """Reverse `to_text`."""
-    return text.encode("utf-8", "surrogateescape")
 
 
 def _text(data: bytes | None) -> str | None:
