@@ -131,6 +131,7 @@ def _handout(options: argparse.Namespace) -> str:
         flags += " --no-client-cache"
     if options.allow_err_key:
         free += "- Whether a client prints `ERR_KEY` instead of `ERR_DEP` if its server has no value for the key.\n"
+        free += "  This doesn't count as reading an older value.\n"
         flags += " --allow-err-key"
     else:
         required += "- **No false `ERR_KEY`.** A client that has written or read a key never gets `ERR_KEY` for it.\n"
