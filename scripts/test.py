@@ -74,6 +74,7 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     signal.signal(signal.SIGTERM, _terminate)
     try:
         setup = _read_setup(options)
+        options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
         with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
             runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
             search, interrupted = _search(options, setup, runner)
@@ -219,9 +220,8 @@ def _given(options: argparse.Namespace, *names: str) -> dict[str, Any]:
 
 
 def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Workers) -> Submission:
-    """Copy and build the current folder. Raises CannotRunError and SubmissionError."""
-    python = options.python and choose_python(options.python)
-    (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), python)
+    """Copy and build the current folder. Raises CannotRunError."""
+    (program,) = prepare([Submission("program", Path.cwd(), rules, as_is=True)], workers, Limits(), options.python)
     if program.problem:
         lines = [printable(line.expandtabs(), 200) for line in program.built.splitlines() if line.strip()]
         if program.build_failed and len(lines) > 1:

@@ -81,6 +81,12 @@ open(os.path.expanduser("~/data"), "x")"""
     assert ("the existing entries of your home folder" in done.stdout) == bool(mode)
 
 
+def test_python_option_puts_its_environment_on_path(project: Path, tmp_path: Path) -> None:
+    venv.create(tmp_path / "venv", symlinks=True)
+    master(project, f"import shutil; assert shutil.which('python3') == '{tmp_path}/venv/bin/python3'")
+    run_test(project, "--python", str(tmp_path / "venv" / "bin" / "python"))
+
+
 def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str]) -> None:
     hand_in(tmp_path, {"common/linked.py": "", "course/lib/beside.py": ""})
     (project / "common").symlink_to("../../common")
@@ -102,7 +108,16 @@ def test_command_that_needs_a_shell(command: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "command", ["", "./master --id=1", "java -cp lib/* Master", "sh -c 'a | $b'", './master "a;b" \\&', "./cd a~"]
+    "command",
+    [
+        "",
+        "./master --id=1",
+        "java -cp lib/* Master",
+        "sh -c 'a | $b'",
+        './master "a;b" \\&',
+        "./cd a~",
+        'sh -c "a=1; echo $a"',
+    ],
 )
 def test_command_that_needs_no_shell(command: str) -> None:
     assert shell_command(command) == ()

@@ -19,6 +19,9 @@ _IMPORT = re.compile(rb"^[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., \t]+))", re
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\$`])*\"""", re.DOTALL)
 """Quoted text in which a shell expands nothing."""
 
+_INLINE_SCRIPT = re.compile(r'''(?<=\s)-[a-z]*[ce]\s+"(?:\\.|[^"\\])*"''', re.DOTALL)
+"""The `$` in `sh -c "..."` is meant for that interpreter."""
+
 _CLASS_PATH = re.compile(r"(?<=\s)(-cp|-classpath|--class-path)\s+[^\s$`~|&;<>()]+")
 """Java expands the wildcards in its class path itself."""
 
@@ -35,7 +38,10 @@ def base_python() -> str:
 
 def shell_command(command: str) -> tuple[str, ...]:
     """Return the arguments that run a command in a shell, or () if it has no shell syntax other than quotes."""
-    if not _SHELL_SYNTAX.search(_CLASS_PATH.sub("", _QUOTED.sub("_", command.strip()))):
+    syntax = command.strip()
+    for literal in (_INLINE_SCRIPT, _QUOTED, _CLASS_PATH):
+        syntax = literal.sub("_", syntax)
+    if not _SHELL_SYNTAX.search(syntax):
         return ()
     return shutil.which("bash") or "/bin/sh", "-c", command
 
