@@ -6,6 +6,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import zip_longest
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -47,12 +48,12 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "print_store": [(1,)],
     "print_version": [(), ("text",), (5,), (None,), (b"k", b"k")],
     "print_more": [(1,)],
-    "release_group": [(), ("1",), (None,), (-1,), (1 << 64,), (1, 2), (1,)],
+    "release_group": [(), ("1",), (None,), (-1,), (1 << 64,), (1, 2)],
     "discard_group": [(), ("1",), (None,), (-1,), (1 << 64,), (1, 2)],
     "execute": [(), ("text",), (5,), (None,), ((),), ((GET,),), (GET, 1)],
     "execute_group": [
         *((), (1, 1, 1), ("1", 1, 1, COLUMNS), (1, -1, 1, COLUMNS), (1, 1, True, COLUMNS), (1, 1, 1, *COLUMNS)),
-        *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:2], (*COLUMNS, b"\x90"), (*COLUMNS[:2], None))),
+        *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:3], (*COLUMNS, b"\x90"), (*COLUMNS[:3], None))),
     ],
     "pull": [(), ("text",), (5,), (b"", b"")],
 }
@@ -69,9 +70,11 @@ def test_wrong_arguments(host: Host, method: str) -> None:
     assert host.call("reachable") == (3,)
 
 
-SEEN = [5, 0, 1, 1, [0, 1, 1]]
+VECTOR = msgpack.packb([0, 1, 1])
 
-GOOD = [b"new", b"value", 5, None]
+CLOCK = [VECTOR, 2]
+
+GOOD = [b"new", b"value", 5, None, CLOCK]
 
 
 def mixed(*values: object) -> tuple[object, ...]:
@@ -84,21 +87,31 @@ def with_item(position: int, item: Any) -> list[Any]:
 
 
 def in_columns(*rows: list[Any]) -> tuple[bytes, ...]:
-    """Pack arbitrary rows in the layout of `pack_columns`."""
-    keys, values, timestamps, seen = map(list, zip(*rows, strict=True))
-    return tuple(map(msgpack.packb, (keys, [values, timestamps], seen)))
+    """Pack arbitrary rows in the layout of `pack_columns`, with the clock of the last."""
+    keys, values, timestamps, seen, clocks = map(list, zip(*rows, strict=True))
+    return tuple(map(msgpack.packb, (keys, [values, timestamps], seen, clocks[-1])))
 
+
+BAD_VECTORS = [
+    *mixed(5, None, "text", [], [0, 1, 1], b"", b"\xc1", VECTOR + b"\0"),
+    *map(msgpack.packb, mixed(5, None, "abc", b"abc", {}, [1], [1, 2], [[1, 2, 3]])),
+    *(msgpack.packb([1, 2, junk]) for junk in mixed(None, -3, "x", 1.5, True, 1 << 63)),
+]
+"""Values that are not a packed vector clock."""
+
+BAD_CLOCKS = [
+    *mixed(0, 5, False, "", "ab", b"", b"ab", [], {}, [VECTOR], [*CLOCK, 1]),
+    *([VECTOR, latest] for latest in mixed(None, -1, 1 << 63, 1.5, "2", True)),
+    *([vector, 2] for vector in BAD_VECTORS),
+]
 
 ROWS = [
     *(with_item(0, key) for key in mixed(5, None, "text", [], b"k" * (grammar.MAX_KEY + 1))),
     *(with_item(1, value) for value in mixed(5, "text", [], {}, True, b"v" * (grammar.MAX_VALUE + 1))),
     *(with_item(2, stamp) for stamp in mixed(-1, 1 << 63, (1 << 64) - 1, 1.5, None, "5", b"5", True, [])),
-    *(with_item(3, seen) for seen in (5, "text", b"bytes", [5], SEEN[:4], [*SEEN, 1], {1: 2}, {b"k": b"v"})),
-    *(with_item(3, seen) for seen in mixed(0, False, "", b"", [], {})),
-    *([b"new", None, 5, seen] for seen in mixed(0, False, "", b"", [], {})),
-    *(with_item(3, [*SEEN[:number], junk, *SEEN[number + 1 :]]) for number in range(4) for junk in (None, -1, "x")),
-    *(with_item(3, [*SEEN[:4], junk]) for junk in (5, [1], [1, 2], [1, 2, None], [1, 2, -3], ["a", 2, 3], {"a": 1})),
-    *(with_item(3, [*SEEN[:4], junk]) for junk in mixed(None, 0, "", b"", {}, "abc", b"abc")),
+    *(with_item(3, seen) for seen in mixed(-1, 1 << 63, 1.5, True, "text", b"bytes", [5], {b"k": b"v"})),
+    *([b"new", value, 5, seen, CLOCK] for value in (b"v", None) for seen in mixed(False, 0.0, "", b"", [], {})),
+    *(with_item(4, clock) for clock in BAD_CLOCKS),
 ]
 """Operations with exactly one invalid field."""
 
@@ -112,12 +125,20 @@ BAD_COLUMNS = [
 
 PUT = in_columns(GOOD)
 
+SEEN_5 = msgpack.packb([5])
+"""The one bad column that is valid as the third."""
+
 MALFORMED = [
     *map(in_columns, ROWS),
     *(in_columns(GOOD, row) for row in ROWS),
-    *((*PUT[:number], blob, *PUT[number + 1 :]) for number in range(3) for blob in BAD_COLUMNS),
-    *((*PUT[:number], column, *PUT[number + 1 :]) for number, column in enumerate(in_columns(GOOD, GOOD))),
-    tuple(map(msgpack.packb, ([], [[], []], []))),
+    *(
+        (*PUT[:number], blob, *PUT[number + 1 :])
+        for number in range(4)
+        for blob in BAD_COLUMNS
+        if (number, blob) != (2, SEEN_5)
+    ),
+    *((*PUT[:number], column, *PUT[number + 1 :]) for number, column in enumerate(in_columns(GOOD, GOOD)[:3])),
+    tuple(map(msgpack.packb, ([], [[], []], [], CLOCK))),
 ]
 
 
@@ -128,7 +149,7 @@ def test_malformed_operations(host: Host, method: str) -> None:
     before = host.contents()
     log = (Path(host.path).parent / "store" / "log.0").read_bytes()
     if method == "execute":
-        calls = [(blob,) for blob in (*map(msgpack.packb, (*ROWS, GOOD[:3], [*GOOD, 0])), *BAD_COLUMNS)]
+        calls = [(blob,) for blob in (*map(msgpack.packb, (*ROWS, GOOD[:4], [*GOOD, 0])), *BAD_COLUMNS)]
     else:
         calls = [(batch_id, 5, 1, columns) for batch_id, columns in enumerate(MALFORMED, 1)]
     with host.caller() as caller:
@@ -143,7 +164,7 @@ def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
     with host.caller() as one, host.caller() as other:
         waiting = one.send("execute_group", 1, 5, 2, COLUMNS)
         with pytest.raises(transport.RemoteError):
-            other.call("execute_group", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
+            other.call("execute_group", 1, 6, 2, (*COLUMNS[:3], b"\xc1"))
         assert other.call("discard_group", 1) is None
         assert waiting.wait() is None
         waiting = one.send("execute_group", 2, 5, 2, COLUMNS)
@@ -234,13 +255,24 @@ def test_connections_to_dead_neighbours_close(host: Host) -> None:
     wait_until(lambda: used(host.pid)[1] <= host.at_rest[1] + 10, "the connections' end")
 
 
-WRITE = [b"from 9", b"v", 5, 9, 1, 1, []]
+WRITE = [b"from 9", b"v", 5, 9, 1, 1, 0]
+"""A row of a delta's columns. The last field is an index into its pasts."""
 
 
-def delta(writes: Any, context: Any = None) -> bytes:
-    packed: bytes = msgpack.packb([writes, context])
+def delta(writes: Any, context: Any = None, pasts: Any = (VECTOR,), clock: Any = None) -> bytes:
+    columns = [[field for field in column if field is not ...] for column in zip_longest(*writes, fillvalue=...)]
+    packed: bytes = msgpack.packb([columns, pasts, context, clock])
     return packed
 
+
+BAD_DELTAS = [
+    *(delta([WRITE], pasts=[vector]) for vector in BAD_VECTORS),
+    *(delta([WRITE], pasts=pasts) for pasts in mixed(None, 5, [], VECTOR, {VECTOR: 1})),
+    *(delta([WRITE], clock=clock) for clock in BAD_CLOCKS),
+    *(delta([write]) for write in (WRITE[:6], [*WRITE, 0], [*WRITE[:5], 0, 0], [*WRITE[:6], 1])),
+    *(delta([WRITE], [[], [[9, 1, bounds]]]) for bounds in ([], [3], [4, 3], [3, 3], [3, 5, 4, 6])),
+    msgpack.packb([[[*WRITE[:6], []]], None]),  # format 1, which only a disk may hold
+]
 
 ANSWERS: list[Any] = [
     *(
@@ -262,6 +294,7 @@ ANSWERS: list[Any] = [
         msgpack.packb([[delta([WRITE], context), None], 0, []])
         for context in mixed(5, [], [[]], [[[9, 1, "x"]], []], [[], [[9, 1, 5]]])
     ),
+    *(msgpack.packb([[bad, None], 0, []]) for bad in BAD_DELTAS),
     *(msgpack.packb([[delta([WRITE]), cursor], 0, []]) for cursor in (5, [], [1, 2], [1, 2, "x"], "abc")),
     *(msgpack.packb([[delta([WRITE]), None], 0, entries]) for entries in ENTRIES),
     *(msgpack.packb([[delta([WRITE]), None], number, []]) for number in mixed(None, "x", -1, [])),
@@ -285,10 +318,12 @@ def test_malformed_pull_answers(host: Host) -> None:
 def test_bit_flips_never_corrupt_store(host: Host) -> None:
     """Operations that remain valid are stored, and must survive the restart in the `host` fixture."""
     rng = Random(11)
-    good = in_columns([b"first", b"1", 1, None], [b"k", b"v", 4, SEEN])
     stored = refused = 0
+    largest = 2
     with host.caller() as caller:
         for batch_id in range(1, 3001):
+            now = largest + 1  # a server refuses a put that is older than one that it knows of
+            good = in_columns([b"first", b"1", now, None, CLOCK], [b"k", b"v", now + 1, 1, CLOCK])
             columns = list(map(bytearray, good))
             for _ in range(rng.randrange(1, 4)):
                 (column,) = rng.choices(columns, map(len, columns))
@@ -296,10 +331,11 @@ def test_bit_flips_never_corrupt_store(host: Host) -> None:
             try:
                 caller.call("execute_group", batch_id, 5, 1, tuple(map(bytes, columns)))
                 caller.call("release_group", batch_id)
+                largest = caller.call("state", 1.0)[1]
                 stored += 1
             except transport.RemoteError:
                 refused += 1
-        host.put(b"first", b"1", 1 << 60)
+        host.put(b"first", b"1", largest + 1)
     assert stored > 100 and refused > 100
 
 

@@ -309,10 +309,10 @@ def test_random_scripts_with_crashes(seed: int) -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         died: list[str] = []
         for line in random_script(Random(500 + seed), 120):
-            if oracle.running and rng.random() < 0.07:
-                victim = rng.choice(sorted(oracle.running))
+            if oracle.topology.running and rng.random() < 0.07:
+                victim = rng.choice(sorted(oracle.topology.running))
                 master.signal(f"server {victim}", signal.SIGKILL)
-                oracle.kill_server(victim)
+                oracle.topology.kill(victim)
                 died.append(f"server {victim} died")
             output = master.do(line)
             oracle.answers.extend(output.stdout.split(b"\n")[:-1])
@@ -349,7 +349,7 @@ def test_frozen_server_during_large_put() -> None:
         master.signal("server 0", signal.SIGSTOP)
         assert master.do(f"put 5 k {'x' * (1 << 20)}").errors == [
             "put: server 0 made no progress for 1 s, and was killed",
-            "put: uncertain: the server was lost before it answered; the value may stand later",
+            "put: uncertain: the server was lost before it answered; the value may still appear later",
         ]
         assert master.do("joinServer 0\nget 5 k") == (b"k:before\n", [])
         assert master.pids()["client 5"] == client

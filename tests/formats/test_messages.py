@@ -22,6 +22,7 @@ from formats.messages import (
     outcome_from_wire,
     outcome_to_wire,
 )
+from vector_clock import NodeClock, VectorClock
 
 OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
     (Stored(3, 7), ["stored", 3, 7]),
@@ -47,34 +48,38 @@ def test_outcome_round_trip(outcome: OperationOutcome, wire: list[object]) -> No
     assert (type(back), back) == (type(outcome), outcome)
 
 
-KEYS, VALUES, TIMESTAMPS, SEEN = [b"k", b"l"], [b"v", None], [7, 8], [None, (1, 2, 3, 4, (2, 3, 4, 5, 6, 7))]
+KEYS, VALUES, TIMESTAMPS, SEEN = [b"k", b"l"], [b"v", None], [7, 8], [None, 1]
+CLOCK = NodeClock(VectorClock.from_wire([2, 3, 4]), 5)
+WIRE_CLOCK = CLOCK.to_wire()
 
 
-def columns(keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS, seen: Any = SEEN) -> Columns:
-    return Columns(msgpack.packb(keys), msgpack.packb([values, timestamps]), msgpack.packb(seen))
+def columns(
+    keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS, seen: Any = SEEN, clock: Any = WIRE_CLOCK
+) -> Columns:
+    return Columns(*map(msgpack.packb, (keys, [values, timestamps], seen, clock)))
 
 
 def test_columns_to_operations() -> None:
-    assert columns().operations(session=5) == [
-        Operation(b"k", b"v", 7, None, 5),
-        Operation(b"l", None, 8, (1, 2, 3, 4, (2, 3, 4, 5, 6, 7)), 5),
-    ]
+    assert columns().operations(session=5) == [Operation(b"k", b"v", 7, None, 5, CLOCK), Operation(b"l", None, 8, 1, 5)]
+
+
+def test_clock_goes_with_the_first_put() -> None:
+    operations = columns([b"k"] * 3, [None, b"", b"v"], [7, 8, 9], [None] * 3).operations()
+    assert [operation.clock for operation in operations] == [None, CLOCK, None]
 
 
 @pytest.mark.parametrize("number", [-1, 1 << 63, 1.0, True, None, "1", b"1", [1]])
 def test_invalid_numbers(number: Any) -> None:
     """Every numeric field is checked, so nothing else can reach a store or a log."""
-    version = [1, 2, 3, 4]
-    with pytest.raises((ValueError, TypeError)):
-        columns(timestamps=[7, number]).operations()
-    for place in range(4):
-        wrong = [*version[:place], number, *version[place + 1 :]]
+    vectors = [msgpack.packb([*[1] * place, number, *[1] * (2 - place)]) for place in range(3)]
+    for wrong in (
+        columns(timestamps=[7, number]),
+        columns(seen=[1, [] if number is None else number]),
+        columns(clock=[CLOCK.vector.pack(), number]),
+        *(columns(clock=[vector, 5]) for vector in vectors),
+    ):
         with pytest.raises((ValueError, TypeError)):
-            columns(seen=[[*version, []], [*wrong, []]]).operations()
-    for place in range(3):
-        past = [*version[:place], number, *version[place + 1 : 3]]
-        with pytest.raises((ValueError, TypeError)):
-            columns(seen=[None, [*version, past]]).operations()
+            wrong.operations()
 
 
 @pytest.mark.parametrize(
@@ -99,24 +104,17 @@ def test_invalid_numbers(number: Any) -> None:
         {"timestamps": b"78"},
         {"timestamps": {7: 1, 8: 2}},
         {"seen": [None]},
-        {"seen": [None, [1, 2, 3, 4]]},
-        {"seen": [None, [1, 2, 3, 4, [], 5]]},
-        {"seen": [[1, 2, 3, 4, []], [1, 2, 3, 4]]},
-        {"seen": [None, [1, 2, 3, 4, None]]},
-        {"seen": [None, [1, 2, 3, 4, 0]]},
-        {"seen": [None, [1, 2, 3, 4, b""]]},
-        {"seen": [None, [1, 2, 3, 4, b"abc"]]},
-        {"seen": [None, [1, 2, 3, 4, {}]]},
-        {"seen": [None, [1, 2, 3, 4, [1, 2]]]},
-        {"seen": [None, [1, 2, 3, 4, [[1, 2, 3]]]]},
-        {"seen": [None, 5]},
-        {"seen": [None, 0]},
         {"seen": [None, False]},
         {"seen": [None, []]},
         {"seen": [None, b""]},
-        {"seen": [None, b"abcde"]},
-        {"seen": [None, {1: 1, 2: 2, 3: 3, 4: 4, 5: 5}]},
         {"seen": {1: 1, 2: 2}},
+        {"clock": None},
+        {"clock": WIRE_CLOCK[:1]},
+        {"clock": [*WIRE_CLOCK, 5]},
+        {"clock": [[2, 3, 4], 5]},
+        {"clock": [b"", 5]},
+        {"clock": [msgpack.packb([2, 3]), 5]},
+        {"clock": [msgpack.packb(b"abc"), 5]},
     ],
     ids=lambda wrong: str(wrong)[:50],
 )
@@ -125,7 +123,7 @@ def test_invalid_columns(wrong: dict[str, Any]) -> None:
         columns(**wrong).operations()
 
 
-@pytest.mark.parametrize("place", range(3))
+@pytest.mark.parametrize("place", range(4))
 @pytest.mark.parametrize(
     "junk", [b"", b"\xc1", b"\x92", msgpack.packb([]) + b"\x00", msgpack.packb(5), msgpack.packb([[]])]
 )

@@ -1,13 +1,13 @@
 """Mutants of the model, the clocks and the protocol."""
 
-from mutants.mutant import Mutant, aborted_batches, pytest_run
+from mutants.mutant import Mutant, pytest_run
 
 MUTANTS = [
     Mutant(
         "versions are compared by counter",
         "model.py",
-        "if current is None or supersedes(write, current):",
-        "if current is None or current.counter < write.counter:",
+        "if current is None or supersedes(write, current):\n                self._replace(",
+        "if current is None or current.counter < write.counter:\n                self._replace(",
     ),
     Mutant(
         "concurrent clocks compare as before",
@@ -19,14 +19,14 @@ MUTANTS = [
     Mutant(
         "the last write to arrive wins",
         "model.py",
-        "if current is None or supersedes(write, current):",
-        "if True:",
+        "if current is None or supersedes(write, current):\n                self._replace(",
+        "if True:\n                self._replace(",
     ),
     Mutant(
         "the context is sent with a partial answer",
         "model.py",
-        "return PullAnswer(pack_delta(chunk), (last.server,",
-        "return PullAnswer(pack_delta(chunk, self.context), (last.server,",
+        "PullAnswer(pack_delta(chunk, None, clock),",
+        "PullAnswer(pack_delta(chunk, self.context, clock),",
     ),
     Mutant(
         "a chunked pull skips its final pass",
@@ -37,20 +37,20 @@ MUTANTS = [
     Mutant(
         "context comparison ignores the cloud",
         "vector_clock.py",
-        "self.covers(Dot(replica, counter)) for replica, counters in other.cloud",
-        "True for replica, counters in other.cloud",
+        "self._covers_range(*span) for span in",
+        "True for span in",
     ),
     Mutant(
         "the version vector skips a gap",
         "vector_clock.py",
-        "self.cloud.setdefault(replica, set()).add(counter)",
-        "self.vector[replica] = counter",
+        "self.cloud.setdefault(replica, Ranges()).add(start, stop)",
+        "self.vector[replica] = stop - 1",
     ),
     Mutant(
         "contexts are trusted after corruption",
-        "protocol/peer.py",
-        "self.model.apply(writes, None if corrupted else context)",
-        "self.model.apply(writes, context)",
+        "model.py",
+        "None if corrupted else context",
+        "context",
     ),
     Mutant(
         "a restarted server reuses its dots",
@@ -61,17 +61,16 @@ MUTANTS = [
     Mutant(
         "a put is applied before it is logged",
         "protocol/peer.py",
-        "            self._log.append(pack_delta(decision.writes), self.model, batch)\n"
-        "            self.model.commit(decision)\n",
-        "            self.model.commit(decision)\n"
-        "            self._log.append(pack_delta(decision.writes), self.model, batch)\n",
+        "        decision = self._decide_and_log(operations, None)\n",
+        "        self.model.commit(decision := self.model.decide(operations))\n"
+        "        if decision.writes:\n            self._log.append(pack_delta(decision.writes), self.model)\n",
     ),
     Mutant(
         "logging lags one put behind",
         "protocol/peer.py",
-        "            self._log.append(pack_delta(decision.writes), self.model, batch)\n",
+        "            self._log.append(pack_delta(decision.writes), self.model, batch_id)\n",
         "            if hasattr(self, 'late'):\n"
-        "                self._log.append(self.late, self.model, batch)\n"
+        "                self._log.append(self.late, self.model, batch_id)\n"
         "            self.late = pack_delta(decision.writes)\n",
     ),
     Mutant(
@@ -108,14 +107,14 @@ MUTANTS = [
     Mutant(
         "a session forgets its writes",
         "protocol/session.py",
-        "                    self._seen[key] = seen\n",
-        "                    self._seen[key] = seen if value is None else operation.seen\n",
+        "isinstance(outcome, Stored | Value)",
+        "isinstance(outcome, Value)",
     ),
     Mutant(
         "a session forgets its reads",
         "protocol/session.py",
-        "                    self._seen[key] = seen\n",
-        "                    self._seen[key] = seen if value is not None else operation.seen\n",
+        "isinstance(outcome, Stored | Value)",
+        "isinstance(outcome, Stored)",
     ),
     Mutant(
         "a missing value satisfies any session",
@@ -126,20 +125,14 @@ MUTANTS = [
     Mutant(
         "a session cannot read its own write",
         "model.py",
-        "is_older(current.timestamp, seen.timestamp)",
-        "current.timestamp <= seen.timestamp",
-    ),
-    Mutant(
-        "a batched get misses an earlier put",
-        "model.py",
-        "current = winners.get(key) or self._store.get(key)",
-        "current = self._store.get(key)",
+        "is_older(current.timestamp, seen)",
+        "current.timestamp <= seen",
     ),
     Mutant(
         "a snapshot uses the live context",
         "model.py",
-        "_deltas(list(self._store.values()), self.context.copy())",
-        "_deltas(list(self._store.values()), self.context)",
+        "self.context.copy(), self.clock.read())",
+        "self.context, self.clock.read())",
         pytest_run("tests/storage/test_compaction.py", "-k", "snapshot_context"),
     ),
     Mutant(
@@ -198,71 +191,6 @@ MUTANTS = [
         pytest_run("tests/master/test_transcripts.py", "-k", "session or break"),
     ),
     Mutant(
-        "a retried command gets a new timestamp",
-        "protocol/batch.py",
-        "Retry(self._first_timestamp + position)",
-        "Retry(None)",
-        differential=aborted_batches("both_ways", 3),
-    ),
-    Mutant(
-        "exchanges continue during a batch",
-        "protocol/batch.py",
-        "            self.exchanges_paused = self._pauses_exchanges\n",
-        "",
-        differential=aborted_batches("gossip", 5),
-    ),
-    Mutant(
-        "a late sub-batch is executed",
-        "protocol/batch.py",
-        "return batch if batch.batch_id == batch_id and not batch.closed else None",
-        "return batch if batch.batch_id == batch_id else None",
-        differential=aborted_batches("both_ways", 10),
-    ),
-    Mutant(
-        "a batch is never released",
-        "protocol/peer.py",
-        "        self.batches.release()\n",
-        "",
-        differential=aborted_batches("gossip", 1),
-    ),
-    Mutant(
-        "a failed client does not abort the batch",
-        "protocol/batch.py",
-        "        self._latest.abort()\n",
-        "",
-    ),
-    Mutant(
-        "the answers of a failed client are not recovered",
-        "protocol/batch.py",
-        "            self._recover_answers(client, calls, answered, lost)\n",
-        "",
-    ),
-    Mutant(
-        "a client remembers a rolled-back batch",
-        "protocol/batch.py",
-        "                    calls.undo(client)\n",
-        "                    pass\n",
-    ),
-    Mutant(
-        "a failed server is not rolled back",
-        "protocol/batch.py",
-        "            calls.roll_back(server, loss, self._batch_id)\n",
-        "",
-    ),
-    Mutant(
-        "the log is replaced before the batch commits",
-        "protocol/peer.py",
-        "        if self._ends_with_batch:\n            return False\n",
-        "",
-    ),
-    Mutant(
-        "gets that may fail over are batched",
-        "protocol/batch.py",
-        "return servers == 1 and",
-        "return servers > 0 and",
-        pytest_run("tests/protocol/test_batch.py", "-k", "fail_over"),
-    ),
-    Mutant(
         "only the last failed server makes a put uncertain",
         "protocol/session.py",
         "may_have_executed = may_have_executed or loss.may_have_executed",
@@ -270,42 +198,10 @@ MUTANTS = [
         pytest_run("tests/protocol/test_session.py", "-k", "cut_short"),
     ),
     Mutant(
-        "batch output is ordered by client",
-        "protocol/batch.py",
-        "for client, key in self._gets for chunk",
-        "for client, key in sorted(self._gets) for chunk",
-        pytest_run("tests/master/test_transcripts.py", "-k", "print-in-script-order"),
-    ),
-    Mutant(
-        "batch size ignores values",
-        "protocol/batch.py",
-        "            self.bytes += len(value)\n",
-        "            pass\n",
-        pytest_run("tests/master/test_batching.py", "-k", "many_large"),
-    ),
-    Mutant(
-        "batch tokens go to the wrong keys",
-        "protocol/batch.py",
-        "self._session.remember(self._keys, msgpack.unpackb(seen, use_list=False))",
-        "self._session.remember(self._keys[::-1], msgpack.unpackb(seen, use_list=False))",
-    ),
-    Mutant(
-        "batch timestamps are counted per client",
-        "protocol/batch.py",
-        "[first_timestamp + position for position in sub_batch.positions]",
-        "[first_timestamp + position for position in range(len(sub_batch.positions))]",
-    ),
-    Mutant(
-        "batch timestamps are reissued",
-        "vector_clock.py",
-        "self._last = last",
-        "self._last = first",
-    ),
-    Mutant(
         "falsy tokens pass validation",
         "formats/messages.py",
-        "check_versions([version for version in seen if version is not None])",
-        "check_versions(list(filter(None, seen)))",
+        "check_numbers([timestamp for timestamp in seen if timestamp is not None])",
+        "check_numbers(list(filter(None, seen)))",
         pytest_run("tests/test_malformed_calls.py", "-k", "malformed_operations"),
     ),
     Mutant(
@@ -313,13 +209,6 @@ MUTANTS = [
         "model.py",
         "            self._unsorted.add(replica)\n",
         "            pass\n",
-    ),
-    Mutant(
-        "batch answers have no size limit",
-        "protocol/batch.py",
-        "return model.answer_bytes(operations) <= self._answer_bytes",
-        "return True",
-        pytest_run("tests/master/test_batching.py", "-k", "too_large"),
     ),
     Mutant(
         "a client keeps the socket of a broken connection",
@@ -369,17 +258,5 @@ MUTANTS = [
         "            self._links[neighbour] = link._replace(channels=channels)\n",
         "            pass\n",
         pytest_run("tests/protocol/test_peer.py"),
-    ),
-    Mutant(
-        "a retried put gets a dot after later puts",
-        "protocol/peer.py",
-        "first.timestamp < self._last_put:",
-        "False:",
-    ),
-    Mutant(
-        "a batched get follows a put that may fail over",
-        "protocol/batch.py",
-        " and not self._may_fail_over",
-        "",
     ),
 ]

@@ -4,12 +4,6 @@ from mutants.mutant import Mutant, pytest_run
 
 MUTANTS = [
     Mutant(
-        "a lost batch is not rolled back",
-        "storage.py",
-        "                os.truncate(newest, offset)",
-        "                pass",
-    ),
-    Mutant(
         "a torn record is not truncated",
         "storage.py",
         "log_size = scans[-1].end if scans else 0",
@@ -52,7 +46,7 @@ MUTANTS = [
     Mutant(
         "a log is reused after a failed fsync",
         "storage.py",
-        "        if self._generations.log.failure is not None:\n            self.renew(source)\n",
+        "        self.renew(source)\n",
         "        self._generations.log.failure = None\n",
         pytest_run("tests/storage/test_power_loss.py", "-k", "failing_syncs"),
     ),
@@ -108,8 +102,8 @@ MUTANTS = [
     Mutant(
         "an interrupted compaction is not finished",
         "storage.py",
-        "if plan.compaction_unfinished:",
-        "if False:",
+        "if plan.compaction_unfinished or ",
+        "if ",
         pytest_run("tests/storage/test_compaction.py", "-k", "short_runs"),
     ),
     Mutant(

@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from mutants import checkers, clocks, explanations, gossip, replication, runtime
+from mutants import batches, checkers, clocks, explanations, gossip, replication, runtime
 from mutants.mutant import SIMULATOR, Mutant, pytest_run
 from support.sources import FOLDERS
 
@@ -27,6 +27,7 @@ PARTS = ("*.py", "__pycache__", *FOLDERS, "tests", "pyproject.toml")
 
 MUTANTS = [
     *replication.MUTANTS,
+    *batches.MUTANTS,
     *gossip.MUTANTS,
     *clocks.MUTANTS,
     *runtime.MUTANTS,

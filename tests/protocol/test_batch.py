@@ -45,13 +45,13 @@ class LocalCalls:
         self.sessions = {client: Session() for client in SERVER_OF}
         self._sub_batches: dict[int, SubBatch] = {}
         for client, key in ahead:
-            self.sessions[client].remember([key], [(99, 7, 1, 1, ())])
+            self.sessions[client].remember([key], [99])
 
     def state(self) -> list[Any]:
         """Return everything that a batch can change."""
         return [
             [(peer.model.writes(), peer.model.context.to_wire(), [*log.deltas]) for peer, log in self.servers.values()],
-            [session.versions(None) for session in self.sessions.values()],
+            [(session.seen_by_key(None), session.clock) for session in self.sessions.values()],
         ]
 
     def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:

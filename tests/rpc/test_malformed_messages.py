@@ -15,14 +15,13 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-import msgpack
 import pytest
 import rpyc
 from rpyc.core import brine, consts, netref
 from rpyc.utils.factory import unix_connect
 from support.lone_server import GET, MIB, Host, connect, hosted, used
 
-from formats.messages import Operation, pack_operation
+from formats.messages import Operation, Reply, pack_operation
 from rpc import transport
 from rpc.connection import SERVICE_ID
 from rpc.process_table import memory
@@ -351,10 +350,8 @@ def test_pipelined_calls(host: Host) -> None:
         sent = []
         for number in range(count):
             sent.append(caller.send("execute", pack_operation(Operation(b"k%d" % number, b"v", 2 + number, None))))
-        answered = [msgpack.unpackb(pending.wait())[1] for pending in reversed(sent)]
-    assert [timestamp for timestamp, *_ in answered] == list(reversed(range(2, 2 + count)))
-    counters = [counter for _, _, _, counter, _ in answered]
-    assert counters == sorted(counters, reverse=True) and len(set(counters)) == count
+        clocks = [Reply.unpack(pending.wait()).clock for pending in reversed(sent)]
+    assert [clock.latest for clock in clocks] == list(reversed(range(2, 2 + count)))
 
 
 METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "discard_group")
@@ -366,7 +363,7 @@ def test_references_are_refused(host: Host, method: str) -> None:
         called_back: list[Any] = []
         connection._dispatch_request = lambda *request: called_back.append(request)
         trap = bytearray(b"\x90")
-        part = (b"", b"", trap)
+        part = (b"", b"", b"", trap)
         for arguments in ((trap,), (GET, trap), ((trap,),), (part,), (1, 2, 3, trap), (1, 2, 3, part), (proxy,)):
             reported = refused(partial(connection.sync_request, 8, proxy, method, arguments))
             assert "a reference to an object" in reported or "wrong arguments" in reported
