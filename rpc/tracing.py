@@ -23,8 +23,9 @@ process. The details are a map:
 | event    | process | meaning and details                                                                        |
 |----------|---------|--------------------------------------------------------------------------------------------|
 | run      | master  | the run starts. version; options; scripts: file names, "standard input" or "the prompt"    |
-| command  | master  | a command starts. where: "line 12"; line: 12; command: [name, ids, key, value]             |
-| group    | master  | a batch starts. commands: [[where, line, command], …]                                      |
+| command  | master  | a command starts. where: "line 12"; line: 12; text: the command as a script line, or as a  |
+|          |         | JSON object if a line cannot express its key or value                                      |
+| group    | master  | a batch starts. commands: [[where, text], …]; lines: their line numbers                    |
 | issued   | master  | timestamps: one for each put and get of the last command or batch                          |
 | discarded| master  | the last batch had no effect, and its commands run again with new timestamps. first: its   |
 |          |         | first timestamp; count: its size; cause: "failover", "aborted" or "failure"                |
@@ -64,7 +65,7 @@ Vector clocks of writes, servers and clients have the form of `VectorClock.to_wi
 
 Servers and clients record a batch when they prepare it, so only the master's `discarded` shows that it had no effect.
 
-Releases up to 0.3.0 store commands and errors only as text; control/trace_events.py reads both forms. They
+Releases up to 0.3.0 store line numbers and causes only inside texts; control/trace_events.py reads both forms. They
 record no `clock`, and only the dot of a put; tools/report/executed.py rebuilds the clocks that their writes had.
 In older formats, a client records `undone` when its share of a batch is rolled back, and both ends record every link,
 even when a server starts. The oldest format stores the whole vector clock, {process name: event number, …}, in place of

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from checking.simulator.ghost_state import GhostState, InvariantError
 from checking.simulator.nodes import SimulatedClient, SimulatedServer
+from formats.delta import unpack_delta
 from formats.messages import (
     Command,
     NoValue,
@@ -45,15 +46,18 @@ class Invariants:
             if context.covers(dot) and (write.key not in store or store[write.key].version < write.version):
                 raise InvariantError(f"the context of server {server.id} covers {dot}, but it is missing {write}")
 
+    def check_files(self, server: SimulatedServer, deltas: list[bytes]) -> None:
+        """Check that a server's files hold only real writes, and so nothing of a discarded batch."""
+        for write in (write for delta in deltas for write in unpack_delta(delta).writes):
+            if self._ghost.writes.get(write.dot) != write:
+                raise InvariantError(f"server {server.id} has come back with {write}, which nobody has written")
+
     def check_recovery(self, server: SimulatedServer) -> None:
         """Check that a restarted server has exactly what it had logged, unless its disk was lost or corrupted."""
         store = server.store()
         for key, version in self._ghost.held.get(server.id, {}).items():
             if key not in store or store[key].version != version:
                 raise InvariantError(f"server {server.id} has come back with {store.get(key)} instead of {version}")
-        for write in store.values():
-            if self._ghost.writes.get(write.dot) != write:
-                raise InvariantError(f"server {server.id} has come back with {write}, which nobody has written")
         self._ghost.held[server.id] = {key: write.version for key, write in store.items()}
         self.check_acknowledged(server)
 

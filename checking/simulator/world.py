@@ -19,6 +19,7 @@ from checking.simulator.nodes import (
     SimulatedServer,
 )
 from formats.wal import StorageError
+from protocol.gossip_loop import RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from storage import Storage
@@ -121,7 +122,9 @@ class World(SimulatedCluster):
         if recovery.corruptions and server.id not in self.corrupted:
             raise InvariantError(f"server {server.id} reports corruption in intact files: {recovery.corruptions}")
         self.corrupted.discard(server.id)
-        peer.recover(recovery.deltas, bool(recovery.corruptions))
+        deltas = list(recovery.deltas)
+        self.invariants.check_files(server, deltas)
+        peer.recover(deltas, bool(recovery.corruptions))
         log.start(peer.model)
         server.peer, server.crash_point = peer, None
         server.disk = FaultyDisk(server, log, background, self.ghost, self.causality)
@@ -306,9 +309,10 @@ class World(SimulatedCluster):
                 self._received(server.id, answer)
             return
         try:
+            self.loops[server.id].check_not_redundant(answer)  # if it is, the server ignores its clock too
             self.answered(server.id, exchange, answer)
             self._received(server.id, answer)
-        except NotLinkedError:
+        except (NotLinkedError, RedundantExchangeError):
             self.failed(server.id, exchange)
 
     def fetch(self, server: int, neighbour: int) -> None:

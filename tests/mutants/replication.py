@@ -37,8 +37,8 @@ MUTANTS = [
     Mutant(
         "context comparison ignores the cloud",
         "vector_clock.py",
-        "self._covers_range(*span) for span in",
-        "True for span in",
+        "return not beyond.vector and not beyond.cloud",
+        "return not beyond.vector",
     ),
     Mutant(
         "the version vector skips a gap",

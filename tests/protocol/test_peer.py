@@ -101,7 +101,8 @@ def test_log_renewal_waits_for_commit() -> None:
 
 
 def test_late_put_is_not_logged() -> None:
-    server, log = peer(0)
+    server, log = Peer(Replica(0, 1), gossip_interval=1.0), MemoryLog()
+    server.start(log)
     later = server.execute([Operation(b"k", b"v", 30, None)], 0.0).writes[0]
     with pytest.raises(LatePutError):
         server.execute([Operation(b"other", b"v", 10, None)], 0.0)
