@@ -190,7 +190,7 @@ class Round:
         self._do(b"".join(b"createConnection %d %d\n" % pair for pair in pairs))
         for client in CLIENTS:
             home = self.random.choice(SERVERS)
-            single = self.random.random() < 0.7  # a single connection lets its gets be batched
+            single = self.random.random() < 0.7  # with several connections, gets that fail over discard their batches
             away = [server for server in SERVERS if server != home and single]
             moves = [b"breakConnection %d %d\n" % (client, server) for server in away]
             self._do(b"joinClient %d %d\n" % (client, home) + b"".join(moves))
