@@ -145,11 +145,13 @@ def _wins_across_partition(attempt: Attempt, puts: list[GoalStep], count: int, n
     if not any(len(_rivals(attempt, put)) >= count for put in puts):
         times = "once on each side" if count == 1 else "twice on one side and once on the other"
         yield f"No key has been written {times} during the partition."
-    latest = [put for put in puts if sum(rival.line < put.line for rival in _rivals(attempt, put)) >= count]
-    if not latest:
-        yield f"{capital(name)} would lose: the other side wrote later."
-    if not any(map(attempt.has_won, latest)):
+    later = [put for put in puts if sum(rival.line < put.line for rival in _rivals(attempt, put)) >= count]
+    if any(map(attempt.has_won, later)):
+        return
+    if any(_rivals(attempt, put)[-1].line < put.line for put in later):
         yield f"{capital(name)} is not on both servers."
+    else:
+        yield f"{capital(name)} loses: the other side wrote later."
 
 
 def _server_0_wins(attempt: Attempt) -> Iterator[str]:

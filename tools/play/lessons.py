@@ -27,6 +27,9 @@ UNLISTED = ("6-lost-disk", "8-rumours", "tour")
 WITH_CLOCKS = ("3-concurrent-writes", "5-chain")
 """These lessons and their exercises open with the vector clocks visible. The first of them teaches clocks."""
 
+WITH_GOSSIP = ("9-outcomes",)
+"""The answers of these lessons hold with gossip too. The others assume that it is off."""
+
 
 class Exercise(NamedTuple):
     """A task that follows a lesson."""

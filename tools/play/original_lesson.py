@@ -25,6 +25,7 @@ class OriginalLesson:
         bundled, remaining = lessons.find_lesson(script), iter(script)
         if bundled and all(line in remaining for line in bundled.lines):  # it may have been saved with added commands
             self._lines = bundled.lines
+        self._allows_gossip = bundled is not None and bundled.name in lessons.WITH_GOSSIP
 
     def origins(self, script: Sequence[str]) -> list[int | None]:
         """Return the origin of each line of a script."""
@@ -36,24 +37,26 @@ class OriginalLesson:
     def check_answer(self, origin: int | None, executed: Sequence[Json], gossips: bool) -> Json:
         """Return the fields that qualify a line if it starts an answer. Raises DaadkvsError.
 
-        `altered_by` is "commands", "gossip" or "failure" if the *executed* entries before the answer did not run as in
-        the original. `same_output` then says whether the step still printed the same, or is None if it prints nothing.
+        `altered_by` lists why the *executed* entries before the answer may not have run as in the original.
+        `same_output` says whether the step still printed the same, or is None if it prints nothing.
         """
         if origin is None or not self._lines[origin].startswith(lessons.ANSWER):
             return {}
-        cause = self._find_alteration(origin, executed) or ("gossip" if gossips else None)
-        if cause is None:
+        commands = [index for index in range(origin) if lessons.is_command(self._lines[index])]
+        causes = {
+            "commands": commands != [entry["origin"] for entry in executed if _is_significant(entry)],
+            "gossip": gossips and not self._allows_gossip,
+            "failure": any("events" in change for entry in executed for change in entry["changes"]),
+        }
+        if not any(causes.values()):
             return {}
         step = self._step_before(origin)
         expected = _outputs([self._results[index] for index in step])
         actual = _outputs([entry for entry in executed if entry["origin"] in step])
-        return {"altered_by": cause, "same_output": expected == actual if expected or actual else None}
-
-    def _find_alteration(self, end: int, executed: Sequence[Json]) -> str | None:
-        commands = [index for index in range(end) if lessons.is_command(self._lines[index])]
-        if commands != [entry["origin"] for entry in executed if _is_significant(entry)]:
-            return "commands"
-        return "failure" if any("events" in change for entry in executed for change in entry["changes"]) else None
+        return {
+            "altered_by": [cause for cause, applies in causes.items() if applies],
+            "same_output": expected == actual if expected or actual else None,
+        }
 
     def _step_before(self, answer: int) -> range:
         """Return the lines between an answer and the comment before it."""

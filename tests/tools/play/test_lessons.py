@@ -89,7 +89,7 @@ def test_session_exercise_needs_no_partition() -> None:
     assert find_missing_part(exercise, execute([*exercise.setup(), *moves])) is None
 
 
-def answers(play: PlayProcess) -> list[tuple[str | None, bool | None]]:
+def answers(play: PlayProcess) -> list[tuple[list[str] | None, bool | None]]:
     """Return how each answer that has been reached is qualified."""
     entries = [entry for entry in play.until_done() if entry["text"].startswith("# Answer")]
     return [(entry.get("altered_by"), entry.get("same_output")) for entry in entries]
@@ -105,14 +105,14 @@ def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
     play.do("createConnection 0 1", "stabilize")
     play.post("go-on")
     play.post("go-on")
-    assert answers(play) == [(None, None), ("commands", False), ("commands", True)]
+    assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
 
     saved = [entry["text"] for entry in play.post("news", seen=0)["entries"].values()]
     play.post("new")
     play.request("POST", "/open", "\n".join(saved).encode(), Daadkvs_Secret=play.secret)
     for _ in range(4):
         play.post("go-on")
-    assert answers(play) == [(None, None), ("commands", False), ("commands", True)]
+    assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
 
 
 @pytest.mark.long
@@ -121,4 +121,14 @@ def test_edited_lesson_of_the_users_own(play: PlayProcess) -> None:
     play.post("write", text=text)
     assert answers(play) == [(None, None)] * 2
     play.post("write", text=text.replace("k v", "k w"))
-    assert answers(play) == [("commands", None), ("commands", False)]
+    assert answers(play) == [(["commands"], None), (["commands"], False)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("name", "causes"), [("first-steps", ["gossip"]), ("9-outcomes", None)])
+def test_gossip_qualifies_answers_that_assume_none(name: str, causes: list[str] | None, play: PlayProcess) -> None:
+    play.post("gossip", on=True)
+    play.post("lesson", name=name)
+    play.post("go-on")
+    play.post("go-on")
+    assert answers(play)[0][0] == causes

@@ -8,11 +8,7 @@ import { WAITING } from "./timeline.js";
 const ANSWER = "Answer: ";
 
 // What may make a run differ from the lesson, as in ../original_lesson.py.
-const CAUSES = {
-  commands: ["Your commands", "your commands"],
-  gossip: ["Gossip", "gossip"],
-  failure: ["A failure from outside", "the failure"],
-};
+const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure" };
 
 /** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
  *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. */
@@ -46,17 +42,18 @@ function outputFact(entry) {
 }
 
 /** Returns a step's answer, and says so if the cluster on the screen did something else. */
-function qualifiedAnswer({ answer }, { altered_by: cause, same_output: isSame }) {
-  if (!cause || isSame) return answer;
-  const [subject, object] = CAUSES[cause];
+function qualifiedAnswer({ answer }, { altered_by: causes, same_output: isSame }) {
+  if (!causes || isSame) return answer;
+  const names = causes.map((cause) => CAUSES[cause]).join(" or ");
   const verb = isSame === null ? "may have changed" : "changed";
-  return `${subject} ${verb} this result. Without ${object}: ${answer.slice(ANSWER.length)}`;
+  const subject = names[0].toUpperCase() + names.slice(1);
+  return `${subject} ${verb} this result. Without ${names}: ${answer.slice(ANSWER.length)}`;
 }
 
 function caveat({ status, timeline }) {
   const isAdded = ({ origin, type, f }) => origin === null && type === "ok" && f !== "printStore";
   if (timeline.entries.some(isAdded)) return " · the text ignores your commands";
-  return status.gossip ? " · the text assumes that gossip is off" : "";
+  return status.gossip ? " · gossip may change the output" : "";
 }
 
 export class Lesson {
