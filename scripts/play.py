@@ -61,7 +61,7 @@ def _serve(api: PlayApi, options: argparse.Namespace) -> int:
     if not options.no_browser:
         open_in_browser(server.ticket_url, "the page")
     server.serve_until_idle()
-    print("Stopping the cluster: the page has not been open for ten minutes.", flush=True)
+    print("Stopping the cluster: no page has been open for ten minutes.", flush=True)
     return 0
 
 
