@@ -16,7 +16,7 @@ from typing import Any
 import msgpack
 import pytest
 
-from formats.messages import Operation, pack_operation
+from formats.messages import Operation, Reply, pack_operation
 from router import MembershipTable
 from rpc import transport
 from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
@@ -106,8 +106,8 @@ class Host:
 
     def put(self, key: bytes, value: bytes, timestamp: int) -> None:
         reply = self.call("execute", pack_operation(Operation(key, value, timestamp, None)))
-        answer, (stored, server, *_) = msgpack.unpackb(reply)
-        assert (answer, stored, server) == (None, timestamp, 3)
+        answer, clock = Reply.unpack(reply)
+        assert (answer, clock.latest) == (None, timestamp)
 
     def contents(self) -> tuple[bytes, bytes]:
         return self.call("print_store"), self.call("context", b"")
