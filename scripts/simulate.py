@@ -4,7 +4,7 @@
     scripts/simulate.py                      check the guarantees of docs/reliability.md on 10,000 random schedules
     scripts/simulate.py --seed 37            repeat the schedules of one seed
     scripts/simulate.py --replay FILE        run one schedule (checking/simulator/simulation.py lists the steps)
-    scripts/simulate.py --exhaustive 8       check convergence after every sequence of up to 8 changes and stalls
+    scripts/simulate.py --exhaustive 6       check convergence after every sequence of up to 6 changes and stalls
     scripts/simulate.py --servers 1000 --topology random
                                              count rounds, messages and bytes until a write reaches all servers
     scripts/simulate.py --plot FILE          chart these for several topologies and sizes (needs matplotlib)
@@ -35,6 +35,7 @@ from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import ScheduleStep
+from formats.text import NotTextError, clean, read_file
 from scripts.shared import at_least, need, run_main, show_progress
 
 
@@ -82,7 +83,7 @@ def replay(path: Path) -> int:
     except OSError as error:
         print(f"error: {path}: {error.strerror}", file=sys.stderr)
         return 2
-    except ValueError as error:
+    except (NotTextError, ValueError) as error:
         print(f"error: {path}: {error}", file=sys.stderr)
         return 2
     try:
@@ -95,9 +96,9 @@ def replay(path: Path) -> int:
 
 
 def _read(path: Path) -> list[ScheduleStep]:
-    """Read the schedule in a file. Raises OSError, and ValueError if a line is not a step."""
+    """Read the schedule in a file. Raises OSError, NotTextError, and ValueError if a line is not a step."""
     schedule = []
-    for number, line in enumerate(path.read_text(errors="replace").splitlines(), 1):
+    for number, line in enumerate(clean(read_file(path)).decode(errors="replace").splitlines(), 1):
         if line.strip() and not line.strip().startswith("#"):
             try:
                 schedule.append(ScheduleStep.parse(line))
