@@ -228,14 +228,14 @@ def test_label_shortening(small: Any, text: str, width: int, label: str) -> None
 
 @pytest.mark.long
 def test_outcomes_are_never_cut(busy: Any) -> None:
-    cut = re.compile(r"(→|:) (?!ERR_DEP$|ERR_KEY$)E")
+    cut = re.compile(r"(→|:) (?!ERR_DEP\b|ERR_KEY\b)E")
     busy.click("#next-dependency")
     labels = busy.locator("#canvas .label.dependency, #canvas .label.missing").all_text_contents()
     assert labels
-    assert all(label.endswith(("ERR_DEP", "ERR_KEY")) for label in labels)
+    assert all(re.search(r"ERR_(DEP|KEY)( \[[\d, ]+\])?$", label) for label in labels)  # a clock may follow
     svg = ElementTree.fromstring(busy.evaluate("toSvg(diagram)"))
     texts = [text.text or "" for text in svg.iter("{http://www.w3.org/2000/svg}text")]
-    assert any(text.endswith("→ ERR_DEP") for text in texts)
+    assert any("→ ERR_DEP" in text for text in texts)
     assert not [text for text in texts if cut.search(text)]
 
 
