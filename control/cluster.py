@@ -127,7 +127,7 @@ class Cluster:
 
     # -- commands ------------------------------------------------------------------------------------------
 
-    def execute(self, command: Command, timestamp: int | None = None) -> CommandOutcome:
+    def execute(self, command: Command) -> CommandOutcome:
         """Execute a command and return its outcome. Raises CommandError."""
         self._supervisor.notice_deaths(self._used_by(*command.ids) if command.name in ("put", "get") else None)
         try:
