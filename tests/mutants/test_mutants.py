@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from mutants import batches, checkers, clocks, explanations, gossip, replication, runtime
+from mutants import batches, checkers, clocks, explanations, gossip, grading, replication, runtime
 from mutants.mutant import SIMULATOR, Mutant, pytest_run
 from support.sources import FOLDERS
 
@@ -33,6 +33,7 @@ MUTANTS = [
     *runtime.MUTANTS,
     *explanations.MUTANTS,
     *checkers.MUTANTS,
+    *grading.MUTANTS,
 ]
 
 
