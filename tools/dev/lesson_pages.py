@@ -117,28 +117,33 @@ def render_diagram(lesson: LessonRun) -> str:
 
 
 def _reproducible_order(timeline: RunTimeline) -> list[int]:
-    """Order the events as if the master's parallel calls had run one after another.
+    """Order the events as if parallel calls and pulls had run one after another.
 
     Without gossip, a call from the master causes every event, and only the timing of those calls varies between runs.
     """
     received = {message.received: message for message in timeline.messages}
-    causes: list[int] = []  # for each event, the master's event that caused it
-    serving: dict[int, int] = {}  # process -> the cause of the call that it is serving
+    keys: list[tuple[int, ...]] = []  # for each event, the master's event that caused it and, in a pull, the neighbour
+    serving: dict[int, tuple[int, ...]] = {}  # process -> the key of the call that it is serving
+    pulls: dict[tuple[int, int], tuple[int, ...]] = {}  # (process, neighbour) -> key; a slow pull spans several calls
     command = 0
     for number, event in enumerate(timeline.events):
         message = received.get(number)
         if event.command is not None:
-            command = number
+            command, pulls = number, {}
         if timeline.processes[event.process] == MASTER:
-            serving[event.process] = number
+            serving[event.process] = (number,)
         elif event.kind == "started":
-            serving[event.process] = command
+            serving[event.process] = (command,)
         elif message and not message.answer and message.name != "pull":
-            serving[event.process] = causes[message.sent]
-        causes.append(serving.get(event.process, number))
-        if message and message.answer and message.name == "pull":  # a server answers several pulls at once
-            causes[message.sent] = causes[number]
-    return sorted(range(len(causes)), key=causes.__getitem__)
+            serving[event.process] = keys[message.sent]
+        key = serving.get(event.process, (number,))
+        if message and message.answer and message.name == "pull":
+            neighbour = timeline.id_of(timeline.events[message.sent].process)
+            key = keys[message.sent] = pulls.setdefault((event.process, neighbour), (*key, neighbour))
+        elif event.kind in ("learnt", "delayed", "lost") and event.peers:
+            key = pulls.setdefault((event.process, event.peers[0]), (*key, *event.peers))
+        keys.append(key)
+    return sorted(range(len(keys)), key=keys.__getitem__)
 
 
 def render_page(lesson: LessonRun) -> str:
@@ -234,13 +239,14 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
     yield f"![The space-time diagram of this run]({lesson.name}.svg)"
     yield _paragraph(
         "Each vertical line is a process, and time runs downwards. A solid arrow is a request, and a dashed arrow is "
-        "its reply. Green arrows carry writes between servers. During a partition, each side has its own colour."
+        "its reply. Green arrows carry writes between servers or, if dashed, only a clock. During a partition, each "
+        "side has its own colour."
     )
     labels = [f"server {label}" for label in lesson.timeline.replicas.values()]
     servers = "; ".join(labels) if any("," in label for label in labels) else listed(labels)
     rules = "" if lesson.name == CLOCKS_LESSON else f" [Lesson 3]({CLOCKS_LESSON}.md) has the rules."
     yield _paragraph(
-        "Where an event changes the vector clock of a server or client, the new clock is in brackets. Its entries "
+        "Where an event changes the vector clock of a server or client, its label ends with the new clock. The entries "
         f"count the puts at {servers}.{rules}"
     )
     if "\nshapeConnection" in lesson.script:

@@ -310,12 +310,17 @@ class TimelineBuilder:
 
     _on_answer = _on_call
 
+    def _on_delayed(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
+        if (peer := self._process.get(details["peer"])) is not None and details["name"] == "pull":
+            entry.peers = (self.timeline.id_of(peer),)
+        self._add(entry)
+
     def _on_lost(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         answer = details["way"] == "answer"
         entry.text = f"{details['name']}: {details['way']} {'from' if answer else 'to'} {details['peer']} lost"
-        event, peer = self._add(entry), self._process.get(details["peer"])
-        if peer is not None:
-            self.timeline.add_loss(event, entry.process, peer, details["name"], answer)
+        self._on_delayed(entry, details)
+        if (peer := self._process.get(details["peer"])) is not None:
+            self.timeline.add_loss(len(self.timeline.events) - 1, entry.process, peer, details["name"], answer)
 
     # -- clients -------------------------------------------------------------------------------------------
 

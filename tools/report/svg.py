@@ -20,7 +20,7 @@ LEFT = 78
 TIME_LABEL_GAP = 44
 """The minimum distance between two time labels."""
 MASTER_COLUMN = 250
-LAST_COLUMN = 300
+LAST_COLUMN = 340
 """The last column is wider, because its labels cannot overflow into another."""
 COLUMNS = (95, 170)
 """The minimum and maximum width of the other columns."""
@@ -268,7 +268,7 @@ class _Drawing:
             style = self._style(number, event)
             red = style in ("ERR_DEP", "error") or event.kind == "killed" or number in self._instead
             colour = RED if red else FAINT if style == "other" else INK
-            clock = f'<tspan fill="{FAINT}"> {event.new_clock}</tspan>' if self._clocks and event.new_clock else ""
+            clock = f'<tspan fill="{FAINT}">, now {event.new_clock}</tspan>' if self._clocks and event.new_clock else ""
             yield (
                 f'<text x="{x + 11:.1f}" y="{y + 4:.1f}" fill="{colour}" stroke="{PAPER}" stroke-width="3" '
                 f'paint-order="stroke">{escape(_fit_label(self._instead.get(number, event.text)))}{clock}</text>'

@@ -57,7 +57,7 @@ class TimelineEvent:
     """The error or warning."""
     recovery: Recovery | None = None
     peers: tuple[int, ...] = ()
-    """The ids of the other servers in a `linked`, `unlinked` or `learnt` event."""
+    """The ids of the other servers in an event about links, or about a pull that was applied, delayed or lost."""
     operation: int | None = None
     writes: list[int] = field(default_factory=list)
     printed: str = ""

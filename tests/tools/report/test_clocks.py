@@ -96,4 +96,4 @@ def test_exchange_without_a_write(tmp_path: Path) -> None:
     assert_follows_the_rules(timeline)
     (event,) = (event for event in timeline.events if event.kind == "learnt" and not event.writes)
     assert event.narration == "Server 2 receives no writes from server 1, but merges its clock."
-    assert re.search(r"merges a clock<tspan[^>]*> \[1, 1, 0\]", draw(timeline))
+    assert re.search(r"merges a clock<tspan[^>]*>, now \[1, 1, 0\]", draw(timeline))

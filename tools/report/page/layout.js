@@ -229,13 +229,14 @@ export function placeLabels(layout, marks) {
   for (const { index, mark } of ranked) {
     const { event, x, y, markStyle, wantsLabel } = mark;
     if (!wantsLabel) continue;
-    const maxWidth = Math.max(LABEL, layout.column(event.process)) + pixels(event.new_clock, PLAIN);
+    const clock = event.new_clock && `, now ${event.new_clock}`;
+    const maxWidth = Math.max(LABEL, layout.column(event.process)) + pixels(clock, PLAIN);
     const spaces = freeSpace(layout, marks, index, placed).map((space) => Math.min(maxWidth, space) - LABEL_OFFSET - 8);
     const isNumber = markStyle === "command" && !layout.showsCommands && event.where;
     const text = isNumber ? lineOf(event.where).replace("line ", "") : event.text;
     mark.font = markStyle === "command" ? COMMAND : PLAIN;
-    const clocked = `${text} ${event.new_clock}`;
-    const whole = event.new_clock && pixels(clocked, mark.font) <= Math.max(...spaces) ? clocked : text;
+    const clocked = `${text}${clock}`;
+    const whole = pixels(clocked, mark.font) <= Math.max(...spaces) ? clocked : text;
     const isRight = spaces[1] >= spaces[0] || pixels(whole, mark.font) <= spaces[1];
     mark.label = fitLabel(whole, spaces[isRight ? 1 : 0], mark.font);
     if (!mark.label) continue;

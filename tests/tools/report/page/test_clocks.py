@@ -47,7 +47,7 @@ def test_put_merges_and_increments(conflicts: Path, chromium: Any) -> None:
         assert rows(page, ".step") == ["before 1 0 0", "from server 2 1 0 2", "after 1 0 2"]
         page.click("#details >> text=at server 2")
         assert rows(page, ".step") == ["before 0 0 1", "from client 10 1 0 0", "after 1 0 2"]
-        assert "colour = white [1, 0, 2]" in page.locator("#canvas text.label").all_text_contents()
+        assert "colour = white, now [1, 0, 2]" in page.locator("#canvas text.label").all_text_contents()
 
 
 def test_exchange_without_a_write(chromium: Any, tmp_path: Path) -> None:

@@ -232,7 +232,7 @@ def test_outcomes_are_never_cut(busy: Any) -> None:
     busy.click("#next-dependency")
     labels = busy.locator("#canvas .label.dependency, #canvas .label.missing").all_text_contents()
     assert labels
-    assert all(re.search(r"ERR_(DEP|KEY)( \[[\d, ]+\])?$", label) for label in labels)  # a clock may follow
+    assert all(re.search(r"ERR_(DEP|KEY)(, now \[[\d, ]+\])?$", label) for label in labels)  # a clock may follow
     svg = ElementTree.fromstring(busy.evaluate("toSvg(diagram)"))
     texts = [text.text or "" for text in svg.iter("{http://www.w3.org/2000/svg}text")]
     assert any("→ ERR_DEP" in text for text in texts)
