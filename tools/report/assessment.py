@@ -38,7 +38,7 @@ def assess_history(timeline: RunTimeline, history: Path) -> dict[str, Any]:
     lines = [
         {
             "event": found.event if found else None,
-            "where": found.where if found else "",
+            "line": found.line if found else 0,
             "text": _summarize(entries[line]),
         }
         for line, found in ((line, matched.get(line)) for line in verdict.lines if line in entries)
@@ -116,7 +116,7 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
         return None
     found = outcomes(source, gossip=not _is_without_gossip(timeline.options), steps=COUNTING_STEPS)
     lines = [
-        {"event": ran[answers.line].event, "where": f"line {answers.line}", "text": answers_text(answers)}
+        {"event": ran[answers.line].event, "line": answers.line, "text": answers_text(answers)}
         for answers in found.lines
         if answers.may_depend and answers.line in ran
     ]

@@ -37,6 +37,8 @@ COLUMNS = {
         "clock": "lists",
         "text": "texts",
         "where": "texts",
+        "line": "numbers",
+        "command_name": "names",
         "operation": "numbers",
         "writes": "lists",
         "printed": "texts",
@@ -65,6 +67,7 @@ COLUMNS = {
         "key": "texts",
         "value": "texts",
         "where": "texts",
+        "line": "numbers",
         "began": "times",
         "ended": "times",
         "command": "numbers",
@@ -99,7 +102,7 @@ COLUMNS = {
     "received": {"owner": "numbers", "sender": "numbers", "clock": "clocks"},
     "reasons": {"owner": "numbers", "text": "texts"},
     "uptimes": {"process": "numbers", "began": "numbers", "ended": "numbers"},
-    "lines": {"event": "numbers", "where": "texts", "text": "texts", "answer": "texts", "error": "texts"},
+    "lines": {"event": "numbers", "line": "numbers", "text": "texts", "answer": "texts", "error": "texts"},
 }
 """The columns of each table, with their types. A nested record refers to its parent in the column *owner*."""
 

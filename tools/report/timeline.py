@@ -67,6 +67,11 @@ class TimelineEvent:
     narration: str = ""
     """A sentence that describes the event. Empty for calls and replies, which are drawn as arrows."""
 
+    @property
+    def command_name(self) -> str:
+        """The name of the command, or "" for other events."""
+        return self.command.name if self.command else ""
+
 
 @dataclass(slots=True)
 class TimelineMessage:

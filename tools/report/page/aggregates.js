@@ -117,7 +117,7 @@ function cellsOf(diagram, from, to) {
     cell.counts[markStyle] = (cell.counts[markStyle] ?? 0) + 1;
     cell.total++;
     if (event.where) cell.lines.push(number);
-    if (markStyle === "command" && !DATA_COMMANDS.includes(event.text.split(" ")[0])) cell.notable.push(event.text);
+    if (markStyle === "command" && !DATA_COMMANDS.includes(event.command_name)) cell.notable.push(event.text);
   }
   for (const cell of cells.values()) {
     const ends = cell.lines.length ? [cell.lines[0], cell.lines.at(-1)] : [];

@@ -1,7 +1,7 @@
 // The side panel, which explains the selected event.
 
 import { allClocks, clockSection, stepSection } from "./clocks.js";
-import { count, duration, element, joined, lineOf, shorten } from "./elements.js";
+import { count, duration, element, joined, shorten } from "./elements.js";
 import { describeMessage } from "./tooltip.js";
 
 const MAX_LEARNT = 100;
@@ -25,7 +25,7 @@ export class Details {
     if (this.run.scripts.length > 1) return [sentence];
     return sentence.split(/\b(line \d+\b[.):]*)/).map((part, index) => {
       const name = part.replace(/[.):]+$/, "");
-      const line = index % 2 ? this.run.ran.find(({ where }) => lineOf(where) === name) : undefined;
+      const line = index % 2 ? this.run.ran.find((one) => `line ${one.line}` === name) : undefined;
       if (line === undefined) return part;
       // Browsers may break a line after a button, so keep the punctuation with it.
       return element("span", { class: "nowrap" }, this.link(this.run.eventOf(line), name), part.slice(name.length));
@@ -60,9 +60,9 @@ export class Details {
     const { run } = this;
     const event = run.events[number];
     const operation = event.operation === null ? null : run.operations[event.operation];
-    const where = event.where || operation?.where;
+    const { where, line: lineNumber } = event.where || !operation ? event : operation;
     const heading = element("p", { class: "big" }, event.text || event.kind);
-    const line = where && run.scripts.length < 2 ? lineOf(where) : where;
+    const line = where && run.scripts.length < 2 ? `line ${lineNumber}` : where;
     const origin = [run.processes[event.process], line].filter(Boolean).join(" · ");
     const parts = [heading, element("p", { class: "place" }, origin)];
     if (event.printed) parts.push(element("pre", { tabindex: 0, "aria-label": "printed" }, event.printed));

@@ -29,12 +29,6 @@ export function count(number, what, many = `${what}s`) {
   return `${number.toLocaleString("en")} ${number === 1 ? what : many}`;
 }
 
-/** Returns "line 12" for "file: line 12". */
-export function lineOf(where) {
-  const colon = where.lastIndexOf(": ");
-  return colon < 0 ? where : where.slice(colon + 2);
-}
-
 // -- texts --------------------------------------------------------------------------------------------------
 
 const context = document.createElement("canvas").getContext("2d");

@@ -2,7 +2,7 @@
 //
 // Nothing here draws. All y coordinates refer to the whole diagram, which may be millions of pixels tall.
 
-import { COMMAND, count, fitLabel, HEADING, lineOf, PLAIN, pixels } from "./elements.js";
+import { COMMAND, count, fitLabel, HEADING, PLAIN, pixels } from "./elements.js";
 import { KINDS } from "./run.js";
 
 export const ROW = 24; // pixels between two events on the "order" axis
@@ -43,7 +43,7 @@ export class Layout {
     if (this.hidden.has(event.process)) return false;
     if (this.key && !ALWAYS.includes(event.kind)) {
       const keys = this.run.keysOf(event);
-      if (keys.length ? !keys.includes(this.key) : /^(put|get) /.test(event.text)) return false;
+      if (keys.length ? !keys.includes(this.key) : ["put", "get"].includes(event.command_name)) return false;
     }
     switch (event.kind) {
       case "operated":
@@ -232,8 +232,8 @@ export function placeLabels(layout, marks) {
     const clock = event.new_clock && `, now ${event.new_clock}`;
     const maxWidth = Math.max(LABEL, layout.column(event.process)) + pixels(clock, PLAIN);
     const spaces = freeSpace(layout, marks, index, placed).map((space) => Math.min(maxWidth, space) - LABEL_OFFSET - 8);
-    const isNumber = markStyle === "command" && !layout.showsCommands && event.where;
-    const text = isNumber ? lineOf(event.where).replace("line ", "") : event.text;
+    const isNumber = markStyle === "command" && !layout.showsCommands && event.line;
+    const text = isNumber ? String(event.line) : event.text;
     mark.font = markStyle === "command" ? COMMAND : PLAIN;
     const clocked = `${text}${clock}`;
     const whole = pixels(clocked, mark.font) <= Math.max(...spaces) ? clocked : text;

@@ -1,6 +1,6 @@
 // The script panel, with each line's output. It is a virtual list: only lines near the viewport are in the DOM.
 
-import { element, lineOf, PLAIN, pixels } from "./elements.js";
+import { element, PLAIN, pixels } from "./elements.js";
 
 const ROW = 20; // pixels
 const LINE_GAP = 4; // pixels between lines, for a large enough touch target
@@ -70,7 +70,7 @@ export class Script {
       .map((text) => [text.endsWith(":ERR_DEP") ? "answer dependency" : "answer", text]);
     if (printed.length > MAX_ROWS) rows.push(["answer", `… and ${printed.length - MAX_ROWS} more`]);
     if (line.error) rows.push(["error", `error: ${line.error}`]);
-    const other = this.others.get(lineOf(line.where));
+    const other = this.others.get(line.line);
     if (other) rows.push(["other", `can print: ${other}`]);
     return rows;
   }
@@ -94,9 +94,8 @@ export class Script {
     const classes = [line === this.current ? "current" : "", this.marked.has(line.number) ? "marked" : ""]
       .join(" ")
       .trim();
-    const number = lineOf(line.where).replace("line ", "");
     const inside = [
-      element("span", { class: "number" }, number || "·"),
+      element("span", { class: "number" }, line.line || "·"),
       ...line.rows.map(([name, text]) => element("span", { class: name }, text)),
     ];
     const style = `top: ${this.tops[line.number]}px`;

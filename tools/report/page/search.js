@@ -10,7 +10,7 @@ function findEvents(run, layout, text) {
   const process = run.processes.indexOf(query);
   const matches = (event) => {
     if (process >= 0) return event.process === process;
-    if (number && event.where.endsWith(`line ${number}`)) return true;
+    if (number && event.line && event.line === Number(number)) return true;
     if (query === "err_dep" || query === "err_key") {
       return event.kind === "operated" && run.operations[event.operation]?.outcome.toLowerCase() === query;
     }

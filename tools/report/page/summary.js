@@ -1,6 +1,6 @@
 // The header: the size of the run, the checker's verdict, and the script's other possible outputs.
 
-import { count, duration, element, lineOf } from "./elements.js";
+import { count, duration, element } from "./elements.js";
 
 const MAX_LINES = 8; // of a verdict or of outcomes
 
@@ -70,17 +70,17 @@ function verdictDetail({ verdict, why, operations }) {
   return verdict === "valid" ? count(operations, "operation") : why;
 }
 
-function item({ event, where, text }, select) {
+function item({ event, line, text }, select) {
   if (event === null) return element("li", {}, text);
   return element(
     "li",
     {},
-    element("button", { class: "link", onclick: () => select(event) }, lineOf(where) || "show"),
+    element("button", { class: "link", onclick: () => select(event) }, line ? `line ${line}` : "show"),
     `: ${text}`,
   );
 }
 
-/** Returns a Map from script location to that line's possible outputs. */
+/** Returns a Map from line number to that line's possible outputs. */
 export function otherAnswers(run) {
-  return new Map((run.outcomes?.lines ?? []).map(({ where, text }) => [where, text]));
+  return new Map((run.outcomes?.lines ?? []).map(({ line, text }) => [line, text]));
 }

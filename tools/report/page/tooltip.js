@@ -1,6 +1,6 @@
 // The tooltip, and the short descriptions of events and messages that it shows.
 
-import { byId, count, duration, element, lineOf, shorten } from "./elements.js";
+import { byId, count, duration, element, shorten } from "./elements.js";
 
 const MAX_ITEMS = 8; // writes or operations listed in one tooltip
 const CLICK_RADIUS = 6; // pixels that the pointer must move after a click before the tooltip returns
@@ -37,8 +37,8 @@ document.addEventListener(
 
 /** Describes an event as lines of text, the first of which is the heading. */
 export function describeEvent(run, number) {
-  const { text, kind, process, time, where, printed, new_clock: clock } = run.events[number];
-  const place = where ? `, ${lineOf(where)}` : "";
+  const { text, kind, process, time, line, printed, new_clock: clock } = run.events[number];
+  const place = line ? `, line ${line}` : "";
   const lines = [text || kind, `${run.processes[process]}, at ${duration(time)}${place}`];
   if (clock) lines.push(`its vector clock is now ${clock}`);
   return printed ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
