@@ -1,4 +1,4 @@
-# docs/trace.md, and the picture of docs/grading.md
+# docs/trace.md, and the picture of docs/writing-tests.md
 cat > script <<'END'
 # A lesson
 #
