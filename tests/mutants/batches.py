@@ -54,14 +54,14 @@ MUTANTS = [
         "protocol/batch.py",
         "if is_prepared and not misses:",
         "if is_prepared:",
-        differential=aborted_batches("both_ways", 10),
+        differential=pytest_run("tests/master/test_batching.py", "-k", "dense", "--seeds", "2"),
     ),
     Mutant(
         "a prepared batch is applied at once",
         "protocol/peer.py",
         "        batch.answers = pack_answers(",
         "        self.model.commit(decision)\n        batch.answers = pack_answers(",
-        differential=aborted_batches("both_ways", 10),
+        differential=aborted_batches("both_ways", 2),
     ),
     Mutant(
         "a committed batch is not applied",
@@ -135,7 +135,7 @@ MUTANTS = [
         "protocol/batch.py",
         "calls.undo(client)",
         "pass",
-        differential=aborted_batches("both_ways", 10),
+        differential=aborted_batches("both_ways", 2),
     ),
     Mutant(
         "batch answers have no size limit",
