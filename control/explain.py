@@ -3,8 +3,7 @@
 `explain` turns a `GetFacts` record into sentences. A report fills that record from the traces of all processes
 (tools/report/explanations.py). A running master fills it with `SessionTracker`, which knows only the outcomes of
 commands and what the servers hold just after the get. If gossip replicates a write in between, the explanation says so.
-No other command may change a store in between, so a get that can return ERR_DEP (see `rules_out_err_dep`) is never
-batched.
+No other command may change a store in between, so a get that returns ERR_DEP runs alone.
 """
 
 from __future__ import annotations
@@ -205,21 +204,12 @@ class ClusterView(Protocol):
         """Return each responsive server's value and timestamp for *key* (None if it has no value)."""
 
 
-class _SessionEntry(NamedTuple):
-    """A session's dependency for one key, and the server incarnation that last satisfied it."""
-
-    dependency: Dependency
-    server: int
-    incarnation: int
-
-
 class SessionTracker:
     """Tracks what each session has written and read. It must be given every outcome, in execution order."""
 
     def __init__(self, cluster: Callable[[], ClusterView]) -> None:
         self._cluster = cluster
-        self._sessions: dict[int, dict[bytes, _SessionEntry]] = {}
-        self._incarnations: dict[int, int] = {}
+        self._sessions: dict[int, dict[bytes, Dependency]] = {}
         self._outages: dict[int, Outage] = {}
         self._observed: dict[bytes, dict[int, int]] = {}  # key -> server -> timestamp that it was last seen to hold
         self._authors: dict[int, tuple[int, str]] = {}  # timestamp of a put -> its client and line
@@ -227,9 +217,7 @@ class SessionTracker:
 
     def done(self, command: Command, outcome: CommandOutcome, where: str) -> None:
         """Record the outcome of the command at *where*."""
-        if command.name == "joinServer":
-            self._incarnations[command.ids[0]] = self._incarnations.get(command.ids[0], 0) + 1
-        elif command.name == "killServer":
+        if command.name == "killServer":
             self._outages[command.ids[0]] = Outage(killed=True, where=where)
         elif isinstance(outcome, Stored):
             self._record_author(outcome.timestamp, command.ids[0], where)
@@ -256,24 +244,11 @@ class SessionTracker:
         dependency = self._dependency(command)
         if dependency is None or dependency.timestamp != outcome.timestamp:  # a repeated read keeps the first line
             dependency = Dependency(format_value(value), outcome.timestamp, isinstance(outcome, Stored), where)
-        entry = _SessionEntry(dependency, outcome.server, self._incarnations.get(outcome.server, 0))
-        self._sessions.setdefault(command.ids[0], {})[command.key] = entry
+        self._sessions.setdefault(command.ids[0], {})[command.key] = dependency
         self._observed.setdefault(command.key, {})[outcome.server] = outcome.timestamp
 
     def _dependency(self, command: Command) -> Dependency | None:
-        entry = self._sessions.get(command.ids[0], {}).get(command.key)
-        return entry.dependency if entry else None
-
-    def rules_out_err_dep(self, client: int, key: bytes) -> bool:
-        """Return whether a get is certain not to return ERR_DEP.
-
-        A server that has satisfied a session keeps satisfying it until it restarts.
-        """
-        entry = self._sessions.get(client, {}).get(key)
-        return entry is None or (
-            self._cluster().connections(client) == (entry.server,)
-            and entry.incarnation == self._incarnations.get(entry.server, 0)
-        )
+        return self._sessions.get(command.ids[0], {}).get(command.key)
 
     def why_answered(self, command: Command, outcome: Value | NoValue) -> list[str]:
         """Explain a get that returned a value or ERR_KEY. Call this before `done`; it contacts no server."""

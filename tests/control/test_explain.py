@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.explain import Explanations, SessionTracker
 from control.membership import ClientOverview, Overview
-from formats.messages import Command, Done, NoValue, Stored, Unsatisfied, Value
+from formats.messages import Command, NoValue, Stored, Value
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 
@@ -31,30 +31,6 @@ def make_tracker(
     connections: tuple[int, ...], held: dict[int, tuple[bytes, int] | None] | None = None
 ) -> SessionTracker:
     return SessionTracker(lambda: FixedView(connections, held or {}))
-
-
-def test_no_err_dep_until_restart() -> None:
-    tracker = make_tracker((1,))
-    assert tracker.rules_out_err_dep(5, b"k")
-    tracker.done(PUT, Stored(1, 7), "line 1")
-    assert tracker.rules_out_err_dep(5, b"k") and tracker.rules_out_err_dep(5, b"other")
-    tracker.done(Command("joinServer", (2,)), Done(), "line 2")
-    assert tracker.rules_out_err_dep(5, b"k")
-    tracker.done(Command("joinServer", (1,)), Done(), "line 3")
-    assert not tracker.rules_out_err_dep(5, b"k")
-    tracker.done(GET, Value(b"v", 1, 7), "line 4")
-    assert tracker.rules_out_err_dep(5, b"k")
-
-
-def test_err_dep_possible_on_another_server() -> None:
-    tracker = make_tracker((2,))
-    tracker.done(PUT, Stored(1, 7), "line 1")
-    assert not tracker.rules_out_err_dep(5, b"k")
-    assert tracker.rules_out_err_dep(6, b"k")
-    tracker.done(GET, Unsatisfied(), "line 2")
-    assert not tracker.rules_out_err_dep(5, b"k")
-    tracker.died(5)
-    assert tracker.rules_out_err_dep(5, b"k"), "a new session"
 
 
 def test_write_arrives_after_the_get() -> None:
