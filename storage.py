@@ -562,13 +562,13 @@ def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
         try:
             if not lock.acquire():
                 raise StorageError(f"{folder}: in use by another process")
-            files = list_files(folder)
-            newest = files.logs.get(files.last)
-            offset = Scan(newest, 0).final_batch_offset(batch) if newest else None
-            if newest and offset is not None:
-                os.truncate(newest, offset)
+            # An empty log follows the batch's if the server died while `Storage.discard_batch` was replacing that.
+            scans = (Scan(path, 0) for _, path in sorted(list_files(folder).logs.items(), reverse=True))
+            last = next((scan for scan in scans if len(scan.records) > 1 or scan.corruptions), None)
+            if last is not None and (offset := last.final_batch_offset(batch)) is not None:
+                os.truncate(last.path, offset)
                 if persistent:
-                    sync_path(newest)
+                    sync_path(last.path)
         finally:
             lock.release()
 

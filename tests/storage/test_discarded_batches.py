@@ -11,9 +11,10 @@ import pytest
 from support.incarnations import Folders, Incarnation
 from support.power_loss import PowerLossDisk
 
+from formats.delta import pack_delta
 from formats.messages import Operation
 from formats.wal import StorageError
-from model import Model, pack_delta
+from model import Model
 from storage import cut_batch
 from vector_clock import Replica
 
@@ -91,3 +92,21 @@ def test_discard_survives_power_loss_with_fsync_never(folders: Folders, is_dead:
         image = folders.new()
         disk.image(image, rng)
         assert recovered_store(image / "server-0") == {b"k": b"kept"}
+
+
+def test_kill_while_the_log_is_being_replaced(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The truncation has failed, so the batch is the last record of the log before the newest."""
+    replica, killed = folders.start(), []
+    prepare(replica)
+    rename = os.rename
+
+    def copy_and_rename(*paths: object) -> None:
+        killed.append(folders.copy(replica.folder))
+        rename(*paths)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "ftruncate", fail)
+        patch.setattr(os, "rename", copy_and_rename)
+        replica.storage.discard_batch(replica.model)
+    cut_batch(killed[0], BATCH)
+    assert recovered_store(killed[0]) == {b"k": b"kept"}
