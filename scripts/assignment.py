@@ -126,6 +126,7 @@ def _handout(options: argparse.Namespace) -> str:
         free += "- Whether a killed server still has its data when it is restarted.\n"
     if options.client_cache:
         free += "- Whether a client answers with the value that it last wrote or read, instead of printing `ERR_DEP`.\n"
+        free += "- Whether writes also travel through clients, from one of a client's servers to another.\n"
     else:
         required += "- **No client cache.** A client never answers with a remembered value or copies one to a server.\n"
         flags += " --no-client-cache"

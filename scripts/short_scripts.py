@@ -79,9 +79,11 @@ class _ScriptWriter:
             (self._disconnect_client, 0.3, 1.5),
             (self._kill, 0.25, 1.0),
             (self._start_server, 0.4, 1.0),
+            (self._join_briefly, 0.15, 1.5),
             (self._restart, 0.3, 2.0),
             (self._lose_new_connection, 0.2, 1.5),
             (self._read_and_move, 0.2, 1.5),
+            (self._write_and_move, 0.15, 1.5),
             (self._take_over_key, 0.25, 1.5),
             (self._overwrite, 0.2, 1.5),
             (self._put_new_keys, 0.05, 1.0),
@@ -122,8 +124,18 @@ class _ScriptWriter:
             self._add("breakConnection", client, other)
         self._connect(client, server)
 
+    def _other_server(self, client: int) -> int:
+        """Choose a server that the client is not connected to, if there is one."""
+        return self._any(self._network.running - self._network.servers_of(client) or self._network.running)
+
     def _move_elsewhere(self, client: int) -> None:
-        self._move(client, self._any(self._network.running - self._network.servers_of(client) or self._network.running))
+        """Move a client to another server, sometimes after a stabilize that can't reach that server."""
+        server = self._other_server(client)
+        if self._rng.random() < 0.25:
+            for other in sorted(self._network.running - {server}):
+                self._add("breakConnection", server, other)
+            self._stabilize()
+        self._move(client, server)
 
     def _move_client(self) -> None:
         client = self._client()
@@ -147,13 +159,26 @@ class _ScriptWriter:
             self._put(client)
 
     def _read_and_move(self) -> None:
-        """Have a client read another's write, and read again from a server that may not have it."""
+        """Have a client read another's write, and then read or overwrite it on a server that may not have it."""
         writer, reader, key = self._client(), self._any(self._clients), self._rng.choice(self._keys)
         self._move(reader, self._any(self._network.servers_of(writer)))
-        self._put(writer, key)
+        for _ in range(2):
+            self._put(writer, key)
         self._add("get", reader, key=key)
         self._move_elsewhere(reader)
+        if self._rng.random() < 0.5:
+            self._put(reader, key)
         self._add("get", reader, key=key)
+
+    def _write_and_move(self) -> None:
+        """Have a client overwrite its own writes on another server, after reading a key that it wrote before them."""
+        client, key = self._client(), self._rng.choice(self._keys)
+        self._put(client, b"old")
+        for _ in range(3):
+            self._put(client, key)
+        self._add("get", client, key=b"old")
+        self._move_elsewhere(client)
+        self._put(client, key)
 
     # -- reads and writes ----------------------------------------------------------------------------------
 
@@ -170,7 +195,9 @@ class _ScriptWriter:
 
     def _take_over_key(self) -> None:
         """Replicate one client's writes, and have another client overwrite them without reading them first."""
-        first, second, key = self._client(), self._client(), self._rng.choice(self._keys)
+        first, key = self._client(), self._rng.choice(self._keys)
+        second = self._any(set(CLIENT_IDS) - {first})
+        self._move(second, self._other_server(first))
         for _ in range(3):
             self._put(first, key)
         self._stabilize()
@@ -242,6 +269,15 @@ class _ScriptWriter:
     def _start_server(self) -> None:
         if stopped := set(self._servers) - self._network.running:
             self._add("joinServer", self._any(stopped))
+
+    def _join_briefly(self) -> None:
+        """Start a server and kill it again, which must leave every partition as it was."""
+        if (unused := set(SERVER_IDS) - self._network.running) and self._count("killServer") < _MAX_KILLS:
+            self._split()
+            server = self._any(unused)
+            self._add("joinServer", server)
+            self._add("killServer", server)
+            self._put()
 
     def _restart(self) -> None:
         """Restart a client's server, and have another client write there before the server can have caught up."""

@@ -40,7 +40,8 @@ def score(variant: type[variants.Plain], cases: Sequence[Case], seed: int = 0) -
 
 def test_every_bug_loses_points(tmp_path: Path) -> None:
     cases = assignment(tmp_path)
-    assert [bug for bug in (*variants.BUGS, variants.IgnoresRepeatedValues) if score(bug, cases) == 100] == []
+    bugs = (*variants.BUGS, variants.IgnoresRepeatedValues, variants.KeepsVersionOfEqualValue)
+    assert [bug for bug in bugs if score(bug, cases) == 100] == []
     assert score(variants.SingleDict, cases) < 50
 
 
@@ -92,7 +93,10 @@ def test_only_the_private_tests_depend_on_the_seed(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("option", "variant", "points"),
-    [("--durable", variants.Volatile, 110), ("--no-client-cache", variants.ClientCache, 100)],
+    [
+        ("--durable", variants.Volatile, 110),
+        ("--no-client-cache", variants.ClientCache, 100),
+    ],
 )
 def test_optional_requirement(tmp_path: Path, option: str, variant: type[variants.Plain], points: int) -> None:
     cases = assignment(tmp_path, option)

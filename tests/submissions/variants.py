@@ -372,6 +372,33 @@ class KeysIgnoreCase(Plain):
         return [key + line[len(key) :] for line in super().get(client, key.lower())]
 
 
+class StabilizeEndsSessions(Plain):
+    def stabilize(self) -> None:
+        super().stabilize()
+        self.sessions.clear()
+
+
+class ClockFollowsLastAccess(Plain):
+    """A client's clock is that of the version that it used last, even if that is an old one."""
+
+    def timestamp(self, client: int, server: int, key: str) -> float:
+        times = (version[0] for version in self.stores[server].values())
+        return max([*times, self.sessions[client].get("", MISSING)[0]]) + 1
+
+    def put(self, client: int, key: str, value: str) -> None:
+        super().put(client, key, value)
+        self.sessions[client][""] = self.sessions[client][key]
+
+    def remember_read(self, client: int, key: str, version: Version) -> None:
+        self.sessions[client][key] = self.sessions[client][""] = version
+
+
+class JoinHealsPartitions(Plain):
+    def joinServer(self, server: int) -> None:
+        super().joinServer(server)
+        self.links = {(first, second) for first in self.running for second in self.running if first != second}
+
+
 BUGS = {
     NoMultiHop: "Eventual Consistency",
     NoReadYourWrites: "Read Your Writes",
@@ -399,6 +426,9 @@ BUGS = {
     SmallerIdMustComeFirst: "Eventual Consistency",
     VersionReusedAfterRestart: "Eventual Consistency",
     KeysIgnoreCase: "Validity",
+    StabilizeEndsSessions: "Read Your Writes",
+    ClockFollowsLastAccess: "Eventual Consistency",
+    JoinHealsPartitions: "Partition Isolation",
 }
 """Each buggy variant, with a guarantee that it violates."""
 
@@ -412,6 +442,13 @@ class IgnoresRepeatedValues(Plain):
         if value not in self.written:
             super().put(client, key, value)
         self.written |= {value}
+
+
+class KeepsVersionOfEqualValue(Plain):
+    """Another bug that needs a repeated value."""
+
+    def merge(self, updates: dict[str, Version], store: dict[str, Version]) -> None:
+        super().merge({key: new for key, new in updates.items() if new[2] != store.get(key, MISSING)[2]}, store)
 
 
 def main(store: Plain) -> None:
