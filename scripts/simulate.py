@@ -4,7 +4,7 @@
     scripts/simulate.py                      check the guarantees of docs/reliability.md on 10,000 random schedules
     scripts/simulate.py --seed 37            repeat the schedules of one seed
     scripts/simulate.py --replay FILE        run one schedule (checking/simulator/simulation.py lists the steps)
-    scripts/simulate.py --exhaustive 6       check convergence after every sequence of up to 6 changes and stalls
+    scripts/simulate.py --exhaustive 5       check convergence after every sequence of up to 5 changes and stalls
     scripts/simulate.py --servers 1000 --topology random
                                              count rounds, messages and bytes until a write reaches all servers
     scripts/simulate.py --plot FILE          chart these for several topologies and sizes (needs matplotlib)
