@@ -13,7 +13,6 @@ import sys
 import time
 
 from coverage import Coverage
-from setproctitle import getproctitle
 
 SAVE_SECONDS = 1.0
 """How long a server gets to save its data. A frozen one never does."""
@@ -39,8 +38,14 @@ def _save_and_die(signum: int, frame: object) -> None:
         _kill(os.getpid(), signal.SIGKILL)
 
 
+def _is_watchdog() -> bool:
+    from setproctitle import getproctitle  # not in every process: a test checks which ones import it
+
+    return bool(getproctitle().startswith("daadkvs watchdog"))
+
+
 def _kill_after_saving(pid: int, signum: int, /) -> None:
-    if sys.platform == "linux" and signum == signal.SIGKILL and getproctitle().startswith("daadkvs watchdog"):
+    if sys.platform == "linux" and signum == signal.SIGKILL and _is_watchdog():
         _kill(pid, signal.SIGUSR2)
         end = time.monotonic() + SAVE_SECONDS
         while time.monotonic() < end and not os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
