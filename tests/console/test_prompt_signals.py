@@ -57,7 +57,7 @@ def test_ctrl_c_stops_waiting(tmp_path: Path, line: str, term: str) -> None:
         assert len(messages) == 1 or line == "stabilize", messages
         assert not any("^Cerror" in shown or "Ctrl-C gives up" in shown for shown in terminal.lines)
         changes = line.split()[0] in ("put", "breakConnection", "stabilize")
-        assert all(error.endswith("carried out") == changes for error in messages if "gave up" in error)
+        assert all(error.endswith("take effect") == changes for error in messages if "gave up" in error)
         assert terminal.do("put 6 l x") == []
         assert terminal.do("get 6 l") == ["l:x"]
         assert len(terminal.do("killServer 0")) <= (line == "stabilize")

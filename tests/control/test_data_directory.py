@@ -33,7 +33,7 @@ def test_clock_round_trip(tmp_path: Path, bound: int) -> None:
 def test_corrupt_clock(tmp_path: Path, junk: bytes) -> None:
     directory = DataDirectory(tmp_path)
     (tmp_path / "clock").write_bytes(junk)
-    with pytest.raises(CorruptClockError, match=r"/clock: not a clock.s bound$"):
+    with pytest.raises(CorruptClockError, match=r"/clock: not a valid timestamp$"):
         directory.read_clock()
     assert directory.set_clock_aside(7)
     assert (tmp_path / "clock.damaged-7").read_bytes() == junk

@@ -60,7 +60,7 @@ def test_host_list(text: str, names: list[str]) -> None:
 @pytest.mark.parametrize(
     ("text", "cause"),
     [
-        *((text, "no host") for text in ("", " , ", "# alpha")),
+        *((text, "the list of hosts is empty") for text in ("", " , ", "# alpha")),
         *((text, "not a host") for text in ("a[1", "a1]", "-oProxyCommand=x", "a..x", "me@", "a\0", "a\udcff")),
         *((text, "not a range") for text in ("a[]", "a[x]", "a[2-1]")),
         *((text, "more than 10,000") for text in ("a[1-99999]", "a[1-9999]b[1-9999]c[1-9999]")),
