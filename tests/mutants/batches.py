@@ -46,7 +46,7 @@ MUTANTS = [
     Mutant(
         "cutting a batch leaves it in the log",
         "storage.py",
-        "                os.truncate(newest, offset)",
+        "                os.truncate(last.path, offset)",
         "                pass",
     ),
     Mutant(

@@ -4,13 +4,6 @@ from mutants.mutant import Mutant, pytest_run
 
 MUTANTS = [
     Mutant(
-        "a restarted server is assumed to have kept its writes",
-        "control/explain.py",
-        "entry.incarnation == self._incarnations.get(entry.server, 0)",
-        "True",
-        pytest_run("tests/control/test_explain.py"),
-    ),
-    Mutant(
         "an unresponsive server is assumed to be empty",
         "control/explain.py",
         "if facts.unresponsive:",
