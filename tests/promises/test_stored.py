@@ -1,6 +1,6 @@
 """Data directories, histories and traces from earlier releases open without loss.
 
-stored/COMMIT/ was written by that commit, as stored/make.py describes. 07c050d has the formats of 0.4.0: store
+stored/COMMIT/ was written by that commit, as stored/make.py describes. 5cd8132 has the formats of 0.4.0: store
 format 2, traces with vector clocks and discarded batches, and histories with causes. The tests work on copies.
 """
 
@@ -49,7 +49,7 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "07c050d"} <= {release.name for release in RELEASES}
+    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "5cd8132"} <= {release.name for release in RELEASES}
 
 
 def test_servers_recover_everything(release: Path) -> None:
