@@ -11,7 +11,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from support.incarnations import Folders, Incarnation, assert_safe, random_puts
+from support.incarnations import EMPTY, TIME, Folders, Incarnation, assert_safe, random_puts
 from support.power_loss import PowerLossDisk
 
 from checking.simulator.nodes import Background
@@ -25,7 +25,6 @@ from vector_clock import Replica
 pytestmark = pytest.mark.long
 
 State = tuple[list[Write], object]
-TIME = itertools.count(1 << 40)
 
 
 class RecordedIncarnation(Incarnation):
@@ -172,7 +171,7 @@ def test_repeated_power_loss(eager: None, folders: Folders, seed: int) -> None:
     rng = Random(seed)
     root = folders.new()
     root.mkdir()
-    before: list[State] = [([], ([], []))]
+    before: list[State] = [EMPTY]
     for turn in range(1, 40):
         disk = PowerLossDisk(root)
         with disk:
