@@ -10,6 +10,8 @@ from pathlib import Path
 
 from tools.dev.driver import ROOT
 from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, put_script, puts
+from tools.grading.isolation import become_subreaper
+from tools.grading.process_tree import has_children
 
 
 def compare_release(checkout: Path) -> Iterator[Row]:
@@ -53,8 +55,11 @@ def _master(checkout: Path) -> list[str]:
 def _cpu_seconds(script: str, options: tuple[str, ...], checkout: Path) -> float:
     """Return the CPU time of all processes of a run. Gossip is off, or its share would depend on the wall clock."""
     command = [*_master(checkout), "--gossip-interval=0", *options]
+    become_subreaper()  # CPU time counts only for processes that are waited for, and a slow exit leaves orphans
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     subprocess.run(command, input=script.encode(), stdout=subprocess.DEVNULL, check=True)
+    while has_children(wait=True):
+        pass
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
