@@ -54,7 +54,7 @@ MUTANTS = [
         "protocol/batch.py",
         "if is_prepared and not misses:",
         "if is_prepared:",
-        differential=pytest_run("tests/master/test_batching.py", "-k", "dense", "--seeds", "2"),
+        differential=pytest_run("tests/master/test_vector_clocks.py", "-k", "random_scripts and batched"),
     ),
     Mutant(
         "a prepared batch is applied at once",
