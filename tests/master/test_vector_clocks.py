@@ -90,7 +90,8 @@ class World:
         self.origins.append((server, self.starts[server]))
 
     def get(self, client: int) -> None:
-        key, answer = f"k{self.rng.randrange(300)}", "ERR_DEP"
+        """Get a key, usually one that the client has seen, so that some gets fail over."""
+        key, answer = self.rng.choice([f"k{self.rng.randrange(300)}", *self.known[client]]), "ERR_DEP"
         self.lines.append(f"get {client} {key}")
         for server in self.connections[client]:
             self.heard[client] |= self.heard[server]
