@@ -6,7 +6,8 @@
     scripts/bench.py --json             print JSON
     scripts/bench.py --profile          show the CPU time of a put in the master, clients and servers
     scripts/bench.py --against COMMAND  compare with another implementation of the nine commands
-    scripts/bench.py --release FOLDER   compare CPU time and memory with a checkout of another release
+    scripts/bench.py --release FOLDER   compare CPU time and memory with a checkout of another release;
+                                        with --large, for 2,000 restarts and 1,000 servers
     scripts/bench.py --plot FILE        chart the figures against cluster and store size (needs matplotlib)
 
 docs/performance.md describes the method.
@@ -39,7 +40,7 @@ from tools.dev.benchmarks import BENCHMARKS, profile
 from tools.dev.charts import plot
 from tools.dev.comparison import compare
 from tools.dev.measure import Row
-from tools.dev.release_comparison import compare_release
+from tools.dev.release_comparison import compare_large_runs, compare_release
 
 
 def main() -> int:
@@ -51,7 +52,10 @@ def main() -> int:
     parser.add_argument("--plot", metavar="FILE", help="only draw the charts, as SVG")
     parser.add_argument("--against", metavar="COMMAND", help="only compare with this program")
     parser.add_argument("--release", metavar="FOLDER", type=Path, help="only compare with this checkout")
+    parser.add_argument("--large", action="store_true", help="with --release, compare the large runs instead")
     arguments = parser.parse_args()
+    if arguments.large and not arguments.release:
+        parser.error("--large needs --release")
     if arguments.release and not (arguments.release / "master.py").is_file():
         parser.error(f"{arguments.release} is not a checkout: it has no master.py")
     if arguments.profile:
@@ -71,7 +75,8 @@ def main() -> int:
             print(comparison(), flush=True)
         rows: list[Row] = []
     elif arguments.release:
-        rows = _run([partial(compare_release, arguments.release.resolve())], arguments.json)
+        benchmark = compare_large_runs if arguments.large else compare_release
+        rows = _run([partial(benchmark, arguments.release.resolve())], arguments.json)
     else:
         rows = _run([BENCHMARKS[name] for name in arguments.names or BENCHMARKS], arguments.json)
     after = calibrate()

@@ -73,8 +73,16 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
         assert gets().theirs is None
 
 
-def test_an_unknown_benchmark_is_an_error() -> None:
-    command = [sys.executable, str(ROOT / "scripts" / "bench.py"), "speed"]
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        (["speed"], "no such benchmark: speed"),
+        (["--release", str(PEERS)], "is not a checkout: it has no master.py"),
+        (["--large"], "--large needs --release"),
+    ],
+)
+def test_usage_errors(arguments, error) -> None:
+    command = [sys.executable, str(ROOT / "scripts" / "bench.py"), *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 2
-    assert "no such benchmark: speed" in done.stderr
+    assert error in done.stderr

@@ -122,6 +122,11 @@ def put_script(count: int, keys: int, size: int) -> str:
     return cluster(5, 5) + puts(count, keys, size, 5) + "stabilize\n" + prints(5)
 
 
+def restart_script(count: int) -> str:
+    """Return a script that starts 3 servers, and repeats a cycle of put, kill, join and stabilize."""
+    return cluster(3, 1) + "put 100 k v\nkillServer 0\njoinServer 0\nstabilize\n" * count
+
+
 def median(measure: Callable[[], float], times: int = 5) -> float:
     return statistics.median(measure() for _ in range(times))
 

@@ -9,7 +9,8 @@ from functools import partial
 from pathlib import Path
 
 from tools.dev.driver import ROOT
-from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, put_script, puts
+from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, put_script, puts, restart_script
+from tools.dev.scale_benchmarks import has_memory_for_1000_servers
 from tools.grading.isolation import become_subreaper
 from tools.grading.process_tree import has_children
 
@@ -22,6 +23,23 @@ def compare_release(checkout: Path) -> Iterator[Row]:
         yield Row(f"CPU time of {name}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", goal)
     ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
     yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.1)
+
+
+def compare_large_runs(checkout: Path) -> Iterator[Row]:
+    """Run each workload with long vector clocks once here and once in *checkout*."""
+    for name, script in _large_workloads():
+        ours, theirs = _cpu_seconds(script, (), ROOT), _cpu_seconds(script, (), checkout)
+        yield Row(f"CPU time of {name}", f"{ours:.0f} s", f"{theirs:.0f} s", ours / theirs, "×")
+
+
+def _large_workloads() -> Iterator[tuple[str, str]]:
+    """Yield a name and a script."""
+    yield "2,000 restarts of one server, with one key", restart_script(2000)
+    cycles = (f"put {100 + n % 3} k{n} v\nkillServer {n % 3}\njoinServer {n % 3}\nstabilize\n" for n in range(2000))
+    yield "2,000 restarts of three servers in turn, each with a new key", cluster(3, 3) + "".join(cycles)
+    if has_memory_for_1000_servers():
+        rounds = (puts(1000, 1000, 16, 1000, first=1000) + "stabilize\n") * 3
+        yield "1,000 servers and 1,000 clients, 3 rounds of a put each", cluster(1000, 1000, first=1000) + rounds
 
 
 def _workloads() -> Iterator[tuple[str, str, tuple[str, ...], float]]:
@@ -39,8 +57,7 @@ def _workloads() -> Iterator[tuple[str, str, tuple[str, ...], float]]:
             (),
             goal,
         )
-    cycles = "put 100 k v\nkillServer 0\njoinServer 0\nstabilize\n" * 200
-    yield "200 cycles of put, kill, join and stabilize", cluster(3, 1) + cycles, (), 1.6
+    yield "200 cycles of put, kill, join and stabilize", restart_script(200), (), 1.6
     second = "".join(f"createConnection {100 + client} {(client + 1) % 5}\n" for client in range(5))
     stale = cluster(5, 5) + second + "put 100 stale v\nbreakConnection 100 0\ncreateConnection 100 0\n"
     for period in (50, 300, 2000):

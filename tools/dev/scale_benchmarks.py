@@ -83,10 +83,15 @@ def scale_1000() -> list[Row]:
 
 def cluster_sizes() -> list[int]:
     """Return the cluster sizes that fit in this machine's memory."""
+    return [*SIZES] if has_memory_for_1000_servers() else [*SIZES[:-1]]
+
+
+def has_memory_for_1000_servers() -> bool:
+    """Check the available memory, and print a note if it is too little."""
     if _available_bytes() >= REQUIRED_MEMORY:
-        return [*SIZES]
+        return True
     print(f"1,000 servers are not measured: they need {REQUIRED_MEMORY >> 30} GiB of memory", file=sys.stderr)
-    return [*SIZES][:-1]
+    return False
 
 
 def join_costs(sizes: list[int]) -> list[float]:

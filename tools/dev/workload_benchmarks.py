@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from tools.dev.driver import ROOT, MasterProcess, wait_until
-from tools.dev.measure import Row, alternate, cluster, prints, puts, run_script, timed_master
+from tools.dev.measure import Row, alternate, cluster, prints, puts, restart_script, run_script, timed_master
 
 T = TypeVar("T")
 
@@ -68,10 +68,10 @@ def outcomes() -> list[Row]:
 
 
 def restarts() -> list[Row]:
-    """Measure the cost of incarnations: each one that accepts a put adds an entry to every version vector."""
+    """Measure the cost of incarnations: each one that accepts a put adds an entry to every clock and context."""
 
     def cycles(count: int) -> float:
-        return run_script(cluster(3, 1) + "put 100 k v\nkillServer 0\njoinServer 0\nstabilize\n" * count)
+        return run_script(restart_script(count))
 
     return [_ratio("2,000 cycles of put, kill, join and stabilize, against 200", cycles, 2000, 200, 15, 1)]
 
