@@ -50,7 +50,7 @@ coverage: .venv/dev
 	@rm -rf .coverage
 	-@eval "set -- $$words" && $(IN_VENV) -m coverage run -m pytest -n 4 --dist worksteal "$$@"
 	@$(IN_VENV) -m coverage combine --quiet
-	@$(IN_VENV) -m coverage report $$(git ls-files '*.py')
+	@$(IN_VENV) -m coverage report $$(git ls-files '*.py' ':!tests')
 
 check: .venv/dev
 	@$(IN_VENV) -m ruff check .
