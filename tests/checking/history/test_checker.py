@@ -205,6 +205,13 @@ def swap(lines: list[dict[str, Any]], one: int, other: int) -> None:
         first[name], second[name] = second[name], first[name]
 
 
+def reorder(lines: list[dict[str, Any]], command: int, order: list[int]) -> None:
+    """Make a printStore show its entries in this order."""
+    line = answer(lines, command)
+    for name in ("value", "timestamp"):
+        line[name] = [line[name][position] for position in order]
+
+
 def alter(lines: list[dict[str, Any]], command: int, **fields: Any) -> None:
     answer(lines, command).update(fields)
 
@@ -265,6 +272,8 @@ def alter(lines: list[dict[str, Any]], command: int, **fields: Any) -> None:
             "server 2's store shows no colour, .* line 15: stabilize",
             (6, 7, 18),
         ),
+        (lambda lines: reorder(lines, 17, [1, 0]), "the store's keys are not sorted, at colour", (17,)),
+        (lambda lines: reorder(lines, 17, [0, 1, 1]), "the store's keys are not sorted, at shape", (17,)),
         (lambda lines: drop_key(lines, 25, "shape"), "line 51: server 1's store shows no shape", (16, 25)),
         (
             lambda lines: set_answer(lines, 22, "ERR_DEP"),
@@ -349,6 +358,17 @@ def test_uncertain_put(tmp_path: Path) -> None:
     assert verdict_of(text(0, 1), tmp_path).verdict == "valid"
     assert verdict_of(text(0, 2), tmp_path).verdict == "valid"
     assert verdict_of(text(1, 2), tmp_path).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("timestamp", "expected"), [(4, "valid"), (6, "unknown")])
+def test_persisted_write_must_precede_this_run(timestamp, expected, tmp_path: Path) -> None:
+    lines = history(
+        ("joinServer", [0]),
+        ("joinClient", [10, 0]),
+        ("put", ["other", "v"], 10, {"server": 0, "timestamp": 5}),
+        get(10, 0, "old", timestamp),
+    )
+    assert verdict_of(to_jsonl(HEADER | {"kept_stores": True}, lines), tmp_path).verdict == expected
 
 
 def test_cross_key_order_is_only_counted(tmp_path: Path) -> None:

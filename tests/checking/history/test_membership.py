@@ -109,6 +109,7 @@ def test_cause_is_checked_whatever_the_text(fields: dict[str, Any], expected: st
     ("command", "why", "lines"),
     [
         (("joinServer", [5]), "5 cannot be a server: it has been a client since line 7", [7, 15]),
+        (("joinServer", [0]), "server 0 was started, but it was already running", [15]),
         (("joinClient", [1, 0]), "1 cannot be a client: it has been a server since line 5", [5, 15]),
         (("createConnection", [0, 0]), "server 0 cannot be connected to itself", [15]),
         (("createConnection", [5, 9]), "9 is neither a server nor a client", [15]),
@@ -128,6 +129,51 @@ def test_impossible_command(command: Any, why: str, lines: list[int], tmp_path: 
     assert verdict.verdict == "invalid"
     assert why in verdict.why
     assert verdict.lines == lines
+
+
+def test_err_dep_needs_a_server(tmp_path: Path) -> None:
+    written = history(*SETUP, ("killServer", [0]), ("get", ["k", None], 5, {"answer": "ERR_DEP"}))
+    verdict = verdict_of(to_jsonl(HEADER, written), tmp_path)
+    assert (verdict.verdict, verdict.why) == ("invalid", "line 17: client 5 has no server to ask")
+
+
+def ending_with_store(writer: HistoryWriter, server: int, has_put: bool) -> list[dict[str, Any]]:
+    """Add a printStore that is empty or shows the first put, and return all entries."""
+    writer.begin("printStore", [server])
+    writer.end("printStore", [["k", "red"]] * has_put, server=server, timestamp=[1] * has_put)
+    return writer.lines
+
+
+@pytest.mark.parametrize("ending", ["it fails", "the writer's server dies"])
+@pytest.mark.parametrize(
+    ("server", "has_put", "expected"), [(1, False, "valid"), (1, True, "valid"), (2, True, "invalid")]
+)
+def test_partial_stabilize_may_replicate_over_links(ending, server, has_put, expected, tmp_path: Path) -> None:
+    writer = HistoryWriter()
+    writer.lines = history(
+        *(("joinServer", [node_id]) for node_id in range(3)),
+        *(("breakConnection", [node_id, 2]) for node_id in range(2)),
+        ("joinClient", [5, 0]),
+        put(5, 0, "red", 1),
+    )
+    writer.begin("stabilize", [])
+    if ending == "it fails":
+        writer.add("fail", "stabilize", [], error="server 1: No space left on device", cause="other")
+    else:
+        writer.add("info", "died", [0], error="server 0 died")
+        writer.end("stabilize", [])
+    assert verdict_of(to_jsonl(HEADER, ending_with_store(writer, server, has_put)), tmp_path).verdict == expected
+
+
+@pytest.mark.parametrize(("dies", "expected"), [(True, "valid"), (False, "invalid")], ids=["dies", "never starts"])
+def test_failed_join_may_bridge_a_partition(dies, expected, tmp_path: Path) -> None:
+    writer = HistoryWriter()
+    writer.lines = history(*SETUP[:3], ("breakConnection", [0, 1]), put(5, 0, "red", 1))
+    writer.begin("joinServer", [2])
+    if dies:
+        writer.add("info", "died", [2], error="server 2 died")
+    writer.add("fail", "joinServer", [2], error="server 2 could not be started", cause="other")
+    assert verdict_of(to_jsonl(GOSSIP, ending_with_store(writer, 1, True)), tmp_path).verdict == expected
 
 
 def test_connection_order(tmp_path: Path) -> None:

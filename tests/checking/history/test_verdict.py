@@ -12,6 +12,7 @@ from support.histories import (
     HEADER,
     SETUP,
     HistoryWriter,
+    get,
     history,
     put_and_get,
     to_jsonl,
@@ -98,6 +99,25 @@ def test_malformed_history(change: Callable[[str], str], why: str, tmp_path: Pat
     verdict = verdict_of(change(text), tmp_path)
     assert verdict.verdict == "unknown"
     assert why in verdict.why
+
+
+def test_blank_lines_at_the_end(tmp_path: Path) -> None:
+    assert verdict_of(to_jsonl(HEADER, put_and_get()) + "\n \r\n", tmp_path).verdict == "valid"
+
+
+@pytest.mark.parametrize("field", ["index", "type", "process", "f", "value", "time", "server", "timestamp"])
+def test_every_field_is_required_and_has_a_type(field, tmp_path: Path) -> None:
+    store = ("printStore", [["k", "red"]], "master", {"server": 0, "timestamp": [1]})
+    lines = history(*SETUP, get(5, 0, "red", 1), store)
+    lines[-2]["value"] = [0]
+    assert verdict_of(to_jsonl(HEADER, lines), tmp_path).verdict == "valid"
+    for position, entry in [(position, entry) for position, entry in enumerate(lines) if field in entry]:
+        without = {name: value for name, value in entry.items() if name != field}
+        wrong = [None, True, 0.5, "x", {}, [None], [["k"]], [["k", 1]], [1, 2, 3]]
+        for changed in (without, *(entry | {field: value} for value in wrong)):
+            verdict = verdict_of(to_jsonl(HEADER, [*lines[:position], changed, *lines[position + 1 :]]), tmp_path)
+            assert verdict.verdict == "unknown", changed
+            assert verdict.why.startswith(f"line {position + 2}: malformed entry"), changed
 
 
 def test_invalid_surrogate(tmp_path: Path) -> None:
