@@ -7,7 +7,7 @@ Theory of operation
 -------------------
 Two replicas with equal contexts hold the same store (see vector_clock.py). In each partition whose contexts differ,
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
-parallel, so the number of steps is proportional to the depth. If a server fails, or the contexts still differ because
+parallel, in one step or, if the level is wide, in several. If a server fails, or the contexts still differ because
 something new has arrived, the pass is repeated with the current links.
 """
 
@@ -24,6 +24,9 @@ from router import Graph, centre, find_partitions, spanning_tree
 if TYPE_CHECKING:
     from control.membership import Membership
     from control.supervisor import Supervisor
+
+MAX_PARALLEL_PULLS = 32
+"""How many servers pull in one step. If hundreds shared a few cores, healthy servers would miss their timeouts."""
 
 
 class Servers(Protocol):
@@ -76,7 +79,13 @@ def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dic
         steps.append(step)
     for level in range(1, depth):  # scatter: children pull from their parents
         steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})
-    return steps
+    return [part for step in steps for part in _split(step)]
+
+
+def _split(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
+    """Divide a step into steps of at most `MAX_PARALLEL_PULLS` servers."""
+    pulls = [*step.items()]
+    return [dict(pulls[start : start + MAX_PARALLEL_PULLS]) for start in range(0, len(pulls), MAX_PARALLEL_PULLS)]
 
 
 # -- the servers of a run ----------------------------------------------------------------------------------
