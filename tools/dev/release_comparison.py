@@ -14,12 +14,16 @@ from tools.dev.scale_benchmarks import has_memory_for_1000_servers
 from tools.grading.isolation import become_subreaper
 from tools.grading.process_tree import has_children
 
+SHORT_RUN_SECONDS = 3.0
+"""Runs with less CPU time are repeated more often, because a moment of load can change one by a third."""
+
 
 def compare_release(checkout: Path) -> Iterator[Row]:
     """Run each workload here and in *checkout* in turns. The goals are those against release 0.3.0."""
     for name, script, options, goal in _workloads():
         measure = partial(_cpu_seconds, script, options)
-        ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), 3)
+        pairs = 15 if measure(ROOT) < SHORT_RUN_SECONDS else 3
+        ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), pairs)
         yield Row(f"CPU time of {name}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", goal)
     ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
     yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.1)
