@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Projection, ScheduledExchange
@@ -238,34 +238,13 @@ class _Scenario:
         """Add the possible answers of one client's gets of one key to *answers*."""
         search = OutcomeSearch(projection, self._budget(), [(client, key)])
         initial_budget = search.budget.left
-        states = {SearchState(): None}
-        previous_epoch = None
         try:
-            for get, own_put in reads:
-                states = {state.sees(client, key, own_put): None for state in states}
-                epoch = projection.epoch_at(get.asks[0].time)
-                if epoch is not previous_epoch:
-                    states = {search.start_epoch(state, epoch): None for state in states}
-                after: dict[SearchState, None] = {}
-                for state in states:
-                    for successor, version in search.gets(state, get):
-                        after[successor] = None
-                        answers[get.line][key].add(version)
-                states, previous_epoch = after, epoch
+            _follow_session(search, projection, reads, answers, is_exhaustive=True)
         except BudgetExhaustedError:
             self._undecided.update(read.get.line for read in reads)
-            self._approximate(projection, reads, answers)
+            cheap_search = OutcomeSearch(projection, Budget(FEW_STEPS), [(client, key)])
+            _follow_session(cheap_search, projection, reads, answers, is_exhaustive=False)
         self._steps -= initial_budget - search.budget.left
-
-    def _approximate(self, projection: Projection, reads: list[_Read], answers: Answers) -> None:
-        """Find some answers cheaply, by ignoring the session's earlier reads."""
-        for get, own_put in reads:
-            search = OutcomeSearch(projection, Budget(FEW_STEPS), ())
-            state = SearchState().sees(get.client, get.key, own_put)
-            try:
-                answers[get.line][get.key].update(version for _, version in search.gets(state, get))
-            except BudgetExhaustedError:
-                pass
 
     def lines(self) -> list[LineAnswers]:
         """Return the possible answers of each get and printStore."""
@@ -425,3 +404,32 @@ def _count_distinct(printed: Collection[bytes]) -> int:
     """Count the prefixes that must lead to distinct outputs: those that are not a prefix of another."""
     ordered = sorted(printed)
     return len(ordered) - sum(after.startswith(before) for before, after in pairwise(ordered))
+
+
+def _follow_session(
+    search: OutcomeSearch, projection: Projection, reads: list[_Read], answers: Answers, is_exhaustive: bool
+) -> None:
+    """Add answers of one session's gets to *answers*. An exhaustive search raises BudgetExhaustedError.
+
+    Otherwise each get has a small budget of its own, and continues from just one state. That may miss answers, but
+    every answer that it finds is possible.
+    """
+    states = {SearchState(): None}
+    previous_epoch = None
+    for get, own_put in reads:
+        states = {state.sees(get.client, get.key, own_put): None for state in states}
+        epoch = projection.epoch_at(get.asks[0].time)
+        after: dict[SearchState, None] = {}
+        if not is_exhaustive:
+            states, search.budget.left = dict.fromkeys(islice(states, 1)), FEW_STEPS
+        try:
+            if epoch is not previous_epoch:
+                states = {search.start_epoch(state, epoch): None for state in states}
+            for state in states:
+                for successor, version in search.gets(state, get):
+                    after[successor] = None
+                    answers[get.line][get.key].add(version)
+        except BudgetExhaustedError:
+            if is_exhaustive:
+                raise
+        states, previous_epoch = after, epoch

@@ -275,3 +275,20 @@ def test_small_budget_stays_sound(steps):
     assert {one.stdout for one in part.outcomes} < {one.stdout for one in whole.outcomes}
     assert part.at_least <= len(whole.outcomes)
     assert part.lines == whole.lines
+
+
+@pytest.mark.parametrize("budget", [0, 2, 5, 20])
+def test_undecided_lines_list_only_possible_answers(budget, monkeypatch):
+    """Client 6 has read the key before it moves, so it can get ERR_DEP but never ERR_KEY."""
+    moved = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0\nput 5 k v\nget 6 k\n"
+    moved += "createConnection 6 1\nbreakConnection 6 0\nget 6 k\nprintStore 1\n"
+    scripts = [script.encode() for script in (moved, *(medium_script(Random(seed)) for seed in range(5)))]
+    exact = [answers for script in scripts for answers in outcomes(script, steps=1).lines]
+    monkeypatch.setattr("checking.outcomes.analysis.STEPS_PER_LINE", budget)
+    found = [answers for script in scripts for answers in outcomes(script, steps=1).lines]
+    assert all(answers.is_complete for answers in exact) and not all(answers.is_complete for answers in found)
+    for part, whole in zip(found, exact, strict=True):
+        assert part == whole or not part.is_complete
+        for (_, some), (_, every) in zip(part.keys, whole.keys, strict=True):
+            assert {*some} <= {*every}, part
+            assert some or not part.is_get, part

@@ -25,3 +25,12 @@ def test_schedules_reproduce_outputs(seed: int) -> None:
                 assert len(schedule) <= len(outcome.exchanges)
                 played += 1
     assert played > 10
+
+
+def test_schedule_is_shortened_without_a_search(monkeypatch) -> None:
+    monkeypatch.setattr("checking.outcomes.schedules.STEPS", 0)
+    scripts = [tiny_script(Random(f"replay {number}")) for number in range(10)]
+    found = [outcome for script in scripts for outcome in outcomes(script.encode()).outcomes]
+    for outcome in found:
+        assert b"".join(play(outcome.plan, outcome.schedule()).values()) == outcome.stdout
+    assert sum(len(outcome.schedule()) for outcome in found) < sum(len(outcome.exchanges) for outcome in found)
