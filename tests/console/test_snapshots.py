@@ -12,6 +12,7 @@ import pytest
 from support.programs import SCHEMA
 
 from daadkvs import Run
+from formats.messages import STORE_CHUNK_BYTES
 from tools.dev.driver import wait_until
 
 
@@ -114,3 +115,10 @@ def test_death_is_noticed_without_a_command(chain: Observer) -> None:
     os.kill(chain.after()["status"]["servers"][0]["pid"], signal.SIGKILL)
     wait_until(lambda: "status" in chain.after(), "the death")
     assert chain.run.events == [("died", "server 0 died", (0,))]
+
+
+def test_large_changes_arrive_whole(chain: Observer) -> None:
+    """A server sends these in several chunks."""
+    keys = [f"{number:03}" + "k" * 60_000 for number in range(STORE_CHUNK_BYTES // 60_000 + 5)]
+    changes = str(chain.after(*(f"put 5 {key} v" for key in keys)))
+    assert all(key[:50] in changes for key in keys)

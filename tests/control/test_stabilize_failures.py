@@ -14,6 +14,7 @@ from random import Random
 import pytest
 from support.faults import assert_clear, master_with_hanging_disks
 
+from control.supervisor import FEW_SERVERS
 from tools.dev.driver import MasterProcess
 
 OPTIONS = ("--gossip-interval", "0", "--timeout", "3600")
@@ -176,3 +177,14 @@ def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
         left = [server for server in range(5) if str(server) not in reported]
         stores = [master.do(f"printStore {server}").lines for server in left]
         assert all(store == stores[0] for store in stores), output
+
+
+@pytest.mark.long
+def test_frozen_server_in_large_cluster() -> None:
+    """A missed probe is excused here if the server is waiting for a CPU, which a frozen one is not."""
+    with MasterProcess(*OPTIONS) as master:
+        warm_up(master, FEW_SERVERS + 1)
+        master.signal("server 3", signal.SIGSTOP)
+        errors = master.do("put 50 k v\nstabilize").errors
+        assert [error.partition(" made no progress")[0] for error in errors] == ["stabilize: server 3"]
+        assert master.do(f"printStore {FEW_SERVERS}").lines == ["k:v", "warm:v"]

@@ -40,6 +40,7 @@ def test_invalid_setting(given_settings: dict[str, object], why: str) -> None:
         ("[defaults]\nfiles = 'a'\n", "files must be a list of strings, not 'a'"),
         ("[submissions.ann]\npoints = 3\n", "submission 'ann': there is no setting 'points'; there are build, "),
         ("[tests.one]\nbuild = 'make'\n", "test 'one': there is no setting 'build'; there are "),
+        ("[default]\npoints = 3\n", "unknown table 'default'; the tables are [defaults], "),
         ("submissions = 3\n", "settings belong in tables [submissions.NAME]"),
         ("tests = 3\n", "settings belong in tables [tests.NAME]"),
         ("defaults = 3\n", "[defaults] must be a table"),

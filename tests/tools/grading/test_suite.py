@@ -105,3 +105,11 @@ def test_hint_for_assignment_folder(tmp_path: Path) -> None:
     (tmp_path / "tests").mkdir()
     with pytest.raises(SuiteError, match=r"did you mean .*/tests\?"):
         read_suite(tmp_path)
+
+
+def test_scripts_with_one_name(tests: Path) -> None:
+    for name in ("caf\u00e9.txt", "cafe\u0301.txt"):
+        (tests / name).write_text(SCRIPT)
+    if len([*tests.iterdir()]) < 4:
+        pytest.skip("not applicable: this file system normalizes names")
+    assert contents(tests) == (["caf\u00e9", "one", "two"], ["caf\u00e9.txt: another script has the same name"])

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import re
+import signal
 from collections import Counter, defaultdict
 from itertools import combinations
 from pathlib import Path
 
 import pytest
 from support.scripts import FAULTS, generated
-from support.timelines import CLOCK_ONLY, traced
+from support.timelines import CLOCK_ONLY, process_index, traced
 
 from rpc.tracing import read_run
-from tools.dev.driver import ROOT
+from tools.dev.driver import ROOT, MasterProcess
 from tools.dev.lesson_pages import run_lesson, scripts
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
-from vector_clock import Replica, VectorClock
+from vector_clock import Causality, Replica, VectorClock
 
 Counts = Counter[Replica]
 
@@ -97,3 +98,16 @@ def test_exchange_without_a_write(tmp_path: Path) -> None:
     (event,) = (event for event in timeline.events if event.kind == "learnt" and not event.writes)
     assert event.narration == "Server 2 receives no writes from server 1, but merges its clock."
     assert re.search(r"merges a clock<tspan[^>]*>, now \[1, 1, 0\]", draw(timeline))
+
+
+def test_restarted_client_has_an_empty_clock(tmp_path: Path) -> None:
+    with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as master:
+        master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k old")
+        master.signal("client 5", signal.SIGKILL)
+        master.do("get 5 k")
+        assert master.do("joinClient 5 1\nget 5 k\nput 5 k new").lines == ["k:ERR_KEY"]
+    timeline = build_timeline(read_run(tmp_path))
+    steps = [step for step in timeline.steps if step.process == process_index(timeline, "client 5")]
+    old, new = (write.clock for write in timeline.writes)
+    assert [step.after for step in steps] == [old, VectorClock(), VectorClock(), new]
+    assert old.compare(new) is Causality.CONCURRENT

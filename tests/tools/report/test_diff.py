@@ -24,3 +24,11 @@ def test_first_difference(tmp_path: Path) -> None:
     assert found["stores"] == (4, "After line 5, server 0 has k = v in A, and has k = w in B.")
     assert found["first"] == (4, "Line 5 is put 5 k v in A, and put 5 k w in B.")
     assert found["differing"] == [4, 6]
+
+
+def test_same_line_with_another_result(tmp_path: Path) -> None:
+    script = "joinServer 0\njoinClient 5 0\nprintStore 0\nput 5 k v\n"
+    data = ("--data-dir", str(tmp_path / "data"))
+    one, _, _ = traced(script, tmp_path / "one", *data)
+    other, _, _ = traced(script, tmp_path / "other", *data)
+    assert differences(one, other)["first"] == (2, "Line 3 (printStore 0) printed nothing in A, and printed k:v in B.")
