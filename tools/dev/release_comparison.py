@@ -32,8 +32,13 @@ def compare_release(checkout: Path) -> Iterator[Row]:
 def compare_large_runs(checkout: Path) -> Iterator[Row]:
     """Run each workload with long vector clocks once here and once in *checkout*."""
     for name, script in _large_workloads():
-        ours, theirs = _cpu_seconds(script, (), ROOT), _cpu_seconds(script, (), checkout)
-        yield Row(f"CPU time of {name}", f"{ours:.0f} s", f"{theirs:.0f} s", ours / theirs, "×")
+        ours = _cpu_seconds(script, (), ROOT)
+        try:
+            theirs = _cpu_seconds(script, (), checkout)
+        except subprocess.CalledProcessError:  # 0.3.0 kills healthy servers in the largest cluster
+            yield Row(f"CPU time of {name}", f"{ours:.0f} s", "failed", ours, "s")
+        else:
+            yield Row(f"CPU time of {name}", f"{ours:.0f} s", f"{theirs:.0f} s", ours / theirs, "×")
 
 
 def _large_workloads() -> Iterator[tuple[str, str]]:
@@ -41,7 +46,7 @@ def _large_workloads() -> Iterator[tuple[str, str]]:
     yield "2,000 restarts of one server, with one key", restart_script(2000)
     cycles = (f"put {100 + n % 3} k{n} v\nkillServer {n % 3}\njoinServer {n % 3}\nstabilize\n" for n in range(2000))
     yield "2,000 restarts of three servers in turn, each with a new key", cluster(3, 3) + "".join(cycles)
-    if has_memory_for_1000_servers():
+    if has_memory_for_1000_servers(16 << 30):  # their clients need memory too
         rounds = (puts(1000, 1000, 16, 1000, first=1000) + "stabilize\n") * 3
         yield "1,000 servers and 1,000 clients, 3 rounds of a put each", cluster(1000, 1000, first=1000) + rounds
 

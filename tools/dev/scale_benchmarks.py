@@ -86,11 +86,11 @@ def cluster_sizes() -> list[int]:
     return [*SIZES] if has_memory_for_1000_servers() else [*SIZES[:-1]]
 
 
-def has_memory_for_1000_servers() -> bool:
+def has_memory_for_1000_servers(required: int = REQUIRED_MEMORY) -> bool:
     """Check the available memory, and print a note if it is too little."""
-    if _available_bytes() >= REQUIRED_MEMORY:
+    if _available_bytes() >= required:
         return True
-    print(f"1,000 servers are not measured: they need {REQUIRED_MEMORY >> 30} GiB of memory", file=sys.stderr)
+    print(f"1,000 servers are not measured: they need {required >> 30} GiB of memory", file=sys.stderr)
     return False
 
 
