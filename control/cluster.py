@@ -353,7 +353,9 @@ class Cluster:
     # -- stabilize -----------------------------------------------------------------------------------------
 
     def _stabilize(self, _: Command) -> None:
-        stabilize(RunningServers(self._members, self._supervisor, self._settings.timeout))
+        stabilize(
+            RunningServers(self._members, self._supervisor, self._settings.timeout, self._settings.gossip_interval > 0)
+        )
         tracing.event("stable")
 
     # -- connections ---------------------------------------------------------------------------------------

@@ -7,7 +7,7 @@ Theory of operation
 -------------------
 Two replicas with equal contexts hold the same store (see vector_clock.py). In each partition whose contexts differ,
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
-parallel, in one step or, if the level is wide, in several. If a server fails, or the contexts still differ because
+parallel, so the number of steps is proportional to the depth. If a server fails, or the contexts still differ because
 something new has arrived, the pass is repeated with the current links.
 """
 
@@ -26,7 +26,10 @@ if TYPE_CHECKING:
     from control.supervisor import Supervisor
 
 MAX_PARALLEL_PULLS = 32
-"""How many servers pull in one step. If hundreds shared a few cores, healthy servers would miss their timeouts."""
+"""How many servers pull at once with gossip off. If hundreds shared a few cores, healthy ones would time out.
+
+With gossip on, a limit makes things worse: the servers that wait fetch the same writes by gossip, which costs more.
+"""
 
 
 class Servers(Protocol):
@@ -79,11 +82,11 @@ def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dic
         steps.append(step)
     for level in range(1, depth):  # scatter: children pull from their parents
         steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})
-    return [part for step in steps for part in _split(step)]
+    return steps
 
 
-def _split(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
-    """Divide a step into steps of at most `MAX_PARALLEL_PULLS` servers."""
+def split_step(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
+    """Divide a step into parts of at most `MAX_PARALLEL_PULLS` servers."""
     pulls = [*step.items()]
     return [dict(pulls[start : start + MAX_PARALLEL_PULLS]) for start in range(0, len(pulls), MAX_PARALLEL_PULLS)]
 
@@ -94,10 +97,11 @@ def _split(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
 class RunningServers:
     """The implementation of `Servers` for real processes, for the duration of one stabilize."""
 
-    def __init__(self, members: Membership, supervisor: Supervisor, timeout: float) -> None:
+    def __init__(self, members: Membership, supervisor: Supervisor, timeout: float, gossips: bool) -> None:
         self._members = members
         self._supervisor = supervisor
         self._timeout = timeout
+        self._gossips = gossips
         self._initial_count = len(members.links)
         self._busy: set[int] = set()
         self._call_timeout = 0.0
@@ -117,7 +121,7 @@ class RunningServers:
 
     def pull(self, step: dict[int, list[int]]) -> bool:
         with self._supervisor.shorter_timeout(self._call_timeout):
-            return self._pull_all(step)
+            return all(map(self._pull_all, [step] if self._gossips else split_step(step)))
 
     def _pull_all(self, step: dict[int, list[int]]) -> bool:
         while step:

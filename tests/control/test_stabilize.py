@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from control.stabilize import MAX_PARALLEL_PULLS, gather_and_scatter
+from control.stabilize import MAX_PARALLEL_PULLS, gather_and_scatter, split_step
 from router import find_partitions
+from tools.dev.driver import run
 
 SERVERS = range(300)
 
@@ -34,5 +35,15 @@ def test_one_pass_replicates_everything_over_links(graph) -> None:
 
 
 def test_few_servers_pull_at_once(graph) -> None:
-    steps = gather_and_scatter(graph, find_partitions(graph))
-    assert max(map(len, steps)) <= MAX_PARALLEL_PULLS
+    for step in gather_and_scatter(graph, find_partitions(graph)):
+        parts = split_step(step)
+        assert max(map(len, parts)) <= MAX_PARALLEL_PULLS
+        assert [pull for part in parts for pull in part.items()] == [*step.items()]
+
+
+@pytest.mark.long
+def test_wide_level_converges() -> None:
+    last = MAX_PARALLEL_PULLS + 2
+    joins = "".join(f"joinServer {server}\n" for server in range(last + 1))
+    result = run(f"{joins}joinClient 99 1\nput 99 k v\nstabilize\nprintStore {last}\n", "--gossip-interval", "0")
+    assert (result.stdout, result.stderr) == (b"k:v\n", "")
