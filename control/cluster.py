@@ -353,9 +353,7 @@ class Cluster:
     # -- stabilize -----------------------------------------------------------------------------------------
 
     def _stabilize(self, _: Command) -> None:
-        stabilize(
-            RunningServers(self._members, self._supervisor, self._settings.timeout, self._settings.gossip_interval > 0)
-        )
+        stabilize(RunningServers(self._members, self._supervisor, self._settings.timeout, self.gossips))
         tracing.event("stable")
 
     # -- connections ---------------------------------------------------------------------------------------

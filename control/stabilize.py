@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 MAX_PARALLEL_PULLS = 32
 """How many servers pull at once with gossip off. If hundreds shared a few cores, healthy ones would time out.
 
-With gossip on, a limit makes things worse: the servers that wait fetch the same writes by gossip, which costs more.
+With gossip on, there is no limit: servers that waited would fetch the same writes by gossip, which costs more.
 """
 
 
