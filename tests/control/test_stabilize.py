@@ -3,26 +3,21 @@
 from __future__ import annotations
 
 import pytest
+from support.graphs import graph_of
 
+from checking.simulator.measurements import TOPOLOGIES, topology
 from control.stabilize import MAX_PARALLEL_PULLS, gather_and_scatter, split_step
 from router import find_partitions
 from tools.dev.driver import run
 
-SERVERS = range(300)
-
-ARE_LINKED = {
-    "full mesh": lambda one, other: True,
-    "star": lambda one, other: 0 in (one, other),
-    "chain": lambda one, other: abs(one - other) == 1,
-    "binary tree": lambda one, other: (max(one, other) - 1) // 2 == min(one, other),
-    "pairs": lambda one, other: one // 2 == other // 2,
-}
+SERVERS = 300
 
 
-@pytest.fixture(params=ARE_LINKED)
+@pytest.fixture(params=[*TOPOLOGIES, "pairs"])
 def graph(request):
-    are_linked = ARE_LINKED[request.param]
-    return {one: {other for other in SERVERS if other != one and are_linked(one, other)} for one in SERVERS}
+    if request.param == "pairs":
+        return graph_of(range(SERVERS), [(server, server + 1) for server in range(0, SERVERS, 2)])
+    return topology(request.param, SERVERS)
 
 
 def test_one_pass_replicates_everything_over_links(graph) -> None:
