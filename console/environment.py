@@ -30,6 +30,8 @@ PACKAGES = ("rpyc", "msgpack", "setproctitle", "prompt_toolkit", "tqdm")
 _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")
 """Prefixes of the environment variables that configure dependencies (SPT_ is setproctitle)."""
 
+_OUT_OF_MEMORY = "could not be started: out of memory"
+
 _ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 _VENV = os.path.join(_ROOT, ".venv")
 
@@ -75,11 +77,20 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
 
 def _report_startup_error(kind: "type[BaseException]", error: BaseException, traceback: "TracebackType | None") -> None:
     """Report a failed import, or too little memory, in one line instead of a traceback."""
+    if isinstance(error, MemoryError) or _memory_is_low():
+        _fail(_OUT_OF_MEMORY)
     if isinstance(error, ImportError):
         _fail(culprit(error))
-    if isinstance(error, MemoryError):
-        _fail("could not be started: out of memory")
     sys.__excepthook__(kind, error, traceback)
+
+
+def _memory_is_low() -> bool:
+    """Check for a lack of memory, which can also surface as an ImportError, an OSError or a SystemError."""
+    try:
+        bytes(16 << 20)  # more than any shared library that Daadkvs loads
+    except MemoryError:
+        return True
+    return False
 
 
 def _leave_old_python() -> "NoReturn":
@@ -96,7 +107,9 @@ def _restart_in_venv() -> None:
 
 
 def culprit(error: ImportError) -> str:
-    """Explain an import error: the package is missing, or an incompatible one was found."""
+    """Explain an import error: the package is missing, an incompatible one was found, or memory ran out."""
+    if _memory_is_low():
+        return _OUT_OF_MEMORY
     from importlib.util import find_spec
 
     package = (error.name or "").partition(".")[0]

@@ -11,6 +11,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -177,7 +178,7 @@ get 6 k
 NO_MEMORY = re.compile(
     rf"error: (line \d+: )?(\w+: )?({NOT_RUNNING}|(could not be started: )?out of memory"
     rf"|(server|client) \d failed, and was killed: out of memory|server \d: {LIMIT_REACHED}"
-    rf"|(server|client) \d could not be started: .*(memory|{re.escape(NO_THREAD)})"
+    rf"|(server|client) \d could not be started: .*(memory(; restart Daadkvs)?|{re.escape(NO_THREAD)})"
     rf"|server \d: can't fetch updates from server \d: {LIMIT_REACHED}"
     rf"|client \d is not running; uncertain: .*|uncertain: the server was lost before it answered; .*)"
 )
@@ -190,6 +191,17 @@ def test_memory_limit(mebibytes: int) -> None:
     result = run(WITH_LARGE_VALUES, *NO_GOSSIP, prefix=("prlimit", f"--as={mebibytes << 20}"))
     assert [error[:300] for error in result.errors if not NO_MEMORY.fullmatch(error)] == []
     assert result.status in ((1, 2) if result.errors else (0,))
+
+
+@pytest.mark.parametrize("spare_mebibytes", range(3, 16))
+def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
+    """A shared library that can't be mapped raises ImportError, but its package is not to blame."""
+    if shutil.which("prlimit") is None:
+        pytest.skip("prlimit is missing")
+    status = subprocess.check_output([sys.executable, "-c", "print(open('/proc/self/status').read())"], text=True)
+    interpreter = int(re.search(r"VmPeak:\s*(\d+) kB", status)[1]) << 10
+    result = run("joinServer 0\n", prefix=("prlimit", f"--as={interpreter + (spare_mebibytes << 20)}"))
+    assert len(result.errors) == 1 and NO_MEMORY.fullmatch(result.errors[0]), result
 
 
 # -- descriptors -------------------------------------------------------------------------------------------
