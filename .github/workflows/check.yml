@@ -43,8 +43,6 @@ jobs:
       fail-fast: false
       matrix:
         system: [macos-15, macos-26]
-    env:
-      DAADKVS_PATIENCE: 300 # seconds; these machines are slow at times
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v6

@@ -148,7 +148,7 @@ def test_master_without_run_directory(checkout: Path, tmp_path: Path) -> None:
     ):
         wait_until(lambda: b"master.py" in Path(f"/proc/{waiting.pid}/cmdline").read_bytes(), "the master")
         assert f"ended master {waiting.pid}\n" == cleanup(checkout)
-        assert waiting.wait(60) == -signal.SIGKILL
+        assert waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert other.poll() is None and reader.poll() is None
         other.kill()
         reader.kill()
@@ -167,7 +167,7 @@ def test_other_subcommands_survive(checkout: Path, tmp_path: Path) -> None:
             command_line = Path(f"/proc/{process.pid}/cmdline")
             wait_until(lambda path=command_line: b"subcommands.py" in path.read_bytes(), "the program")
         assert sorted(cleanup(checkout).splitlines()) == sorted(f"ended master {run.pid}" for run in (one, another))
-        assert one.wait(60) == another.wait(60) == -signal.SIGKILL
+        assert one.wait(LIMIT_SECONDS) == another.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert tool.poll() is None
 
 
@@ -278,7 +278,7 @@ def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, mo
         masters = {process.pid for process in (healthy.process, hung.process, waiting)}
         reported = cleanup(plain).splitlines()
         assert {int(line.split()[-1]) for line in reported if line.startswith("ended master ")} == masters
-        assert waiting.wait(60) == -signal.SIGKILL
+        assert waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert other.poll() is None
         other.kill()
     wait_until(lambda: healthy.is_gone() and hung.is_gone(), "the end of all runs")

@@ -29,7 +29,7 @@ from checking.history.verdict import check
 from formats.messages import Operation, pack_columns
 from rpc.tracing import count_aborted_batches
 from server import Server, ServerOptions
-from tools.dev.driver import MasterProcess, Result, run, state, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, state, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -248,7 +248,7 @@ def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.setattr(os, "fsync", fsync)
     put = Operation(b"k", b"prepared", 1, None)
     assert server.prepare_batch(1, 5, 1, pack_columns([put])) is not None
-    assert failed.wait(60)
+    assert failed.wait(LIMIT_SECONDS)
     log = tmp_path / "server-0" / "log.0"
     time.sleep(1.5)  # long enough for one attempt to replace the log
     assert log.exists()

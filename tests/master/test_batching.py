@@ -22,7 +22,7 @@ import pytest
 from support.stalls import slept
 
 from checking.history.verdict import check
-from tools.dev.driver import MasterProcess, run, state, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, state, wait_until
 from tools.dev.random_scripts import random_script
 
 EPISODES = 12
@@ -147,8 +147,8 @@ def killed_during_script(
                 read += os.read(master.process.stdout.fileno(), 1 << 16)
             os.kill(pid, signal.SIGKILL)
             drained = pool.submit(master.do)  # runs after `fed`, on the same thread
-            output = drained.result(60)
-            fed.result(60)
+            output = drained.result(LIMIT_SECONDS)
+            fed.result(LIMIT_SECONDS)
         yield master, (read + output.stdout).decode().splitlines(), output.errors
 
 
@@ -335,7 +335,7 @@ def test_comments_do_not_delay_answers() -> None:
         os.write(stdin, b"get 1 k\nget 1 k\n")
         os.set_blocking(stdin, False)
         comments, written = b"# and more\n" * 6000, 0
-        deadline = time.monotonic() + 60
+        deadline = time.monotonic() + LIMIT_SECONDS
         while not select.select([stdout], [], [], 0)[0]:
             assert time.monotonic() < deadline, "no answer while comments come"
             if select.select([], [stdin], [], 0.01)[1]:

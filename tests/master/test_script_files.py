@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import Result, command, run
+from tools.dev.driver import LIMIT_SECONDS, Result, command, run
 
 PAIR = "joinServer 0\njoinClient 5 0\n"
 
@@ -77,6 +77,6 @@ def test_file_removed_after_start(tmp_path: Path) -> None:
         with first.open("w") as writer:  # from here on the first is being read
             second.unlink()
             writer.write(f"{PAIR}put 5 k v\n")
-        stdout, stderr = master.communicate(timeout=60)
+        stdout, stderr = master.communicate(timeout=LIMIT_SECONDS)
     assert (stdout, master.returncode) == (b"k:v\n", 1)
     assert stderr.decode() == f"error: {second}: No such file or directory\n"

@@ -12,7 +12,7 @@ from random import Random
 import pytest
 from support.results import assert_errors, assert_silent
 
-from tools.dev.driver import ROOT, MasterProcess, Result, command, run
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run
 from tools.dev.oracle import Oracle, check
 from tools.dev.random_scripts import random_script
 
@@ -169,7 +169,7 @@ def test_lockstep_harness(options: tuple[str, ...]) -> None:
             process.stdin.write(b"k%d\n" % number)
             assert read_line(process.stdout.fileno()) == b"kk%d:ERR_KEY\n" % number
         process.stdin.close()
-        assert process.wait(60) == 0
+        assert process.wait(LIMIT_SECONDS) == 0
     finally:
         process.kill()
         process.wait()

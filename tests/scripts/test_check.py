@@ -16,7 +16,7 @@ from support.histories import (
     to_jsonl,
 )
 
-from tools.dev.driver import ROOT, run
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 
 CHECK = (sys.executable, str(ROOT / "scripts" / "check.py"))
 
@@ -107,7 +107,7 @@ def test_invalid_history_from_a_pipe() -> None:
 @pytest.mark.parametrize(("kibibytes", "cause"), [(1_500_000, "limit of 512 MiB"), (300_000, "not enough memory")])
 def test_endless_line(kibibytes: int, cause: str) -> None:
     command = ["sh", "-c", f'ulimit -v {kibibytes}; exec "$@"', "sh", *CHECK, "/dev/zero"]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
     assert (result.returncode, result.stdout) == (2, "")
     (error,) = result.stderr.splitlines()
     assert cause in error

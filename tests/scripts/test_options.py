@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from tools.dev.driver import ROOT, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 
 def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(ROOT / "scripts" / name), *options]
-    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
 
 
 @pytest.mark.long
@@ -64,7 +64,7 @@ def test_wrong_numbers(name: str, options: str, message: str) -> None:
 def test_missing_package(package: str, name: str, options: str, requirements: str) -> None:
     hide = f"import runpy, sys; sys.modules[{package!r}] = None; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
     command = [sys.executable, "-c", hide, ROOT / "scripts" / name, *options.split()]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
     assert (done.returncode, done.stdout) == (2, "")
     how = f".venv/bin/python -m pip install -r scripts/{requirements}"
     assert done.stderr == f"error: the package {package} is missing: {how}\n"
@@ -77,5 +77,5 @@ def test_ctrl_c_is_silent() -> None:
         children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
         wait_until(lambda: children.read_text().split(), "the search to begin")
         os.killpg(process.pid, signal.SIGINT)  # as a terminal does
-        stdout, stderr = process.communicate(timeout=60)
+        stdout, stderr = process.communicate(timeout=LIMIT_SECONDS)
     assert (stdout, stderr, process.returncode) == (b"", b"", 130)

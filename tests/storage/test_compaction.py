@@ -169,7 +169,7 @@ def test_no_append_waits_for_compaction(eager: None, folders: Folders, monkeypat
         if path.startswith((f"{folder}/snapshot.", f"{folder}/log.0")):
             assert threading.get_ident() != appending, path
             waiting.add(os.path.basename(path))
-            assert released.wait(60)
+            assert released.wait(LIMIT_SECONDS)
 
     def fsync(fd: int) -> None:
         name = os.readlink(f"/proc/self/fd/{fd}")

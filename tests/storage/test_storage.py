@@ -23,7 +23,7 @@ from formats.wal import StorageError
 from model import Model
 from server import Server, ServerOptions
 from storage import Storage, cut_batch
-from tools.dev.driver import ROOT
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 from vector_clock import Replica
 
 # -- restarts ----------------------------------------------------------------------------------------------
@@ -224,7 +224,7 @@ def test_server_reports_recovery_progress(folders: Folders, monkeypatch: pytest.
 
     def read(*arguments: Any) -> bytes:
         asked.release()
-        assert allowed.acquire(timeout=60)
+        assert allowed.acquire(timeout=LIMIT_SECONDS)
         return real_read(*arguments)
 
     monkeypatch.setattr(os, "pread", read)
@@ -233,7 +233,7 @@ def test_server_reports_recovery_progress(folders: Folders, monkeypatch: pytest.
     thread.start()
     seen = [-1]
     for _ in range((replica.folder / "log.0").stat().st_size >> 16):
-        assert asked.acquire(timeout=60)
+        assert asked.acquire(timeout=LIMIT_SECONDS)
         state = server.state(0)
         assert state[0] == "recovering"
         assert state[1] > seen[-1]

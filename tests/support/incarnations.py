@@ -23,7 +23,7 @@ from formats.delta import pack_delta, unpack_delta
 from formats.messages import Operation, Write
 from model import Model, Pull
 from storage import Storage
-from tools.dev.driver import ROOT
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 from vector_clock import NodeClock, Replica
 
 TIME = itertools.count(1)
@@ -230,7 +230,7 @@ def run_python(script: str, *arguments: object) -> str:
         env={**os.environ, "PYTHONPATH": path},
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=LIMIT_SECONDS,
         check=False,
     )
     assert done.returncode == 0, done.stderr

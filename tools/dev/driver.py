@@ -23,8 +23,9 @@ from rpc.process_table import commands, started
 from rpc.process_table import states as states  # re-exported
 
 ROOT = Path(__file__).resolve().parents[2]
-LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "60"))
-"""The timeout for events that should always happen. Mutation tests lower it."""
+LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
+"""The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
+workload, which takes half a minute alone and several times that beside other tests. Mutation tests lower it."""
 
 
 class Result(NamedTuple):

@@ -119,7 +119,7 @@ def await_end(master: LabMasterProcess, host: LabHost) -> None:
 def kill(master: LabMasterProcess) -> None:
     """Kill the master with SIGKILL and wait for it."""
     os.kill(master.master_pid, signal.SIGKILL)
-    assert master.process.wait(60) == -signal.SIGKILL
+    assert master.process.wait(LIMIT_SECONDS) == -signal.SIGKILL
 
 
 def deaths(errors: list[str]) -> list[str]:
@@ -166,7 +166,7 @@ def test_master_killed_during_start(fresh_cluster: LabCluster, hosts: int) -> No
     with subprocess.Popen([*fresh_cluster.prefix, *command(*fresh_cluster.options)], stdin=subprocess.PIPE) as run:
         wait_until(begun, f"something on {hosts} hosts")
         os.kill(only_child(run.pid), signal.SIGKILL)
-        run.wait(60)
+        run.wait(LIMIT_SECONDS)
     wait_until(lambda: not fresh_cluster.run_processes(), "the end of all that was started", 5)
     wait_until(lambda: not fresh_cluster.files(), "the removal of its files", 5)
 
@@ -175,7 +175,7 @@ def test_master_killed_during_start(fresh_cluster: LabCluster, hosts: int) -> No
 def test_master_signalled(fresh_cluster: LabCluster, signum: signal.Signals) -> None:
     with start_master(fresh_cluster) as master:
         os.kill(master.master_pid, signum)
-        assert master.process.wait(60) == 128 + signum
+        assert master.process.wait(LIMIT_SECONDS) == 128 + signum
 
 
 def test_master_killed_while_disconnected(fresh_cluster: LabCluster) -> None:
@@ -342,7 +342,7 @@ def test_sigterm_during_agent_restart(fresh_cluster: LabCluster) -> None:
         master.send("joinServer 1\n")
         wait_until(lambda: len(host.processes()) > baseline, "something on beta")
         os.kill(master.master_pid, signal.SIGTERM)
-        assert master.process.wait(60) == 128 + signal.SIGTERM
+        assert master.process.wait(LIMIT_SECONDS) == 128 + signal.SIGTERM
         wait_until(lambda: len(host.processes()) <= baseline, "the end of what was started on beta", 5)
 
 
@@ -570,7 +570,7 @@ def test_cleanup_with_lost_host(fresh_cluster: LabCluster) -> None:
         beta(fresh_cluster).cut()
         command = [*fresh_cluster.driver.prefix, str(ROOT / "scripts" / "cleanup.sh")]
         done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
-        assert master.process.wait(60) == -signal.SIGKILL
+        assert master.process.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert " master " in done.stdout
         assert re.fullmatch(r"error: host beta can't be reached; .* 1 s .*\n", done.stderr)
         assert done.returncode == 1

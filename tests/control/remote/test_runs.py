@@ -11,7 +11,7 @@ import pytest
 from support.hosts import BACKENDS
 
 from rpc import tracing
-from tools.dev.driver import ROOT, run, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
 from tools.dev.lab_cluster import (
     LabCluster,
     LabMasterProcess,
@@ -96,7 +96,7 @@ with daadkvs.Run(*sys.argv[1:]) as run:
 
 def test_hosts_in_python(cluster: LabCluster) -> None:
     command = [*cluster.prefix, "env", f"PYTHONPATH={ROOT}", sys.executable, "-c", FROM_PYTHON, *cluster.options]
-    done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=LIMIT_SECONDS)
     assert done.stdout == "{0: 'alpha', 5: 'beta'} [[0]]\n"
 
 
