@@ -341,6 +341,18 @@ class Server:
 
     # -- gossip --------------------------------------------------------------------------------------------
 
+    def pause_gossip(self) -> None:
+        """Start no exchange of gossip until `resume_gossip`. Pulls are still answered."""
+        with self._lock:
+            self._exchanges.pause_gossip(True)
+
+    def resume_gossip(self, shared: bytes | None) -> None:
+        """End the pause. *shared* is the packed context of the whole partition, if stabilize has succeeded."""
+        with self._lock:
+            if shared is not None:
+                self._peer.gossip.converged(Context.from_wire(msgpack.unpackb(shared)))
+            self._exchanges.pause_gossip(False)
+
     def _after_append(self) -> None:
         """Wake the sync and gossip threads if they have work to do. The caller holds the lock."""
         if self._options.fsync == "interval":
@@ -425,6 +437,12 @@ class _Service(transport.Service):
 
     def exposed_pull_from(self, neighbours: tuple[int, ...], timeout: float) -> tuple[Any, ...]:
         return self._server.pull_from(neighbours, timeout)
+
+    def exposed_pause_gossip(self) -> None:
+        self._server.pause_gossip()
+
+    def exposed_resume_gossip(self, shared: bytes | None) -> None:
+        self._server.resume_gossip(shared)
 
     def exposed_print_store(self) -> bytes:
         """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""

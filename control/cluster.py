@@ -30,7 +30,7 @@ from control.membership import ClientEntry, Membership, Overview, ServerEntry, n
 from control.run_directory import RunDirectory
 from control.script_reader import ScriptStep
 from control.settings import Settings
-from control.stabilize import RunningServers, stabilize
+from control.stabilize import stabilize_cluster
 from control.supervisor import Supervisor, gather, send
 from formats.causes import Cause
 from formats.limits import PROBE_SECONDS, client_timeout
@@ -353,7 +353,7 @@ class Cluster:
     # -- stabilize -----------------------------------------------------------------------------------------
 
     def _stabilize(self, _: Command) -> None:
-        stabilize(RunningServers(self._members, self._supervisor, self._settings.timeout, self.gossips))
+        stabilize_cluster(self._members, self._supervisor, self._settings.timeout, self.gossips)
         tracing.event("stable")
 
     # -- connections ---------------------------------------------------------------------------------------

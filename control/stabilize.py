@@ -9,6 +9,8 @@ Two replicas with equal contexts hold the same store (see vector_clock.py). In e
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
 parallel, so the number of steps is proportional to the depth. If a server fails, or the contexts still differ because
 something new has arrived, the pass is repeated with the current links.
+
+In a large cluster, only `MAX_PARALLEL_PULLS` servers pull at once, and gossip is paused until stabilize ends.
 """
 
 from __future__ import annotations
@@ -26,10 +28,7 @@ if TYPE_CHECKING:
     from control.supervisor import Supervisor
 
 MAX_PARALLEL_PULLS = 32
-"""How many servers pull at once with gossip off. If hundreds shared a few cores, healthy ones would time out.
-
-With gossip on, there is no limit: servers that waited would fetch the same writes by gossip, which costs more.
-"""
+"""How many servers pull at once. If hundreds shared a few cores, healthy ones would time out."""
 
 
 class Servers(Protocol):
@@ -48,8 +47,11 @@ class Servers(Protocol):
         """Make each server in *step* pull from the listed neighbours. Return False if a server failed."""
 
 
-def stabilize(servers: Servers) -> None:
-    """Exchange updates until the contexts within each partition are equal. Exceptions from *servers* propagate."""
+def stabilize(servers: Servers) -> dict[int, bytes]:
+    """Exchange updates until the contexts within each partition are equal, and return them.
+
+    Exceptions from *servers* propagate.
+    """
     while True:
         contexts = servers.contexts()
         if contexts is None:
@@ -59,7 +61,7 @@ def stabilize(servers: Servers) -> None:
             partition for partition in find_partitions(graph) if len({contexts[server] for server in partition}) > 1
         ]
         if not differing:
-            return
+            return contexts
         for step in gather_and_scatter(graph, differing):
             if not servers.pull(step):
                 break
@@ -94,14 +96,24 @@ def split_step(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
 # -- the servers of a run ----------------------------------------------------------------------------------
 
 
+def stabilize_cluster(members: Membership, supervisor: Supervisor, timeout: float, gossips: bool) -> None:
+    """Stabilize the running servers. In a large cluster, pause gossip, which would fetch the same writes meanwhile."""
+    paused = [*members.links] if gossips and len(members.links) > MAX_PARALLEL_PULLS else []
+    contexts: dict[int, bytes] = {}
+    try:
+        supervisor.notify_servers(dict.fromkeys(paused, ("pause_gossip",)))
+        contexts = stabilize(RunningServers(members, supervisor, timeout))
+    finally:
+        supervisor.notify_servers({server: ("resume_gossip", contexts.get(server)) for server in paused})
+
+
 class RunningServers:
     """The implementation of `Servers` for real processes, for the duration of one stabilize."""
 
-    def __init__(self, members: Membership, supervisor: Supervisor, timeout: float, gossips: bool) -> None:
+    def __init__(self, members: Membership, supervisor: Supervisor, timeout: float) -> None:
         self._members = members
         self._supervisor = supervisor
         self._timeout = timeout
-        self._gossips = gossips
         self._initial_count = len(members.links)
         self._busy: set[int] = set()
         self._call_timeout = 0.0
@@ -121,7 +133,7 @@ class RunningServers:
 
     def pull(self, step: dict[int, list[int]]) -> bool:
         with self._supervisor.shorter_timeout(self._call_timeout):
-            return all(map(self._pull_all, [step] if self._gossips else split_step(step)))
+            return all(map(self._pull_all, split_step(step)))
 
     def _pull_all(self, step: dict[int, list[int]]) -> bool:
         while step:

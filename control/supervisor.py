@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import selectors
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
 from control.membership import ClientEntry, Membership, ServerEntry
@@ -150,6 +150,12 @@ class Supervisor:
         all_results = [gather(calls, deadline) for calls in sent]
         self.lose({server_id: failure for results in all_results for server_id, failure in results.failures.items()})
         return [results.answers for results in all_results]
+
+    def notify_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> None:
+        """Call servers as `ask_servers` does, but without waiting. Each one runs its call before any later one."""
+        for remote, name, *args in self._to_running(calls).values():
+            with suppress(transport.CallError):  # the next call, or `notice_deaths`, reports it
+                remote.notify(name, *args)
 
     def _to_running(self, calls: Mapping[int, tuple[Any, ...]]) -> dict[int, Call]:
         found = {server_id: self._members.servers[server_id].remote for server_id in calls}

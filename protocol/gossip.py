@@ -95,6 +95,16 @@ class Gossip:
         if self._is_on:
             self._timer.record_update(now)
 
+    def converged(self, shared: Context) -> None:
+        """Cancel the pending round, unless this server has more than the context *shared* by its whole partition.
+
+        All servers of the partition must also have the same membership table. Pulls that are due remain, because a
+        neighbour may have announced a later write.
+        """
+        if shared.includes(self._model.context):
+            self._timer.clear()
+            self.first_contacts = set()
+
     @property
     def due(self) -> float | None:
         """The time at which to call `partners` again, possibly in the past; None if the server is idle."""

@@ -126,6 +126,7 @@ class Exchanges:
         self._for_gossip = ConnectionPool(timeout, self._send)
         self._gossip = GossipLoop(peer)
         self._gossip_error: Exception | None = None  # an unexpected exception from an exchange's thread
+        self._is_gossip_paused = False
         self._wake = threading.Condition(lock)
         self._wakes_at = float("-inf")  # when the gossip thread's current sleep ends
 
@@ -254,6 +255,11 @@ class Exchanges:
         if due is not None and due < self._wakes_at:
             self._wake.notify()
 
+    def pause_gossip(self, is_paused: bool) -> None:
+        """Stop or resume starting exchanges. The caller holds the lock."""
+        self._is_gossip_paused = is_paused
+        self._wake.notify()
+
     def gossip_forever(self) -> None:
         """Start each exchange when it is due. Raises MemoryError, after which an answer may be half applied."""
         while True:
@@ -267,6 +273,7 @@ class Exchanges:
         """Wait until an exchange is due, and return it."""
         with self._wake:
             while self._gossip_error is None:
+                self._wake.wait_for(lambda: not self._is_gossip_paused)
                 exchange = self._gossip.next(time.monotonic())
                 if exchange is not None:
                     return exchange

@@ -31,6 +31,20 @@ MUTANTS = [
         "pass",
     ),
     Mutant(
+        "stabilize cancels the gossip of a late put",
+        "protocol/gossip.py",
+        "if shared.includes(self._model.context):",
+        "if True:",
+        gossip_test("cancelled_rounds"),
+    ),
+    Mutant(
+        "stabilize cancels a pull in return",
+        "protocol/gossip.py",
+        "        if shared.includes(self._model.context):\n",
+        "        if shared.includes(self._model.context):\n            self._pull_at.clear()\n",
+        gossip_test("announced_late_put"),
+    ),
+    Mutant(
         "a cut survives a restart",
         "router.py",
         "if 0 < self.joined_at(server) < later.joined_at:",

@@ -9,17 +9,20 @@ from collections.abc import Collection
 from itertools import combinations
 from random import Random
 
+import msgpack
 import pytest
 from support.graphs import graph_of, irregular_graph
 
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog
 from checking.simulator.exhaustive import Change, InstantCluster
 from checking.simulator.measurements import TOPOLOGIES, TimedCluster, measure_gossip, topology
+from control.stabilize import stabilize
 from formats.messages import Operation
 from formats.wal import StorageError
 from model import Model
 from protocol.peer import Exchange
 from router import Graph
+from vector_clock import Context
 
 
 class Cluster(InstantCluster):
@@ -211,6 +214,60 @@ def test_long_answer_is_fetched_once(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster.run()
     assert len(cluster.peers[9].model.writes()) == 100
     assert cluster.bytes < 2 * 100 * 1000
+
+
+# -- after stabilize -----------------------------------------------------------------------------------------
+
+
+def report_convergence(cluster: Cluster, contexts: dict[int, bytes]) -> None:
+    for server, packed in contexts.items():
+        cluster.peers[server].gossip.converged(Context.from_wire(msgpack.unpackb(packed)))
+
+
+@pytest.mark.parametrize("name", TOPOLOGIES)
+def test_stabilized_cluster_is_silent(name: str) -> None:
+    cluster = Cluster(topology(name, 40))
+    cluster.put(3)
+    report_convergence(cluster, stabilize(cluster))
+    cluster.run(10)
+    assert cluster.exchanges == []
+
+
+def test_announced_late_put_is_still_pulled() -> None:
+    """Server 0 has resumed and told server 1 of a put, and won't tell it again."""
+    cluster = mesh(2)
+    contexts = stabilize(cluster)
+    cluster.put(0)
+    cluster.now += GOSSIP_INTERVAL
+    cluster.gossip(0)
+    assert not cluster.peers[1].model.context.includes(cluster.peers[0].model.context)
+    report_convergence(cluster, contexts)
+    cluster.converge()
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_cancelled_rounds_lose_nothing(seed: int) -> None:
+    """Stabilize comes between random changes, and a late put may arrive before its result does."""
+    rng = Random(seed)
+    size = rng.choice([4, 12, 24])
+    cluster = Cluster(topology(rng.choice([*TOPOLOGIES]), size))
+    for _ in range(12):
+        for one, other in (rng.sample(range(size), 2) for _ in range(rng.randrange(5))):
+            if one not in cluster.peers:
+                cluster.execute(Change("joinServer", (one,)))
+            elif other in cluster.peers:
+                toggle = "breakConnection" if cluster.links.are_linked(one, other) else "createConnection"
+                cluster.execute(rng.choice([Change(toggle, (one, other)), Change("killServer", (one,))]))
+        cluster.put(rng.choice([*cluster.peers]))
+        cluster.run(rng.randrange(2))
+        if rng.random() < 0.5:
+            contexts = stabilize(cluster)
+            if rng.random() < 0.5:
+                cluster.put(rng.choice([*cluster.peers]))
+            report_convergence(cluster, contexts)
+        if rng.random() < 0.3:
+            cluster.converge()
+    cluster.converge()
 
 
 # -- when exchanges start ------------------------------------------------------------------------------------

@@ -154,3 +154,27 @@ def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
         host.call_with_table("link", (1,))
         with healthy.admit() as other:
             assert select.select([other], [], [], LIMIT_SECONDS)[0], "the request"
+
+
+# -- a pause -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, tmp_path: Path) -> None:
+    with hosted(tmp_path) as host, transport.listen(transport.new_address(str(tmp_path), "0")) as neighbour:
+
+        def is_contacted(seconds: float) -> bool:
+            return bool(select.select([neighbour], [], [], seconds)[0])
+
+        host.call("pause_gossip")
+        host.links.start(0, neighbour.address)
+        host.links.start(3, host.address)
+        host.call_with_table("join")
+        empty = host.call("context", b"")
+        host.put(b"k", b"v", 1)
+        assert not is_contacted(0.5), "50 intervals"
+        host.call("resume_gossip", host.call("context", b"") if is_shared else empty)
+        if is_shared:
+            assert not is_contacted(0.5)
+            host.put(b"k", b"w", 2)
+        assert is_contacted(LIMIT_SECONDS)
