@@ -334,17 +334,19 @@ def test_failing_fsync(disks: Disks, tmp_path: Path, fsync: str) -> None:
 
 @needs_loop
 def test_unreadable_blocks(disks: Disks, tmp_path: Path) -> None:
-    """The backing device is truncated. The readable part of the log is kept."""
+    """The backing device is truncated. The readable part of the log is kept.
+
+    The image is built from the finished log, so its layout is fixed and none of it is in the page cache. Remounting
+    wouldn't empty the cache if another test's mount namespace had inherited the mount.
+    """
     image, folder = tmp_path / "image", tmp_path / "data" / "server-0"
-    subprocess.run(["truncate", "--size=8M", str(image)], check=True)
-    subprocess.run(["mkfs.ext4", "-q", "-O", "^has_journal", "-N", "64", "-b", "1024", str(image)], check=True)
-    disks.mount(folder, "-o", "loop,errors=continue", str(image))
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder.parent)) as master:
         master.do("joinServer 0\njoinClient 5 0")
         expected, errors = put_all(master, 5, large("a", 300))
         assert errors == []
         master.do("killServer 0")
-        disks.unmount(folder)
+        layout = ("-O", "^has_journal", "-N", "64", "-b", "1024")
+        subprocess.run(["mkfs.ext4", "-q", *layout, "-d", folder, image, "8M"], check=True)
         disks.mount(folder, "-o", "loop,errors=continue", str(image))
         os.truncate(image, 2 << 20)  # under the mounted file system
         warnings = master.do("joinServer 0").errors
