@@ -362,3 +362,4 @@ def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, mon
         answers = server.execute(Operation(b"hot", b"v" * 100, next(TIME), None))
         assert not isinstance(answers, str), "the reason of a refusal"
         assert ("snapshot.1.part", True) not in syncs
+    server._log.storage.close()  # let the snapshot finish before its folder is removed
