@@ -7,10 +7,10 @@ Theory of operation
 -------------------
 Two replicas with equal contexts hold the same store (see vector_clock.py). In each partition whose contexts differ,
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
-parallel, so the number of steps is proportional to the depth. If a server fails, or the contexts still differ because
+parallel, in one step or, if the level is wide, in several. If a server fails, or the contexts still differ because
 something new has arrived, the pass is repeated with the current links.
 
-In a large cluster, only `MAX_PARALLEL_PULLS` servers pull at once, and gossip is paused until stabilize ends.
+In a large cluster, gossip is paused until stabilize ends.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from control.supervisor import Supervisor
 
 MAX_PARALLEL_PULLS = 32
-"""How many servers pull at once. If hundreds shared a few cores, healthy ones would time out."""
+"""How many servers pull in one step. If hundreds shared a few cores, healthy ones would time out."""
 
 
 class Servers(Protocol):
@@ -84,11 +84,11 @@ def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dic
         steps.append(step)
     for level in range(1, depth):  # scatter: children pull from their parents
         steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})
-    return steps
+    return [part for step in steps for part in split_step(step)]
 
 
 def split_step(step: dict[int, list[int]]) -> list[dict[int, list[int]]]:
-    """Divide a step into parts of at most `MAX_PARALLEL_PULLS` servers."""
+    """Divide a step into steps of at most `MAX_PARALLEL_PULLS` servers."""
     pulls = [*step.items()]
     return [dict(pulls[start : start + MAX_PARALLEL_PULLS]) for start in range(0, len(pulls), MAX_PARALLEL_PULLS)]
 
@@ -133,7 +133,7 @@ class RunningServers:
 
     def pull(self, step: dict[int, list[int]]) -> bool:
         with self._supervisor.shorter_timeout(self._call_timeout):
-            return all(map(self._pull_all, split_step(step)))
+            return self._pull_all(step)
 
     def _pull_all(self, step: dict[int, list[int]]) -> bool:
         while step:

@@ -35,10 +35,12 @@ def test_one_pass_replicates_everything_over_links(graph) -> None:
 
 
 def test_few_servers_pull_at_once(graph) -> None:
-    for step in gather_and_scatter(graph, find_partitions(graph)):
-        parts = split_step(step)
-        assert max(map(len, parts)) <= MAX_PARALLEL_PULLS
-        assert [pull for part in parts for pull in part.items()] == [*step.items()]
+    assert max(map(len, gather_and_scatter(graph, find_partitions(graph)))) <= MAX_PARALLEL_PULLS
+
+
+def test_split_keeps_every_pull_in_order() -> None:
+    step = {server: [0] for server in range(1, SERVERS)}
+    assert [pull for part in split_step(step) for pull in part.items()] == [*step.items()]
 
 
 # -- real processes ------------------------------------------------------------------------------------------
