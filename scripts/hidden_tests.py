@@ -9,6 +9,7 @@ from pathlib import Path
 from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.portable import Commands
 from tools.grading.scoring import total_points
+from tools.grading.settings import GENERATED_TAG
 from tools.grading.suite import FILE, read_suite
 
 MAX_HIDDEN_TESTS = 1_000
@@ -31,6 +32,7 @@ def write_private_tests(folder: Path, public: Path, count: int, seed: int) -> No
     scripts = filter(_is_demanding, short_scripts(f"hidden {seed}"))  # not those of `daadkvs test --seed`
     for index, script in enumerate(islice(scripts, count)):
         header = f'#: points = {(hundredths + (index < spare)) / 100:g}\n#: visibility = "hidden"\n'
+        header += f'#: tags = ["{GENERATED_TAG}"]\n'
         path = folder / f"hidden-{index + 1:0{len(str(count))}}.txt"
         path.write_bytes(header.encode() + b"".join(command.line + b"\n" for command in script))
 

@@ -23,6 +23,9 @@ CONFLICTS = ("last put", "any, but everywhere the same")
 CREDITS = ("answers", "script")
 CHECKS = ("outputs", "guarantees")
 
+GENERATED_TAG = "daadkvs-generated"
+"""Marks the hidden tests that `daadkvs assignment` writes."""
+
 MAX_SETTINGS_BYTES = 1 << 20
 
 
@@ -79,6 +82,11 @@ class CaseSettings(_Overridable):
     """Whether the guarantees let a client keep values, to answer with them or to pass them to another server."""
     allow_err_key: bool = False
     """Whether the guarantees accept ERR_KEY in place of ERR_DEP if the server may have no value for the key."""
+
+    @property
+    def is_generated_hidden(self) -> bool:
+        """Whether `daadkvs assignment` wrote this test and it is still hidden. Gradescope may show only its score."""
+        return self.visibility == "hidden" and GENERATED_TAG in self.tags
 
     @property
     def keyless(self) -> bool:
