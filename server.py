@@ -269,9 +269,11 @@ class Server:
             self._peer.update_membership(unpack_entries(entries), time.monotonic())
             self._exchanges.wake_up()
 
-    def join(self, entries: bytes) -> None:
+    def join(self, is_gossip_paused: bool, entries: bytes) -> None:
         """Load the initial membership table, which links this server to all running servers."""
         with self._lock:
+            if is_gossip_paused:
+                self._exchanges.pause_gossip()
             self.update_membership(entries)
             neighbours = sorted(self._peer.router.neighbours) if tracing.on else []
             if neighbours:
@@ -342,16 +344,16 @@ class Server:
     # -- gossip --------------------------------------------------------------------------------------------
 
     def pause_gossip(self) -> None:
-        """Start no exchange of gossip until `resume_gossip`. Pulls are still answered."""
+        """Cancel all exchanges of gossip, and start none until `resume_gossip`. Pulls are still answered."""
         with self._lock:
-            self._exchanges.pause_gossip(True)
+            self._exchanges.pause_gossip()
 
     def resume_gossip(self, shared: bytes | None) -> None:
         """End the pause. *shared* is the packed context of the whole partition, if stabilize has succeeded."""
         with self._lock:
             if shared is not None:
                 self._peer.gossip.converged(Context.from_wire(msgpack.unpackb(shared)))
-            self._exchanges.pause_gossip(False)
+            self._exchanges.resume_gossip()
 
     def _after_append(self) -> None:
         """Wake the sync and gossip threads if they have work to do. The caller holds the lock."""
@@ -411,8 +413,8 @@ class _Service(transport.Service):
     def exposed_state(self, wait: float) -> StartupState:
         return self._server.state(wait)
 
-    def exposed_join(self, entries: bytes) -> None:
-        self._server.join(entries)
+    def exposed_join(self, is_gossip_paused: bool, entries: bytes) -> None:
+        self._server.join(is_gossip_paused, entries)
 
     def exposed_link(self, neighbours: tuple[int, ...], entries: bytes) -> None:
         self._server.link(neighbours, entries)

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from itertools import takewhile
 from pathlib import Path
-from typing import assert_never
+from typing import Literal, assert_never
 
 import msgpack
 
@@ -82,6 +82,7 @@ class Cluster:
         self._members = Membership()
         self._supervisor = Supervisor(self._members, settings.timeout, report)
         self._is_closed = False
+        self._gossip: Literal["running", "held", "paused"] = "running"
         if any(settings.shape):
             self._ensure_shapes()
         self._run = RunDirectory()
@@ -173,7 +174,8 @@ class Cluster:
         server.sent_epoch = 0
         self._supervisor.notify_clients(server_id, "server_up", server_id, server.address)
         self._send_shapes(server_id)
-        self._supervisor.ask_servers({server_id: ("join", self._members.unsent_changes(server_id))})
+        is_gossip_paused = self._gossip != "running"
+        self._supervisor.ask_servers({server_id: ("join", is_gossip_paused, self._members.unsent_changes(server_id))})
         self._members.running_server(server_id)
 
     def _kill_server(self, command: Command) -> None:
@@ -229,6 +231,8 @@ class Cluster:
             assert isinstance(client, ClientEntry)
             shapes.set_client(client.id, server.id, shape)
             self._supervisor.ask_client(client, *shapes.client_call(client.id, server.id))
+        if self._gossip == "held":
+            self.resume_gossip()
 
     def _print_store(self, command: Command) -> PrintedStore | Store:
         (server_id,) = command.ids
@@ -356,6 +360,27 @@ class Cluster:
         stabilize_cluster(self._members, self._supervisor, self._settings.timeout, self.gossips)
         tracing.event("stable")
 
+    # -- gossip --------------------------------------------------------------------------------------------
+
+    def hold_gossip(self) -> None:
+        """Pause gossip until a link is shaped, so that the output of a complete script doesn't depend on timing.
+
+        Does nothing if a link is shaped already, or gossip is paused.
+        """
+        if self._gossip == "running" and self._members.shapes is None:
+            self.pause_gossip()
+            self._gossip = "held"
+
+    def pause_gossip(self) -> None:
+        """Stop gossip until `resume_gossip`, also on servers that join later. No exchange in flight is applied."""
+        self._gossip = "paused"
+        self._supervisor.ask_servers(dict.fromkeys(self._members.links, ("pause_gossip",)))
+
+    def resume_gossip(self) -> None:
+        """End a pause or a hold. With a gossip interval of 0, gossip stays off."""
+        self._gossip = "running"
+        self._supervisor.ask_servers(dict.fromkeys(self._members.links, ("resume_gossip", None)))
+
     # -- connections ---------------------------------------------------------------------------------------
 
     def _ensure_shapes(self) -> Shapes:
@@ -456,8 +481,8 @@ class Cluster:
 
     @property
     def gossips(self) -> bool:
-        """Whether gossip is on, so that stores can change between commands."""
-        return self._settings.gossip_interval > 0
+        """Whether gossip is on and not paused, so that stores can change between commands."""
+        return self._settings.gossip_interval > 0 and self._gossip == "running"
 
     def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, ServerChanges]:
         """Fetch each server's current writes that its packed context in *known* does not cover, if it answers."""

@@ -127,6 +127,7 @@ class Exchanges:
         self._gossip = GossipLoop(peer)
         self._gossip_error: Exception | None = None  # an unexpected exception from an exchange's thread
         self._is_gossip_paused = False
+        self._cancelled: set[Exchange] = set()  # by a pause; their threads have not ended yet
         self._wake = threading.Condition(lock)
         self._wakes_at = float("-inf")  # when the gossip thread's current sleep ends
 
@@ -143,8 +144,8 @@ class Exchanges:
         self._links_changed.notify_all()
 
     def _is_stale(self, exchange: Exchange) -> bool:
-        """Return whether an exchange's link has been cut or reshaped since it started."""
-        return self._peer.link(exchange.neighbour) is not exchange.link
+        """Return whether an exchange has been cancelled, or its link has been cut or reshaped since it started."""
+        return exchange in self._cancelled or self._peer.link(exchange.neighbour) is not exchange.link
 
     # -- an exchange ---------------------------------------------------------------------------------------
 
@@ -167,6 +168,8 @@ class Exchanges:
                 raise transport.RemoteError("a malformed answer") from error
             with self._lock:
                 self._wait_for_release()
+                if exchange in self._cancelled:
+                    raise NotLinkedError
                 if is_gossip:
                     self._gossip.check_not_redundant(answer)
                 before = self._peer.model.clock.read().vector
@@ -255,9 +258,15 @@ class Exchanges:
         if due is not None and due < self._wakes_at:
             self._wake.notify()
 
-    def pause_gossip(self, is_paused: bool) -> None:
-        """Stop or resume starting exchanges. The caller holds the lock."""
-        self._is_gossip_paused = is_paused
+    def pause_gossip(self) -> None:
+        """Stop starting exchanges, and cancel those in flight. The caller holds the lock."""
+        self._is_gossip_paused = True
+        self._cancelled.update(self._gossip.in_flight.values())
+        self.end_waits()
+
+    def resume_gossip(self) -> None:
+        """Start exchanges again, including retries of the cancelled ones. The caller holds the lock."""
+        self._is_gossip_paused = False
         self._wake.notify()
 
     def gossip_forever(self) -> None:
@@ -298,7 +307,7 @@ class Exchanges:
             self._end_gossip(exchange, has_failed=False)
 
     def _await_delay(self, exchange: Exchange, due: float) -> None:
-        """Wait until *due*. Raises NotLinkedError as soon as the exchange's link is cut or reshaped."""
+        """Wait until *due*. Raises NotLinkedError as soon as the exchange is stale."""
         with self._links_changed:
             if self._links_changed.wait_for(lambda: self._is_stale(exchange), max(0.0, due - time.monotonic())):
                 raise NotLinkedError
@@ -306,6 +315,7 @@ class Exchanges:
     def _end_gossip(self, exchange: Exchange, has_failed: bool) -> None:
         """Record the end of an exchange, and wake the gossip thread in case another one with that neighbour is due."""
         with self._wake:
+            self._cancelled.discard(exchange)
             if has_failed:
                 self._gossip.failed(exchange, time.monotonic())
             else:

@@ -28,7 +28,7 @@ COLUMNS = tuple(pack_columns([Operation(b"k", b"v", 5, None)]))
 
 ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "state": [(), ("1",), (-1.0,), (float("nan"),), (float("inf"),), (1e300,), (None,), (1.0, 2.0)],
-    "join": [(), ("text",), (5,), (None,), (b"", b"")],
+    "join": [(), (False, "text"), (False, 5), (None, b""), (b"", b"")],
     "link": [
         (),
         (b"",),
@@ -185,10 +185,10 @@ ENTRIES = [
 
 @pytest.mark.parametrize("method", ["join", "link", "unlink", "context"])
 def test_malformed_membership_entries(host: Host, method: str) -> None:
-    neighbours = ((9,),) if method in ("link", "unlink") else ()
+    arguments = {"join": [False], "link": [(9,)], "unlink": [(9,)], "context": []}[method]
     for packed_entries in (b"\xc1", b"\x91", *map(msgpack.packb, ENTRIES)):
         with host.caller() as caller, pytest.raises(transport.RemoteError):
-            print(packed_entries, caller.call(method, *neighbours, packed_entries))
+            print(packed_entries, caller.call(method, *arguments, packed_entries))
     assert host.call("reachable") == (3,)
 
 
@@ -238,7 +238,7 @@ def neighbour(host: Host, answer: Callable[[bytes], bytes | None], server_id: in
     if not host.links:
         host.links.start(3, host.address)
     host.links.start(server_id, address)
-    host.call_with_table("join")
+    host.call_with_table("join", False)
     try:
         yield asked
     finally:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgpack
 import pytest
-from support.lone_server import MIB, connect, hosted
+from support.lone_server import MIB, Host, connect, hosted, used
 
 from protocol.peer import WireAnswer
 from rpc import tracing, transport
@@ -140,7 +140,7 @@ def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
         host.links.start(1, healthy.address)
         host.links.start(2, "x" * 4 * MIB)  # an introduction includes this, so it does not fit in a socket's buffer
         host.links.start(3, host.address, cuts=(1, 2))
-        host.call_with_table("join")
+        host.call_with_table("join", False)
         if step != "connect":
             sock = stack.enter_context(stalled.admit())
             assert select.select([sock], [], [], LIMIT_SECONDS)[0], "the request"
@@ -166,10 +166,9 @@ def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, 
         def is_contacted(seconds: float) -> bool:
             return bool(select.select([neighbour], [], [], seconds)[0])
 
-        host.call("pause_gossip")
         host.links.start(0, neighbour.address)
         host.links.start(3, host.address)
-        host.call_with_table("join")
+        host.call_with_table("join", True)
         empty = host.call("context", b"")
         host.put(b"k", b"v", 1)
         assert not is_contacted(0.5), "50 intervals"
@@ -178,3 +177,38 @@ def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, 
             assert not is_contacted(0.5)
             host.put(b"k", b"w", 2)
         assert is_contacted(LIMIT_SECONDS)
+
+
+class Relay(transport.Service):
+    """Passes a pull on to another server."""
+
+    def __init__(self, server: Host) -> None:
+        self._server = server
+
+    def exposed_pull(self, request: bytes) -> bytes:
+        answer: bytes = self._server.call("pull", request)
+        return answer
+
+
+def test_pause_cancels_an_exchange_in_flight(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        (tmp_path / "0").mkdir()
+        source = stack.enter_context(hosted(tmp_path / "0", server=0))
+        host = stack.enter_context(hosted(tmp_path, timeout=FOREVER))
+        relay = stack.enter_context(transport.listen(transport.new_address(str(tmp_path), "relay")))
+        relay.settimeout(LIMIT_SECONDS)
+        host.links = source.links
+        host.links.start(0, relay.address)
+        host.links.start(3, host.address)
+        source.call_with_table("join", True)
+        source.put(b"k", b"v", 1)
+        host.call_with_table("join", False)
+        connection = stack.enter_context(closing(Connection(relay.admit(), Relay(source), LIMIT_SECONDS)))
+        assert connection.stream.poll(LIMIT_SECONDS), "the request"
+        host.call("pause_gossip")
+        assert connection.receive(LIMIT_SECONDS)
+        wait_until(lambda: used(host.pid)[0] == host.at_rest[0], "the end of the exchange's thread")
+        assert host.call("print_store") == b""
+        host.call("resume_gossip", None)
+        assert connection.receive(LIMIT_SECONDS)
+        wait_until(lambda: host.call("print_store") == b"k:v\n", "the retry")
