@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
 """The master: parse the options, start the cluster, run the commands, and clean up.
 
-Every command takes the same path. `Script` reads and parses its line (control/script_reader.py). `CommandRunner`
+To follow a single command: `Script` reads and parses its line (control/script_reader.py). `CommandRunner`
 (console/command_runner.py) passes it to `Cluster.execute` (control/cluster.py), which calls the servers, watchdogs and
-clients. `TextOutput` prints the result (console/text_output.py). Puts and gets that are already waiting in the input
-run as one batch, with the same output (console/script_runner.py).
+clients. `TextOutput` prints the result (console/text_output.py).
+
+Consecutive puts and gets from a file or a pipe take another path, with the same output: `ScriptRunner`
+(console/script_runner.py) sends those that are already waiting to `Cluster.start_batch`. With --no-pipeline, and at the
+prompt, every command takes the first path.
 """
 
 from __future__ import annotations
@@ -26,7 +29,15 @@ from console.prompt import Prompt
 from console.script_runner import ScriptRunner
 from control.cluster import Cluster
 from control.hosts import EngineError
-from control.settings import Arguments, Settings, StartupError, check_files, enable_trace, make_settings
+from control.settings import (
+    Arguments,
+    Settings,
+    StartupError,
+    check_files,
+    check_output_paths,
+    enable_trace,
+    make_settings,
+)
 from formats.wal import StorageError
 from rpc import tracing
 
@@ -42,6 +53,7 @@ def main() -> int:
     arguments = command_line.parse(__version__)
     try:
         check_files(arguments.scripts)
+        check_output_paths(arguments)
         return run(arguments)
     except StartupError as error:
         streams.say(f"error: {error}")

@@ -287,7 +287,7 @@ def _add_master_options(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         type=_file,
         help="record all commands and their outcomes in FILE, as JSON Lines, for `daadkvs check` (an existing FILE is "
-        "overwritten)",
+        "overwritten, unless it is a script or an input)",
     )
     # For tests: servers abort a batch whose answers exceed this size. The output does not change.
     parser.add_argument("--group-limit", dest="batch_limit", metavar="BYTES", type=_bytes, help=argparse.SUPPRESS)

@@ -25,7 +25,7 @@ class CommandRunner:
     """Runs commands on the cluster, for scripts and for the prompt."""
 
     def __init__(self, arguments: Arguments) -> None:
-        self._arguments = arguments
+        self.arguments = arguments
         self.cluster: Cluster
         """Set by the master once the cluster has started, and again after each `reset`."""
         self.output = TextOutput()
@@ -43,7 +43,7 @@ class CommandRunner:
         Call this after the cluster has started, so that its processes don't inherit the files, and so that a failed
         start leaves an existing history untouched.
         """
-        arguments = self._arguments
+        arguments = self.arguments
         if arguments.json:
             self.output = JsonOutput(SessionTracker(lambda: self.cluster))
         header = {"version": version}

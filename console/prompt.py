@@ -40,6 +40,8 @@ from control import grammar
 from control.explain import Explanations, SessionTracker
 from control.membership import Overview
 from control.script_reader import ScriptStep
+from control.settings import input_files
+from formats.output_paths import OutputError, check_outputs
 from formats.text import from_text, to_text
 from rpc import tracing, transport
 
@@ -165,7 +167,10 @@ class Prompt:
 
     def _suggestions(self, words: list[str], typed: str) -> list[Suggestion]:
         if words and words[0].lower() in FILE_COMMANDS:
-            return [Suggestion(name) for name in matching_files(typed)] if len(words) == 1 else []
+            names = matching_files(typed) if len(words) == 1 else []
+            if words[0].lower() == "report":  # its file is overwritten, so offer only folders and earlier reports
+                names = [name for name in names if name.lower().endswith(("/", ".html", ".htm"))]
+            return [Suggestion(name) for name in names]
         return suggestions(words, self._runner.cluster.overview(), self._keys)
 
     def _set_wakeup_fd(self) -> None:
@@ -338,6 +343,12 @@ class Prompt:
         assert folder is not None  # every session is recorded
         has_trace_option = folder != self._runner.cluster.record
         page = Path(os.path.expanduser(name)) if name else (folder if has_trace_option else Path()) / "report.html"
+        arguments = self._runner.arguments
+        try:
+            check_outputs([page], inputs=[arguments.history, *input_files(arguments)])
+        except OutputError as error:
+            self._runner.error(f"report: {error}")
+            return
         command = [sys.executable, "-E", str(REPORT_SCRIPT), str(folder), "-o", str(page), "--open"]
         with self._indicating_wait():
             result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)

@@ -143,14 +143,8 @@ class History:
 
 
 def begin_history(path: Path, arguments: Arguments, facts: Mapping[str, Any], warn: Callable[[str], None]) -> History:
-    """Open a history whose header has the run's options and *facts*.
-
-    Raises StartupError if the file can't be written or is one of the scripts.
-    """
+    """Open a history whose header has the run's options and *facts*. Raises StartupError."""
     try:
-        scripts = [name for name in arguments.scripts if name != "-"]
-        if any(os.path.exists(path) and os.path.samefile(path, name) for name in scripts):
-            raise StartupError(f"{path}: the history would overwrite this script")
         options = {
             "gossip_interval": arguments.gossip_interval,
             "fsync": arguments.fsync,

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from control.remote.host_list import read_hosts
 from formats.limits import HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
+from formats.output_paths import OutputError, check_outputs
 from protocol.batch import ANSWER_BYTES
 from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc import tracing
@@ -156,6 +158,27 @@ def check_files(names: list[str]) -> None:
             raise StartupError(f"{name}: {error.strerror}") from error
 
 
+def check_output_paths(arguments: Arguments) -> None:
+    """Raise StartupError if the history or the trace can't be written, or would destroy a file."""
+    folders = [arguments.trace, arguments.history and arguments.data_dir]  # the history may lie in either
+    try:
+        check_outputs([arguments.history], folders=folders, inputs=input_files(arguments))
+        if arguments.trace:
+            check_trace_folder(arguments.trace)
+    except OutputError as error:
+        raise StartupError(str(error)) from error
+
+
+def input_files(arguments: Arguments) -> Iterator[str | Path | int | None]:
+    """Yield the files that the run reads."""
+    yield from (0 if name == "-" else name for name in arguments.scripts or ["-"])
+    yield from (arguments.tls_ca, arguments.tls_cert, arguments.tls_key, arguments.place)
+    yield arguments.hosts and os.path.expanduser(arguments.hosts)
+    if arguments.data_dir:
+        for pattern in ("lock", "clock", "hosts", "fingerprint-*", "server-*/*"):
+            yield from arguments.data_dir.glob(pattern)
+
+
 def absolute(path: Path) -> Path:
     """Make a path absolute. Raises StartupError if the current directory no longer exists."""
     try:
@@ -165,6 +188,27 @@ def absolute(path: Path) -> Path:
 
 
 # -- the trace ---------------------------------------------------------------------------------------------
+
+
+def check_trace_folder(folder: Path) -> None:
+    """Raise OutputError if a file in *folder* is named like one of our traces, but isn't one."""
+    for path in sorted(folder.glob("*.trace")):
+        if tracing.PROCESS.fullmatch(path.stem) and not _is_trace(path):
+            raise OutputError(f"{path}: the trace would overwrite this file, which is not a Daadkvs trace")
+
+
+def _is_trace(path: Path) -> bool:
+    """Check whether a file starts with an event. A process that was killed may have left an incomplete one, or none."""
+    try:
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            if file.read(1) not in (b"", b"\x94"):  # a msgpack array of four elements
+                return False
+        next(tracing.read(path), None)
+    except (OSError, ValueError, TypeError):
+        return False
+    return True
 
 
 def enable_trace(folder: Path) -> None:

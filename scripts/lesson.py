@@ -21,13 +21,14 @@ from console import environment
 environment.enter(__name__)
 
 import argparse
-import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
 from checking.outcomes.plan import check_line_count
 from control.examples import example_names, script_path
+from control.settings import check_trace_folder
+from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
 from scripts.shared import ROOT, make_parser, run_main
@@ -45,8 +46,11 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     options = _options(argv, program)
     folder: Path = options.output
     try:
-        _prepare(folder, options.script)
+        _prepare(folder, options.script, options.name)
         status = _run(folder, ["--no-pipeline"] if options.name else [])
+    except OutputError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 2
     except OSError as error:
         print(f"error: {error.filename or 'standard input'}: {error.strerror}", file=sys.stderr)
         return 2
@@ -105,13 +109,18 @@ def _read(name: str, parser: argparse.ArgumentParser) -> bytes:
     return script
 
 
-def _prepare(folder: Path, script: bytes) -> None:
-    """Write the script to *folder* and remove the results of an earlier run. Raises OSError."""
+def _prepare(folder: Path, script: bytes, name: str | None) -> None:
+    """Copy the script called *name* to *folder*, and remove earlier results. Raises OutputError or OSError."""
+    results, copy = [folder / "history", folder / "printed", folder / "report.html"], folder / "script"
+    is_copied = copy.is_file() and copy.read_bytes() == script  # as in `daadkvs lesson lesson/script`
+    source = 0 if name == "-" else name and script_path(name)
+    check_outputs(results, scripts=[None if is_copied else copy], folders=[folder, folder / "trace"], inputs=[source])
+    check_trace_folder(folder / "trace")
     folder.mkdir(parents=True, exist_ok=True)
-    for name in ("history", "printed", "report.html"):
-        (folder / name).unlink(missing_ok=True)
-    shutil.rmtree(folder / "trace", ignore_errors=True)
-    (folder / "script").write_bytes(script)
+    for path in results:
+        path.unlink(missing_ok=True)
+    if not is_copied:
+        copy.write_bytes(script)
 
 
 def _run(folder: Path, options: list[str]) -> int:

@@ -27,6 +27,7 @@ from pathlib import Path
 import master
 from console.command_line import parse
 from control.examples import script_path
+from formats.output_paths import OutputError, check_outputs
 from scripts.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
 from scripts.shared import at_least, make_parser, run_main
 
@@ -56,13 +57,15 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     )
     parser.add_argument("--json", action="store_true", help="print a JSON object for each run")
     arguments = parser.parse_args(own)
+    _check(options, parser)
     try:
         jobs = list(_jobs(arguments.scripts, arguments.output))
+        if arguments.output is not None:
+            _prepare(arguments.output, jobs)
     except OSError as error:
         parser.error(f"{error.filename}: {error.strerror}")
-    except ValueError as error:
+    except (OutputError, ValueError) as error:
         parser.error(str(error))
-    _check(options, parser)
     failed = False
     preload()
     for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options)):
@@ -91,8 +94,6 @@ def _check(options: list[str], parser: argparse.ArgumentParser) -> None:
 
 def _jobs(scripts: list[Path], output: Path | None) -> Iterator[ScriptJob]:
     """Yield a job for each script. Raises OSError or ValueError."""
-    if output is not None:
-        output.mkdir(parents=True, exist_ok=True)
     names: dict[str, Path] = {}
     for given in scripts:
         found = sorted(given.glob("*.txt")) if given.is_dir() else [given]
@@ -104,6 +105,13 @@ def _jobs(scripts: list[Path], output: Path | None) -> Iterator[ScriptJob]:
                 raise ValueError(f"{script}: its output would overwrite the output of {names[script.stem]}")
             output_path = (output / script.name).with_suffix if output is not None else lambda _: Path(os.devnull)
             yield ScriptJob(script, output_path(".out"), output_path(".err"))
+
+
+def _prepare(folder: Path, jobs: list[ScriptJob]) -> None:
+    """Check the output files of all jobs, and create their *folder*. Raises OutputError or OSError."""
+    files = [path for job in jobs for path in (job.out, job.err)]
+    check_outputs(files, folders=[folder], inputs=[job.script for job in jobs])
+    folder.mkdir(parents=True, exist_ok=True)
 
 
 def _as_line(result: JobResult) -> str:

@@ -26,6 +26,7 @@ from checking.outcomes.analysis import LIMIT, outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import page, text, to_dict
 from control.examples import script_path
+from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, read_file, read_stream
 from scripts.shared import at_least, make_parser, run_main
 
@@ -55,8 +56,12 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     add("--report", type=Path, metavar="FILE", help="also write an HTML report to FILE")
     arguments = parser.parse_args(argv)
     try:
+        check_outputs([arguments.report], inputs=[0 if arguments.script == "-" else arguments.script])
         script = read_stream(sys.stdin.buffer) if arguments.script == "-" else read_file(Path(arguments.script))
         check_line_count(script, arguments.script)
+    except OutputError as error:
+        print(f"error: {error}", file=sys.stderr)
+        return 2
     except OSError as error:
         print(f"error: {arguments.script}: {error.strerror}", file=sys.stderr)
         return 2

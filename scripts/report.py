@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from control.grammar import CommandError
+from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError
 from rpc.tracing import TraceError, Traces, stream_run
 from scripts.shared import make_parser, open_in_browser, run_main
@@ -125,7 +126,10 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     gc.disable()  # the timeline lives until exit, and scanning it for garbage would take a quarter of the time
     folder, *others = options.folders
     output = options.output or (None if options.shiviz or options.svg else Path("report.html"))
+    traces = (path for folder in options.folders for path in folder.glob("*.trace"))
     try:
+        files = [path for path in (output, options.shiviz, options.svg) if path != Path("-")]
+        check_outputs(files, inputs=[options.history, options.script, *traces])
         if options.shiviz:
             _write(options.shiviz, _convert(folder, _shiviz_log))
         if others:
@@ -139,7 +143,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
                 _write(options.svg, draw(timeline))
             if output:
                 _write(output, _page(timeline, options))
-    except TraceError as error:
+    except (OutputError, TraceError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     if output and not options.output:

@@ -257,14 +257,6 @@ def test_unwritable_file(name: str, tmp_path: Path) -> None:
     assert "Traceback" not in result.stderr
 
 
-def test_script_is_not_overwritten(tmp_path: Path) -> None:
-    script = tmp_path / "script"
-    script.write_text(PAIR)
-    result = run("", str(script), "--history", str(script))
-    assert result.status == 2
-    assert script.read_text() == PAIR
-
-
 def test_full_disk() -> None:
     result = run(f"{PAIR}put 5 k v\nget 5 k\n", "--history", "/dev/full")
     assert (result.stdout, result.status) == (b"k:v\n", 0)

@@ -44,7 +44,7 @@ def test_unwritable_directory(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = run("joinServer 0\n", "--trace", str(tmp_path / "file"))
     assert (result.status, result.stdout) == (2, b"")
-    assert result.stderr == f"error: {tmp_path / 'file'}: File exists\n"
+    assert result.stderr == f"error: {tmp_path / 'file'}: Not a directory\n"
 
 
 def test_interactive_run(tmp_path: Path) -> None:
