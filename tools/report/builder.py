@@ -27,7 +27,7 @@ from control.explain import format_key, format_value
 from control.trace_events import TracedCommand, read_batch, read_command, read_problem
 from formats.commands import Command
 from formats.delta import unpack_delta
-from formats.messages import Stored, Value, Write, outcome_from_wire
+from formats.messages import NoValue, OperationOutcome, Stored, Value, Write, outcome_from_wire
 from formats.text import shown
 from rpc.tracing import TraceEvent, with_vector_clocks
 from tools.report.clocks import ClockFollower, inline_clocks, name_replicas, relate_writes
@@ -52,7 +52,7 @@ from tools.report.timeline import (
     list_script,
     opening_event,
 )
-from vector_clock import VectorClock, clock_of, supersedes
+from vector_clock import VectorClock, clock_of
 
 PRINTED_BYTES = 20_000
 """How many bytes of a command's output are shown."""
@@ -329,6 +329,8 @@ class TimelineBuilder:
         outcomes = msgpack.unpackb(details["outcomes"])
         before = self._undo[entry.process] = {}
         first = len(self.timeline.events)
+        messages = [self.timeline.messages[number] for number in self._in_flight.pop(entry.process, ())]
+        replied = {self.timeline.events[message.sent].process for message in messages if message.answer}
         for (key, value, timestamp), wire in zip(operations, outcomes, strict=True):
             outcome = outcome_from_wire(wire)
             number = self._issued.get(timestamp)
@@ -346,6 +348,7 @@ class TimelineBuilder:
             elif value is not None:
                 record.value = format_value(value)
             self.timeline.events[record.event].text = record.text
+            self._mark_rejected(record, outcome, replied)
             if record.write is not None and isinstance(outcome, Stored | Value):
                 if not record.put:
                     self.timeline.writes[record.write].reads.append(number)
@@ -354,12 +357,20 @@ class TimelineBuilder:
         if "clock" in details:
             answered = [(first + offset, self.timeline.operations[one].asked) for offset, one in enumerate(before)]
             self._clocks.operate(entry.process, answered, VectorClock.from_wire(details["clock"]))
-        for message in self._in_flight.pop(entry.process, ()):
-            self.timeline.messages[message].operations = list(before)
+        for message in messages:
+            message.operations = list(before)
         if len(self.timeline.events) > first:
             self.timeline.events[first].clock = entry.clock
         else:
             self._add(entry)
+
+    def _mark_rejected(self, record: TimelineOperation, outcome: OperationOutcome, replied: set[int]) -> None:
+        """Mark the answers to a get that reached the client, but are not its outcome. Servers can't know this."""
+        accepted = self._process.get(f"server {outcome.server}") if isinstance(outcome, Value | NoValue) else None
+        for asked in record.asked:
+            if asked.answer in ("value", "ERR_KEY") and asked.server in replied and asked.server != accepted:
+                asked.is_rejected = True
+                self.timeline.events[asked.event].text += " → rejected"
 
     def _on_undone(self, entry: TimelineEvent, _: dict[str, Any]) -> None:
         for number, previous in reversed(self._undo.pop(entry.process, {}).items()):
@@ -389,7 +400,7 @@ class TimelineBuilder:
         self._unlink_all(server)
         self._running[server] = event
         self._joining.add(server)
-        found = {write.key: self._write_index(write) for write in writes}
+        found = {write.key: self._write_index(write) for write in sorted(writes, key=lambda write: write.version)}
         store = self._stores.setdefault(server, {})
         for key in [key for key in store if key not in found]:
             del store[key]
@@ -480,7 +491,7 @@ class TimelineBuilder:
         if message is not None:
             self.timeline.messages[message].writes += numbers
             self.timeline.messages[message].merged = True
-        for number in numbers:
+        for number in sorted(numbers, key=lambda number: self._versions[number].version, reverse=True):
             self._arrive(entry.process, event, number, source, message)
 
     def _write_index(self, write: Write) -> int:
@@ -505,7 +516,7 @@ class TimelineBuilder:
         write, record = self._versions[number], self.timeline.writes[number]
         store = self._stores.setdefault(server, {})
         held = store.get(write.key)
-        wins = held is None or held == number or supersedes(write.version, self._versions[held].version)
+        wins = held is None or write.version >= self._versions[held].version
         record.arrivals.append(Arrival(server, event, source, message, wins))
         if self._first_conflict is None and held is not None and record.is_concurrent_with(self.timeline.writes[held]):
             self._first_conflict = event

@@ -9,10 +9,10 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
-from functools import cmp_to_key, reduce
+from functools import reduce
 
 from tools.report.timeline import ClockStep, ReceivedClock, RunTimeline, ServerAnswer, StepKind, TimelineWrite
-from vector_clock import Causality, Replica, VectorClock, supersedes
+from vector_clock import Causality, Replica, VectorClock
 
 MAX_INLINE_ENTRIES = 6
 """The longest clock that is written as a vector, such as [1, 0, 2], beside an event."""
@@ -120,12 +120,8 @@ def relate_writes(writes: list[TimelineWrite]) -> None:
     in which each write happened before the next. Happened-before is transitive, so the earlier writes of a chain that
     are concurrent with a given write are a suffix of it, and the first of them describes them all.
     """
-
-    def order(one: int, other: int) -> int:
-        return 1 if supersedes(writes[one].version, writes[other].version) else -1
-
     chains: dict[str, list[list[int]]] = defaultdict(list)
-    for rank, number in enumerate(sorted(range(len(writes)), key=cmp_to_key(order))):
+    for rank, number in enumerate(sorted(range(len(writes)), key=lambda number: writes[number].version)):
         write = writes[number]
         write.rank = rank
         _add_to_chain(writes, number, chains[write.key])

@@ -18,7 +18,7 @@ class Executed(NamedTuple):
     timestamp: int
     key: bytes
     result: Write | bytes | str
-    """The write of a put. For a get, the value, "ERR_KEY" or "ERR_DEP"."""
+    """The write of a put. For a get, the value or "ERR_KEY"; in releases up to 0.4.0 also "ERR_DEP"."""
 
 
 def read_executed(details: Mapping[str, Any]) -> list[Executed]:
@@ -35,7 +35,7 @@ def read_executed(details: Mapping[str, Any]) -> list[Executed]:
 def _read_part(operations: list[Any], answers: list[Any]) -> Iterator[Executed]:
     """Decode the operations of one client."""
     past = VectorClock()
-    for (key, value, timestamp, _), answer in zip(operations, answers, strict=True):
+    for (key, value, timestamp, *_), answer in zip(operations, answers, strict=True):  # 0.4.0 has a fourth field
         if value is None:
             yield Executed(timestamp, key, answer if isinstance(answer, str) else answer[0])
             continue

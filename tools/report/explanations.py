@@ -14,7 +14,6 @@ from formats.causes import Cause
 from formats.commands import Command
 from formats.text import capital
 from tools.report.timeline import RunTimeline, StoreChange, TimelineEvent, TimelineOperation
-from vector_clock import is_older
 
 
 def explain_operations(timeline: RunTimeline) -> None:
@@ -91,7 +90,7 @@ class _Explainer:
         return HeldWrite(write.value, write.timestamp, self._id(put.client), put.where)
 
     def _add_err_dep_facts(self, facts: GetFacts, get: TimelineOperation, timestamp: int) -> None:
-        """Record which servers held a write as recent as *timestamp* when the last server refused the get."""
+        """Record which servers held a write as recent as *timestamp* when the last server answered the get."""
         timeline, event = self._timeline, get.asked[-1].event
         holders, restarts = self._replay(get.key, timestamp, event)
         found_dead = self._found_dead(event)
@@ -118,7 +117,7 @@ class _Explainer:
         for change in self._changes[key]:
             if change.event > event:
                 break
-            if change.write is not None and not is_older(self._timeline.writes[change.write].timestamp, timestamp):
+            if change.write is not None and self._timeline.writes[change.write].timestamp >= timestamp:
                 holders.add(change.server)
                 restarts.pop(change.server, None)
             elif change.server in holders:

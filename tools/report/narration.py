@@ -129,6 +129,8 @@ class _Narrator:
         if event.operation is None:
             return ""
         operation, client = self._timeline.operations[event.operation], self._capital(event.process)
+        if rejected := [self._name(asked.server) for asked in operation.asked if asked.is_rejected]:
+            client += f" rejects the answer{'s' * (len(rejected) > 1)} of {listed(rejected)}, and"
         match operation.outcome:
             case "stored":
                 return f"{client} receives the acknowledgement for {operation.key} = {operation.value}."
@@ -141,7 +143,7 @@ class _Narrator:
                 return f"{client} gets ERR_DEP: {seen}, and none of its servers has that write or a later one."
         if operation.outcome == "unusable":
             return f"{client} gets no answer. {operation.why[-1]}"
-        what = f"{client}'s {'put' if operation.put else 'get'}"
+        what = f"{self._capital(event.process)}'s {'put' if operation.put else 'get'}"
         if operation.outcome == "uncertain":
             return f"{what} is uncertain: its server failed before answering, and may have stored the value."
         return f"{what} is {FAILURES[operation.outcome]}."
@@ -178,7 +180,11 @@ class _Narrator:
         operation, asked = self._asked.get(number, (None, None))
         if operation is None or asked is None:
             return f"{server} executes an operation: {event.text}."
-        return f"{server} {self._answered(operation, asked)}."
+        sentence = f"{server} {self._answered(operation, asked)}."
+        if asked.is_rejected:
+            seen = "a value" if asked.held is None else "a later write"
+            sentence += f" {self._capital(operation.client)} has seen {seen}, so it will reject this answer."
+        return sentence
 
     def _answered(self, operation: TimelineOperation, asked: ServerAnswer) -> str:
         held = self._timeline.writes[asked.held].value if asked.held is not None else None

@@ -89,7 +89,14 @@ COLUMNS = {
         "operation": "numbers",
         "reads": "lists",
     },
-    "asked": {"owner": "numbers", "server": "numbers", "event": "numbers", "answer": "names", "held": "numbers"},
+    "asked": {
+        "owner": "numbers",
+        "server": "numbers",
+        "event": "numbers",
+        "answer": "names",
+        "verdict": "names",
+        "held": "numbers",
+    },
     "arrivals": {
         "owner": "numbers",
         "server": "numbers",

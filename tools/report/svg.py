@@ -245,7 +245,7 @@ class _Drawing:
             operation = self._timeline.operations[event.operation]
             answer = operation.outcome
             if event.kind == "executed":
-                answer = next((asked.answer for asked in operation.asked if asked.event == number), "")
+                answer = next((asked.verdict for asked in operation.asked if asked.event == number), "")
             if answer in ("ERR_DEP", "ERR_KEY"):
                 return answer
             return "error" if answer in FAILURES else "put" if operation.put else "get"

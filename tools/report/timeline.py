@@ -169,9 +169,16 @@ class ServerAnswer:
     server: int
     event: int
     answer: str
-    """One of "stored", "value", "ERR_KEY" and "ERR_DEP"."""
+    """One of "stored", "value" and "ERR_KEY". In releases up to 0.4.0, servers also answered "ERR_DEP"."""
     held: int | None
-    """The write that the server held for the key before the operation."""
+    """The winner among the writes that the server held for the key before the operation."""
+    is_rejected: bool = False
+    """Whether the client received the answer, and found it older than what its session had seen."""
+
+    @property
+    def verdict(self) -> str:
+        """The answer, or "ERR_DEP" if the client rejected it."""
+        return "ERR_DEP" if self.is_rejected else self.answer
 
 
 @dataclass(slots=True)

@@ -110,10 +110,10 @@ export function drawMissing(diagram, layer) {
   const get = run.operations[run.events[selected]?.operation];
   const isWanted =
     get?.outcome === "ERR_DEP" && get.seen !== null && diagram.isRevealed(run.events[get.event ?? selected]);
-  const paths = (isWanted ? get.asked : []).flatMap(({ server, event, answer }) => {
+  const paths = (isWanted ? get.asked : []).flatMap(({ server, event, verdict }) => {
     const holders = run.writes[get.seen].arrivals.filter((one) => one.event < event && one.server !== server);
     const candidates = holders.filter((one) => layout.x.has(one.server));
-    if (answer !== "ERR_DEP" || !candidates.length || !layout.x.has(server)) return [];
+    if (verdict !== "ERR_DEP" || !candidates.length || !layout.x.has(server)) return [];
     const running = run.runningAt(event);
     const to = layout.x.get(server);
     const cost = (one) => (running.has(one.server) ? 0 : 1e6) + Math.abs(layout.x.get(one.server) - to);

@@ -98,7 +98,9 @@ function sideBySide(bars) {
 
 function describeOperation(run, { put, key, value, client, began, ended, asked, outcome }) {
   const what = put ? `put ${key} ${value}` : `get ${key}`;
-  const servers = asked.map(({ server, answer }) => `${run.processes[server]}: ${answer}`);
+  const servers = asked.map(
+    ({ server, answer, verdict }) => `${run.processes[server]}: ${answer}${verdict === answer ? "" : ", rejected"}`,
+  );
   return [
     what,
     run.processes[client],

@@ -9,7 +9,7 @@ const MARKS = [
   ["warning", "a warning"],
   ["put", "a put: at its client, and at each server that stored it"],
   ["get", "a get that returned a value"],
-  ["dependency", "ERR_DEP: the server is behind the client's session"],
+  ["dependency", "ERR_DEP, or an answer that is older than what the client has seen"],
   ["missing", "ERR_KEY: no value"],
   ["learnt", "a server receives writes from another, and merges its clock"],
   ["started", "a server starts, or is revived"],

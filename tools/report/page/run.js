@@ -181,7 +181,7 @@ export class Run {
     const { kind, operation, number } = event;
     if (kind === "operated" || kind === "executed") {
       const { put, outcome, asked } = this.operations[operation] ?? { put: event.writes.length > 0, asked: [] };
-      const answer = kind === "operated" ? outcome : asked.find((one) => one.event === number)?.answer;
+      const answer = kind === "operated" ? outcome : asked.find((one) => one.event === number)?.verdict;
       if (answer === "ERR_DEP") return "dependency";
       if (answer === "ERR_KEY") return "missing";
       if (ERRORS.includes(outcome) && kind === "operated") return "error";
