@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from typing import Literal
+from typing import Literal, assert_never
 
+from console.complete_input import is_complete
 from console.json_output import JsonOutput
 from console.text_output import TextOutput
 from control import grammar, trace_events
@@ -36,6 +37,7 @@ class CommandRunner:
         self._where = ""  # the location in error messages, such as "line 12"
         self._line = 0
         self._command_name = ""
+        self._may_hold_gossip = False
 
     def begin_run(self, version: str, interactive: bool) -> None:
         """Open the output, the trace and the history, and write their headers. Raises StartupError.
@@ -46,6 +48,7 @@ class CommandRunner:
         arguments = self.arguments
         if arguments.json:
             self.output = JsonOutput(SessionTracker(lambda: self.cluster))
+        self._may_hold_gossip = not interactive and not arguments.is_given("gossip_interval")
         header = {"version": version}
         if (trace_folder := tracing.folder()) is not None:
             begin_trace()
@@ -103,19 +106,40 @@ class CommandRunner:
         if self.history is not None and not self.history.in_flight:  # otherwise its batch has recorded it
             self.history.invoke([command])
         try:
+            if self._may_hold_gossip:
+                self._hold_gossip_if_complete(command)
             outcome = self.cluster.execute(command)
         except Exception as error:
             self._command_failed(command, error)
         else:
             self.complete(step, command, outcome)
 
+    def _hold_gossip_if_complete(self, command: Command) -> None:
+        """Hold gossip back if the whole input exists. Input that is open when the first client joins sees gossip.
+
+        One check before the first command would race with `cat FILE |`, which wakes the master by writing, and closes
+        the pipe only afterwards. Checking until a client joins is still early enough, since nothing can be put before.
+        """
+        if is_complete(self.arguments.scripts or ["-"]):
+            self._may_hold_gossip = False
+            self.cluster.hold_gossip()
+        elif command.name == "joinClient":
+            self._may_hold_gossip = False
+
     def _inspect(self, step: ScriptStep, inspection: grammar.Inspection) -> None:
+        if not inspection.is_line:
+            self.attribute_errors_to("")
         try:
-            if inspection.name == "status":
-                self.output.status(step, self.cluster.status())
-            else:
-                self.attribute_errors_to("")  # a snapshot is not a line of the script
-                self.output.snapshot(self.cluster, *inspection.ids)
+            match inspection.name:
+                case "status":
+                    self.output.status(step, self.cluster.status())
+                case "snapshot":
+                    self.output.snapshot(self.cluster, *inspection.ids)
+                case "pauseGossip" | "resumeGossip":
+                    self._may_hold_gossip = False  # the program controls gossip itself
+                    self.output.switch_gossip(self.cluster, paused=inspection.name == "pauseGossip")
+                case _:
+                    assert_never(inspection.name)
         except Exception as error:
             self.internal_error(inspection.name, error)
 

@@ -60,7 +60,7 @@ class JsonOutput(TrackedOutput):
         self._step = None
 
     def begin_step(self, step: ScriptStep) -> None:
-        self._step = step if step.number else None  # a snapshot does not count as a line
+        self._step = step if step.number else None  # see `Inspection.is_line`
         self._step_start = time.monotonic_ns()
 
     # -- replies -------------------------------------------------------------------------------------------
@@ -99,6 +99,16 @@ class JsonOutput(TrackedOutput):
             fields |= self._snapshots.take(cluster, since)
         finally:  # the caller waits for a reply, even after an internal error
             self._add_timed(fields)
+
+    def switch_gossip(self, cluster: Cluster, paused: bool) -> None:
+        self._snapshots.note_failure()  # gossip may have changed any store since the last snapshot
+        try:
+            if paused:
+                cluster.pause_gossip()
+            else:
+                cluster.resume_gossip()
+        finally:  # as for a snapshot
+            self._add_timed({"type": "gossip", "paused": paused})
 
     def skip(self, step: ScriptStep) -> None:
         self._add_timed(self._reply_fields(step, "skipped"))

@@ -92,6 +92,9 @@ class TextOutput:
     def snapshot(self, cluster: Cluster, since: int) -> None:
         """Answer the `snapshot` command."""
 
+    def switch_gossip(self, cluster: Cluster, paused: bool) -> None:
+        """Answer `pauseGossip` or `resumeGossip`."""
+
     def skip(self, step: ScriptStep) -> None:
         """Answer a blank line or a comment."""
 

@@ -10,7 +10,7 @@ import json
 import re
 from collections.abc import Collection, Iterable
 from functools import lru_cache
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, cast
 
 from formats.causes import OTHER, Cause
 from formats.commands import Command as Command
@@ -78,14 +78,19 @@ COMMANDS: dict[CommandName, Syntax] = {
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
 
-InspectionName = Literal["status", "snapshot"]
+InspectionName = Literal["status", "snapshot", "pauseGossip", "resumeGossip"]
 
 
 class Inspection(NamedTuple):
-    """A request of `--json` for the state of the cluster. The cluster doesn't execute it, and no history records it."""
+    """An extra command of `--json`, which observes the cluster or pauses its gossip. No history records it."""
 
     name: InspectionName
     ids: tuple[int, ...] = ()
+
+    @property
+    def is_line(self) -> bool:
+        """Whether it counts as a line. Programs such as play send the others between the lines of a script."""
+        return self.name == "status"
 
 
 INTERACTIVE_COMMANDS = ("help", "status", "why", "run", "step", "report", "reset", "exit", "quit")
@@ -97,6 +102,8 @@ _PROGRAM_COMMANDS: dict[CommandName | InspectionName, Syntax] = {
     **dict(COMMANDS.items()),
     "status": Syntax(0, ()),
     "snapshot": Syntax(1, ("number",)),
+    "pauseGossip": Syntax(0, ()),
+    "resumeGossip": Syntax(0, ()),
 }
 """The commands that `--json` accepts."""
 
@@ -142,7 +149,7 @@ def parse(line: bytes) -> Command | None:
 
 
 def parse_for_programs(line: bytes) -> Command | Inspection | None:
-    """Like `parse`, but also allow the extras of `--json`: `status`, `snapshot` and commands as JSON objects."""
+    """Like `parse`, but also allow the extras of `--json`: inspections, and commands as JSON objects."""
     return _parse_json(line.strip(SPACE_OR_TAB)) if is_json(line) else _parse_words(line, _PROGRAM_COMMANDS)
 
 
@@ -202,8 +209,8 @@ def _build(
 ) -> Command | Inspection:
     """Validate the arguments of a command. For shapeConnection, *key* holds the shape."""
     ids = tuple([_parse_id(name, word) for word in id_words])
-    if name == "status" or name == "snapshot":
-        return Inspection(name, ids)
+    if not is_command_name(name):
+        return Inspection(cast(InspectionName, name), ids)
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
     if len(value) > MAX_VALUE:

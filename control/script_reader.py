@@ -20,7 +20,7 @@ class ScriptStep(NamedTuple):
     command: grammar.Command | None
     error: str = ""
     number: int = 0
-    """The line number, or 0 for a `snapshot`, which does not count as a line."""
+    """The line number, or 0 for an inspection that does not count as a line."""
     text: bytes = b""
     """The stripped line. It is kept only for `--json` and for errors, and only up to `MAX_LINE` bytes."""
     inspection: grammar.Inspection | None = None
@@ -123,7 +123,7 @@ class Script:
         if self._show is not None:
             self._show(line)
         step = self._parse(self.number, line)
-        if step is not None and step.inspection is not None and step.inspection.name == "snapshot":
+        if step is not None and step.inspection is not None and not step.inspection.is_line:
             self.number -= 1  # observing the cluster must not change the numbers of later lines
             return step._replace(number=0)
         return step

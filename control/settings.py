@@ -55,6 +55,10 @@ class Arguments:
     def __init__(self) -> None:
         self.scripts: list[str] = []
 
+    def is_given(self, name: str) -> bool:
+        """Check whether the option with this attribute name was on the command line, even with its default value."""
+        return name in vars(self)
+
     @property
     def batching(self) -> bool:
         """Whether puts and gets may run in batches."""
