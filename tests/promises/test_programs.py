@@ -42,6 +42,15 @@ These cover what 0.3.0 added, and were recorded with commit 4a4d5ae:
 | any_bytes.py       | docs/json.md: Commands as objects; docs/python.md: Arguments, Listing outcomes                  |
 | snapshot_clocks.py | docs/json.md: Snapshots                                                                         |
 
+These cover what 0.4.0 added, and were recorded with commit 914c0bb:
+
+| program               | what it was written by                                                                       |
+|-----------------------|----------------------------------------------------------------------------------------------|
+| node_clocks.py        | docs/json.md: Snapshots; docs/protocol.md: Vector clocks                                     |
+| causes.sh             | docs/history.md: File format, The verdicts                                                   |
+| first_steps.py        | README.md: tests/commands/; docs/reference.md: The prompt; docs/play.md                      |
+| assignment_options.sh | docs/grading.md: Hidden tests, Class lists; docs/writing-tests.md; docs/testing.md           |
+
 The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """

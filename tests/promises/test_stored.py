@@ -1,6 +1,6 @@
 """Data directories, histories and traces from earlier releases open without loss.
 
-stored/COMMIT/ was written by that commit, as stored/make.py describes. 5cd8132 has the formats of 0.4.0: store
+stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store
 format 2, traces with vector clocks and discarded batches, and histories with causes. The tests work on copies.
 """
 
@@ -49,7 +49,7 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "5cd8132"} <= {release.name for release in RELEASES}
+    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb"} <= {release.name for release in RELEASES}
 
 
 def test_servers_recover_everything(release: Path) -> None:
@@ -126,3 +126,22 @@ def test_history_and_trace_of_moved_clients(moved: Path, tmp_path: Path) -> None
     done = python("scripts/report.py", moved / "trace", f"--output={tmp_path / 'page'}", f"--shiviz={tmp_path / 'log'}")
     assert (done.stderr, done.returncode) == (b"", 0)
     assert (tmp_path / "log").read_bytes() == (moved / "shiviz").read_bytes()
+
+
+@pytest.fixture
+def met(tmp_path: Path) -> Path:
+    """Copy a data directory of 0.4.0, which dropped the loser wherever concurrent writes met (stored/meetings.txt)."""
+    return Path(shutil.copytree(HERE / "stored" / "914c0bb" / "met", tmp_path / "met"))
+
+
+def test_winners_agree_where_writes_had_met(met: Path) -> None:
+    joins = b"".join(b"joinServer %d\n" % server for server in range(5))
+    prints = b"".join(b"printStore %d\n" % server for server in range(5))
+    winners = b"cart:bread\ncolour:blue\n"
+    assert printed(met, joins + prints) == (
+        3 * winners
+        + b"often:overwritten\n"
+        + b"cart:apples\ncolour:blue\nshape:round\n"
+        + b"cart:bread\ncolour:red\nshape:square\n"
+    )
+    assert printed(met, joins + b"stabilize\n" + prints) == 5 * (winners + b"often:overwritten\nshape:square\n")

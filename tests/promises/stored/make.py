@@ -11,6 +11,7 @@
     moved/      data, history, trace and shiviz of a run of moves.txt (since 0.3.0), and two files from `snapshot`:
         written.json    the vector clock of each put of that run, by timestamp
         stored.json     each server's entries and their clocks, after server 0 has also compacted its log
+    met/        the data directory of a run of meetings.txt (since 0.4.0), after server 2 has also compacted its log
 
 CHECKOUT is a checkout of that release in which `make` has been called. What this makes is committed, and never made
 again: a release that stores something in another way gets a folder of its own.
@@ -81,9 +82,17 @@ def driven(master: list[str]) -> Iterator[Callable[[bytes, Callable[[bytes], boo
         raise SystemExit(run.returncode)
 
 
-def is_compacted(data: Path) -> bool:
-    """Return whether server 0 has replaced its first log with a snapshot."""
-    return any(data.glob("server-0/snapshot.[0-9]")) and not (data / "server-0" / "log.0").exists()
+def is_compacted(store: Path) -> bool:
+    """Return whether a server has replaced its first log with a snapshot."""
+    return any(store.glob("snapshot.[0-9]")) and not (store / "log.0").exists()
+
+
+def compact(master: list[str], data: Path, server: int) -> None:
+    """Start one server, and overwrite the key `often` until the server has compacted its log."""
+    with driven([*master, f"--data-dir={data}", "--gossip-interval=0"]) as wait:
+        wait(b"joinServer %d\njoinClient 10 %d\nget 10 often\n" % (server, server), lambda _: True)
+        wait(OFTEN, lambda _: is_compacted(data / f"server-{server}"))
+        wait(b"put 10 often overwritten\nget 10 often\n", lambda _: True)
 
 
 def make_data(master: list[str], folder: Path) -> None:
@@ -92,7 +101,7 @@ def make_data(master: list[str], folder: Path) -> None:
     (folder / "clock").write_text(f"{AHEAD:020d}\n")
     with driven([*master, f"--data-dir={folder}", "--gossip-interval=0.05"]) as wait:
         wait(b"joinServer 0\njoinClient 10 0\nget 10 often\n", lambda _: True)
-        wait(OFTEN, lambda _: is_compacted(folder))
+        wait(OFTEN, lambda _: is_compacted(folder / "server-0"))
         wait(DIFFER + b"get 10 rumour\n", lambda _: True)
         wait(b"get 10 rumour\n", lambda answer: answer == b"rumour:heard\n")  # gossip brings it from server 1
 
@@ -126,13 +135,16 @@ def make_moved(master: list[str], folder: Path) -> None:
     versions = [each for snapshot in snapshots for one in snapshot.get("clocks", ()) for each in one["versions"]]
     (folder / "written.json").write_text(json.dumps({each["timestamp"]: each["clock"] for each in versions}) + "\n")
 
-    with driven([*master, f"--data-dir={data}", "--gossip-interval=0"]) as wait:
-        wait(b"joinServer 0\njoinClient 10 0\nget 10 often\n", lambda _: True)
-        wait(OFTEN, lambda _: is_compacted(data))
-        wait(b"put 10 often overwritten\nget 10 often\n", lambda _: True)
+    compact(master, data, 0)
     with TemporaryDirectory() as temporary:  # starting a server changes its files
         stored = stored_versions(master, Path(shutil.copytree(folder, Path(temporary) / "copy")))
     (folder / "stored.json").write_text(json.dumps(stored) + "\n")
+
+
+def make_met(master: list[str], data: Path) -> None:
+    """Have concurrent writes meet in the logs of servers 0 and 1, and before a compaction on server 2."""
+    subprocess.run([*master, f"--data-dir={data}", "--gossip-interval=0", str(HERE / "meetings.txt")], check=True)
+    compact(master, data, 2)
 
 
 def main() -> None:
@@ -146,6 +158,7 @@ def main() -> None:
     with (HERE / "story.txt").open("rb") as script, (folder / "printed").open("wb") as printed:
         subprocess.run(story, cwd=folder, stdin=script, stdout=printed, check=False)  # it has an error on purpose
     make_moved(master, folder / "moved")
+    make_met(master, folder / "met")
     for run in (folder, folder / "moved"):
         report = [python, str(checkout / "scripts" / "report.py"), str(run / "trace"), f"--shiviz={run / 'shiviz'}"]
         subprocess.run(report, check=True)
