@@ -92,6 +92,8 @@ class Settings(NamedTuple):
     gossip_interval: float
     fsync: str
     timeout: float
+    is_timeout_explicit: bool
+    """Whether --timeout was given. It then also applies to slow disks during stabilize."""
     history: bool
     """Whether printStore must fetch timestamps as well as values, for a history or for JSON output."""
     record: bool
@@ -138,6 +140,7 @@ def make_settings(arguments: Arguments, interactive: bool) -> Settings:
         gossip_interval=arguments.gossip_interval,
         fsync=arguments.fsync,
         timeout=arguments.timeout,
+        is_timeout_explicit=arguments.is_given("timeout"),
         history=arguments.history is not None or arguments.json,
         record=arguments.record or interactive,  # the prompt's `report` needs a trace
         shape=(arguments.delay, arguments.jitter, arguments.loss),
