@@ -8,13 +8,16 @@ Each submission is looked up in the class list, and the first rule that finds an
 | Canvas | from a Canvas download | the user id |
 | Moodle | from a Moodle download | the group's name as Moodle writes it; the participant number with the name |
 | Canvas, Moodle | from elsewhere | the group's name, a login, an email address or a name |
+| Canvas, Moodle | any | loosely: the letters and digits of a group's name |
+| Canvas, Moodle | from elsewhere | loosely: those of a student's name, or the user id or participant number |
 
 A match is certain only if it is one-to-one: the rows that a submission finds are one student or one team, and they are
-found by no other submission.
+found by no other submission. A loose rule never competes with a submission that an earlier rule found.
 """
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
@@ -22,7 +25,7 @@ from typing import NamedTuple, TypeVar
 
 from formats.text import listed
 from tools.grading.archives import stem
-from tools.grading.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_name
+from tools.grading.platforms import Account, Platform, canvas_name, moodle_name, moodle_team_names
 from tools.grading.roster import Roster, RosterKind, Student, normalise
 from tools.grading.submissions import Submission
 
@@ -53,6 +56,7 @@ class _Claim(NamedTuple):
     owner: str | int
     """The team through which the student claims it, or else the student's row."""
     doubt: str = ""
+    is_loose: bool = False
 
 
 def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[Student, Match]:
@@ -63,11 +67,13 @@ def match_students(roster: Roster, submissions: Sequence[Submission]) -> dict[St
     else:
         claims = [*map(_Directory(roster.kind, students).claims, submissions)]
     candidates: dict[Student, dict[int, str]] = {student: {} for student in students}
+    found_exactly = {claim.student for rivals in claims for claim in rivals if not claim.is_loose}
     for index, rivals in enumerate(claims):
         is_disputed = len({claim.owner for claim in rivals}) > 1
         dispute = f"the submission {submissions[index].name} matches several rows of the class list"
         for claim in rivals:
-            candidates[claim.student][index] = dispute if is_disputed else claim.doubt
+            if not (claim.is_loose and claim.student in found_exactly):
+                candidates[claim.student][index] = dispute if is_disputed else claim.doubt
     return {student: _decide(doubts, submissions) for student, doubts in candidates.items()}
 
 
@@ -105,11 +111,17 @@ class _Directory:
         self._by_id = _index(students, lambda student: [student.id])
         self._by_key = _index(students, _keys)
         self._by_team = _index(students, lambda student: [normalise(student.team)])
-        self._by_folder = _index(students, lambda student: [_composed(moodle_team_name(student.team))])
+        self._by_folder = _index(students, lambda student: map(_composed, moodle_team_names(student.team)))
         self._by_canvas_name = _index(students, lambda student: [_composed(canvas_name(student.name))])
+        self._by_bare_team = _index(students, lambda student: [_bare(student.team)])
+        self._by_bare_key = _index(students, lambda student: [student.id, _bare(student.name)])
+        self._by_team_number = _index(students, lambda student: re.findall(r"[1-9]\d*", student.team))
 
     def claims(self, submission: Submission) -> list[_Claim]:
         """List the students whose work a submission may be."""
+        return self._exactly(submission) or [claim._replace(is_loose=True) for claim in self._loosely(submission)]
+
+    def _exactly(self, submission: Submission) -> list[_Claim]:
         account = submission.account
         if account is None:
             return self._named(normalise(submission.name))
@@ -119,9 +131,18 @@ class _Directory:
             return self._on_moodle(account)
         return []
 
+    def _loosely(self, submission: Submission) -> list[_Claim]:
+        name = submission.account.name if submission.account else submission.name
+        members = self._by_bare_team[_bare(name)]
+        others = [] if submission.account else self._by_bare_key[normalise(name)]
+        claims = [_Claim(one, one.team, _doubt_about_team(name, one, submission.account)) for one in members]
+        doubt = f"the submission {name} has this student's number, but may be a group's"
+        doubt = doubt if self._by_team_number[name] else ""
+        return claims + [_Claim(one, one.row, doubt) for one in others if one not in members]
+
     def _named(self, name: str) -> list[_Claim]:
         members, others = self._by_team[name], self._by_key[name]
-        if members or others:  # A bare number is never taken for a platform's id, but it could be one.
+        if members or others:  # A student number could also be another student's id.
             others = others + self._by_id[name]
         claims = [_Claim(student, student.team) for student in members]
         return claims + [_Claim(student, student.row) for student in others if student not in members]
@@ -136,9 +157,34 @@ class _Directory:
 
     def _on_moodle(self, account: Account) -> list[_Claim]:
         if members := self._by_folder[_composed(account.name)]:
-            doubt = f"the download has a folder for the group {account.name}, but the worksheet says {NO_SUBMISSION!r}"
-            return [_Claim(one, one.team, doubt if NO_SUBMISSION in one.status else "") for one in members]
+            return [_Claim(one, one.team, _doubt_about_status(one, account)) for one in members]
         return [_Claim(one, one.row) for one in self._by_id[account.id] if _is_participant(one, account.name)]
+
+
+def _doubt_about_status(member: Student, account: Account | None) -> str:
+    if account and account.platform is Platform.MOODLE and NO_SUBMISSION in member.status:
+        return f"the download has a folder for the group {account.name}, but the worksheet says {NO_SUBMISSION!r}"
+    return ""
+
+
+def _doubt_about_team(name: str, member: Student, account: Account | None) -> str:
+    """Say why a name with the letters and digits of a student's group may be another group's, or return ""."""
+    ours, theirs = _punctuation(member.team), _punctuation(name)
+    if ours - theirs and theirs - ours:  # as in C# and C++, or 1-11 and 11-1
+        return f"the submission {name} may be another group's than {member.team}"
+    return _doubt_about_status(member, account)
+
+
+def _bare(name: str) -> str:
+    """Reduce a name to its letters and digits."""
+    return "".join(filter(str.isalnum, normalise(name)))
+
+
+def _punctuation(name: str) -> set[tuple[int, str]]:
+    """Return what `_bare` drops and may have a meaning, with its position: symbols, and gaps between digits."""
+    name = normalise(name)
+    marks = re.finditer(r"[^\w .-]|(?<=\d)(?=[\W_]+\d)", name)
+    return {(len(_bare(name[: mark.start()])), mark[0]) for mark in marks}
 
 
 def _is_participant(student: Student, folder: str) -> bool:
@@ -153,7 +199,7 @@ def _is_participant(student: Student, folder: str) -> bool:
 def _words(name: str) -> list[str]:
     """Reduce a name to what doesn't depend on a site's name format or on the program that unpacked it."""
     letters = (c for c in unicodedata.normalize("NFKD", name.casefold()) if not unicodedata.combining(c))
-    return sorted("".join(letters).replace(",", " ").split())
+    return sorted(re.sub("[,*?_]", " ", "".join(letters)).split())
 
 
 def _keys(student: Student) -> Iterable[str]:

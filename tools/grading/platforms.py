@@ -86,7 +86,11 @@ def moodle_name(name: str) -> str:
     return "".join(kept).replace("_", " ")
 
 
-def moodle_team_name(team: str) -> str:
-    """Return a group's name as it appears in a Moodle download. It is converted to HTML first, so `&` is `amp;`."""
+def moodle_team_names(team: str) -> tuple[str, str]:
+    """Return how a group's name may appear in a Moodle download.
+
+    It is converted to HTML first, so `&` is `amp;`. Moodle's zip writer then turns `*` and `?` into `_`.
+    """
     text = _HTML_TAG.sub("", _BARE_AMPERSAND.sub("&amp;", team))
-    return moodle_name(text.replace("<", "&lt;").replace(">", "&gt;"))
+    name = moodle_name(text.replace("<", "&lt;").replace(">", "&gt;"))
+    return name, re.sub("[*?]", "_", name)

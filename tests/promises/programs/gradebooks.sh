@@ -46,6 +46,28 @@ submit "moodle/Max Miller_13_assignsubmission_file/master.py" "$half"
 grade --submissions moodle --class moodle.csv --gradebook worksheet.csv
 cat worksheet.csv
 
+# Names that differ from the class list in punctuation, or are a platform's id.
+cat > teams.csv <<'END'
+Identifier,Full name,Group,Grade,Maximum Grade
+Participant 11,Jo Doe,Team 1,,100.00
+Participant 12,Ann Lee,Team 1,,100.00
+Participant 13,Max Miller,Team 2,,100.00
+Participant 14,Eve Young,A* Team,,100.00
+END
+submit teams/team-1/master.py "$right"
+submit teams/Team2/master.py "$half"
+submit "teams/A_ Team_7_assignsubmission_file/master.py" "$right"
+grade --submissions teams/team-1 teams/Team2 teams/A* --class teams.csv --gradebook worksheet.csv
+cat worksheet.csv
+submit ids/104/master.py "$half"
+submit ids/105/master.py "$right"
+grade --submissions ids/* --class canvas.csv --gradebook by-id.csv --column 71
+cat by-id.csv
+submit numbers/11/master.py "$half"
+submit numbers/13/master.py "$right"
+grade --submissions numbers/* --class moodle.csv --gradebook worksheet.csv
+cat worksheet.csv
+
 submit kvs/master.py "$right"
 tar -czf team-1.tar.gz kvs
 printf 'submission;name\nTEAM-1;Jo Doe\nteam-1.tar.gz;Max Miller\n;Eve Young\n' > class.csv

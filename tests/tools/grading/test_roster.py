@@ -116,7 +116,7 @@ def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> N
         ("leeann_103_900_a.py", [None, None, "?"]),  # The name contradicts the id.
         ("team_101_102_900_a.py", ["?", None, None]),  # The group may be called team_101.
         ("102.py", ["?", "?", None]),  # One student's SIS id is another's Canvas id.
-        ("101.py", [None, None, None]),
+        ("101.py", [0, None, None]),
         ("Ann Lee_101_assignsubmission_file_a.py", [None, None, None]),
         ("anon_10001_900_a.py", [None, None, None]),
     ],
@@ -136,6 +136,10 @@ def test_canvas_owner(tmp_path: Path, file: str, expected: list[int | str | None
         (["a > b", "I <3 KVS", "a < b"], "a gt; b_9", [0, None, None]),
         (["a > b", "I <3 KVS", "a < b"], "I _9", [None, 0, None]),
         (["T_1", "T 1", "T1"], "T 1_9", ["?", "?", None]),
+        (["A* Team", "A Team", "Why?"], "A_ Team_9", [0, None, None]),
+        (["A* Team", "Why", "Why?"], "Why__9", [None, None, 0]),
+        (["Team 1.", "Team 1.", "Team 2."], "Team 1_3", [0, 0, None]),
+        (["C++", "Go", "Go"], "C#_9", ["?", None, None]),
         (["Red", "Red", "Blue"], "Green_3", [None, None, None]),
         (["Red", "Red", "Blue"], "Blue-Cy ONeil_3", [None, None, 0]),
         (["Default group", "Red", "Red"], "Default group", [0, None, None]),
@@ -148,6 +152,27 @@ def test_moodle_owner(tmp_path: Path, teams: list[str], folder: str, expected: l
     rows = "Participant 1,Zoë Doe,{},\nParticipant 2,Bob Roy,{},\nParticipant 3,Cy O'Neil,{},\n".format(*teams)
     file = f"{folder}_assignsubmission_file_master.py"
     assert owners(tmp_path, "Identifier,Full name,Group,Grade\n" + rows, file) == expected
+
+
+@pytest.mark.parametrize(
+    ("teams", "names", "expected"),
+    [
+        (["Team 1", "Team 1", "Team 2"], ["team-1", "Team2"], [0, 0, 1]),
+        (["A* Team", "R&D", "Lab 1-11"], ["a_team", "rd", "lab111"], [0, 1, 2]),
+        (["Lab 1-11", "Lab 11-1", "Red"], ["lab111"], ["?", "?", None]),
+        (["Lab 1-11", "Lab 11-1", "Red"], ["lab111", "Lab 1-11"], [1, "?", None]),
+        (["Lab 1-11", "Red", "Red"], ["lab-11-1"], ["?", None, None]),
+        (["Team 1", "Red", "Red"], ["team-1", "team_1"], ["?", None, None]),
+        (["Team 1", "Red", "Red"], ["team-1", "team 1"], [1, None, None]),
+        (["", "", ""], ["3", "ann"], [1, None, 0]),
+        (["Team 3", "Team 3", "Red"], ["3"], [None, None, "?"]),
+    ],
+)
+def test_loosely_named_submissions(
+    tmp_path: Path, teams: list[str], names: list[str], expected: list[int | str | None]
+) -> None:
+    rows = "Participant 1,Ann,{},\nParticipant 2,Bob,{},\nParticipant 3,Cy,{},\n".format(*teams)
+    assert owners(tmp_path, "Identifier,Full name,Group,Grade\n" + rows, *(f"{name}.py" for name in names)) == expected
 
 
 def test_long_cell(tmp_path: Path) -> None:
