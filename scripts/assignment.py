@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from string import Template
 
+from formats.output_paths import OutputError, check_outputs
 from scripts.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
 from scripts.shared import at_least, called, make_parser, run_main
 from tools.grading.case import Case
@@ -45,12 +46,15 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
         if os.path.lexists(path):
             parser.exit(2, f"error: {path} already exists\n")
     try:
+        check_outputs(folders=[options.folder])
         _write_tests(tests, options)
         handout.write_text(_handout(options), "utf-8")
         if options.hidden:
             write_private_tests(
                 private, tests, options.hidden, secrets.randbits(56) if options.seed is None else options.seed
             )
+    except OutputError as error:
+        parser.exit(2, f"error: {error}\n")
     except OSError as error:
         parser.exit(2, f"error: {error.filename or options.folder}: {error.strerror}\n")
     cases = read_suite(tests).cases
@@ -96,7 +100,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         default=0,
         metavar="N",
         help="also write DIR/private-tests, to grade with and not to hand out: the public tests, and N random scripts "
-        "that are worth half of the points",
+        "that detect typical bugs and are worth half of the points",
     )
     add("--seed", type=at_least(0), metavar="S", help="seed of the hidden tests (default: one that can't be guessed)")
     return parser

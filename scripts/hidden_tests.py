@@ -1,48 +1,139 @@
-"""The private suite of `daadkvs assignment --hidden`: the public tests, and random scripts that students don't get."""
+"""The private suite of `daadkvs assignment --hidden`: the public tests, and random scripts that students don't get.
+
+Theory of operation
+-------------------
+Most random scripts detect little: a program without servers passes two in three. So candidates are run against stores
+with known bugs. Each hidden script must detect a single shared dict, and each other bug should fail a fair share.
+
+A test passes or fails as a whole, so a slip that shows in every script, such as a fixed order of arguments, would cost
+more than any of those bugs. Scripts are therefore written in the plainest form, and each incidental freedom of the
+handout is then used in one of them.
+"""
 
 from __future__ import annotations
 
+import math
+import re
 import shutil
-from itertools import islice
+from collections import Counter
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
-from scripts.short_scripts import short_scripts
+from formats.commands import Command
+from scripts.short_scripts import partitioned_scripts
 from tools.grading.bug_search.portable import Commands
 from tools.grading.scoring import total_points
-from tools.grading.settings import GENERATED_TAG
-from tools.grading.suite import FILE, read_suite
+from tools.grading.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
+from tools.grading.settings import GENERATED_TAG, CaseSettings
+from tools.grading.suite import FILE, make_case, read_settings, read_suite
+from tools.grading.wrong_stores import Bug, detects
 
 MAX_HIDDEN_TESTS = 1_000
+
+_SHARE_PER_BUG = 0.3
+"""The share of the scripts that should detect each bug."""
+
+_MAX_SPARE_CANDIDATES = 300
+
+_POINTS = re.compile(r"^#: points = .*$", re.MULTILINE)
 
 
 def write_private_tests(folder: Path, public: Path, count: int, seed: int) -> None:
     """Copy the *public* suite and add *count* hidden tests, which get half of its points. Raises OSError."""
     cases = read_suite(public).cases
+    scripts = hidden_scripts(count, seed, read_settings(public).defaults)
     shutil.copytree(public, folder)
-    settings = [
-        f"# Don't hand out this folder. Its hidden tests come from --seed {seed}.",
-        f"# If you change a setting here, change it in the students' {public.name}/{FILE} too.",
-        (public / FILE).read_text("utf-8"),
-        "# The public tests are worth half of the points that their scripts state.",
-        "[tests]",
-        *(f"{case.name}.points = {case.settings.points / 2:g}" for case in cases),
-    ]
-    (folder / FILE).write_text("\n".join(settings) + "\n", "utf-8")
+    warning = (
+        f"# Don't hand out this folder. Its hidden tests come from --seed {seed}.\n"
+        f"# If you change a setting here, change it in the students' {public.name}/{FILE} too.\n"
+    )
+    (folder / FILE).write_text(warning + (public / FILE).read_text("utf-8"), "utf-8")
+    for case in cases:
+        path = folder / f"{case.name}.txt"
+        path.write_text(_POINTS.sub(f"#: points = {case.settings.points / 2:g}", path.read_text("utf-8")), "utf-8")
     hundredths, spare = divmod(round(50 * total_points(cases)), count)
-    scripts = filter(_is_demanding, short_scripts(f"hidden {seed}"))  # not those of `daadkvs test --seed`
-    for index, script in enumerate(islice(scripts, count)):
-        header = f'#: points = {(hundredths + (index < spare)) / 100:g}\n#: visibility = "hidden"\n'
-        header += f'#: tags = ["{GENERATED_TAG}"]\n'
+    for index, script in enumerate(scripts):
+        points = (hundredths + (index < spare)) / 100
+        header = f'#: points = {points:g}\n#: visibility = "hidden"\n#: tags = ["{GENERATED_TAG}"]\n'
         path = folder / f"hidden-{index + 1:0{len(str(count))}}.txt"
         path.write_bytes(header.encode() + b"".join(command.line + b"\n" for command in script))
 
 
-def _is_demanding(script: Commands) -> bool:
-    """Check that a script has a fault, several puts, and several gets of keys that have been written."""
-    written: list[bytes] = []
-    reads = 0
-    for command in script:
-        written += [command.key] if command.name == "put" else []
-        reads += command.name == "get" and command.key in written
-    has_fault = any(command.name in ("breakConnection", "killServer") for command in script)
-    return has_fault and len(written) >= 3 and reads >= 3
+def hidden_scripts(count: int, seed: int, settings: CaseSettings) -> list[Commands]:
+    """Choose *count* scripts by the bugs that they detect under these settings."""
+    quota = math.ceil(_SHARE_PER_BUG * count)
+    pool: list[_Candidate] = []
+    supply: Counter[Bug] = Counter()
+    for candidate in _candidates(seed, settings):
+        pool.append(candidate)
+        supply.update(candidate.bugs)
+        has_choice = len(pool) >= count and all(supply[bug] >= 2 * quota for bug in Bug)
+        if has_choice or len(pool) == count + _MAX_SPARE_CANDIDATES:
+            break
+    pool.sort(key=lambda candidate: len(candidate.script))  # so that the shortest wins a tie
+    missing = Counter(dict.fromkeys(Bug, quota))
+    scripts = []
+    for _ in range(count):
+        best = max(pool, key=lambda candidate: sum(missing[bug] / supply[bug] for bug in candidate.bugs))
+        pool.remove(best)
+        missing -= Counter(best.bugs)
+        scripts.append(best.script)
+    return _use_freedoms(scripts)
+
+
+class _Candidate(NamedTuple):
+    script: Commands
+    bugs: tuple[Bug, ...]
+    """Those that it detects."""
+
+
+def _candidates(seed: int, settings: CaseSettings) -> Iterator[_Candidate]:
+    """Yield an endless sequence of plain scripts that a single shared dict fails."""
+    for commands in partitioned_scripts(seed):
+        script = tuple(map(_in_plain_order, commands))
+        case = make_case("hidden", [command.line for command in script], settings)
+        if detects(case, Bug.ONE_DICT):
+            yield _Candidate(script, tuple(bug for bug in Bug if bug is Bug.ONE_DICT or detects(case, bug)))
+
+
+# -- incidental freedoms ------------------------------------------------------------------------------------
+
+
+def _use_freedoms(scripts: list[Commands]) -> list[Commands]:
+    """Rewrite one script with each freedom. At least half of the scripts stay plain."""
+    freedoms: list[Callable[[Command], Command]]
+    freedoms = [_with_server_first, _with_other_ids, _with_long_value, _with_larger_id_first, _with_odd_key]
+    plain, rewritten = [*scripts], []
+    for freedom in freedoms[: len(scripts) // 2]:
+        script = max(plain, key=lambda script: any(freedom(command) != command for command in script))
+        plain.remove(script)
+        rewritten.append(tuple(map(freedom, script)))
+    return plain + rewritten
+
+
+def _in_plain_order(command: Command) -> Command:
+    """Name a client before its server, and the smaller of two servers first."""
+    return command._replace(ids=tuple(sorted(command.ids, key=lambda node: (node in SERVER_IDS, node))))
+
+
+def _with_server_first(command: Command) -> Command:
+    return command if command.name == "joinClient" else command._replace(ids=tuple(sorted(command.ids)))
+
+
+def _with_larger_id_first(command: Command) -> Command:
+    return command._replace(ids=tuple(sorted(command.ids, reverse=True)))
+
+
+def _with_other_ids(command: Command) -> Command:
+    """Count the ids down from the largest."""
+    other = {node: ids[-1 - index] for ids in (SERVER_IDS, CLIENT_IDS) for index, node in enumerate(ids)}
+    return _in_plain_order(command._replace(ids=tuple(other[node] for node in command.ids)))
+
+
+def _with_long_value(command: Command) -> Command:
+    return command._replace(value=command.value and command.value.rjust(MAX_VALUE_LENGTH, b"x"))
+
+
+def _with_odd_key(command: Command) -> Command:
+    return command._replace(key={b"x": b"07", b"y": b"7", b"old": b"K" * MAX_KEY_LENGTH}.get(command.key, command.key))

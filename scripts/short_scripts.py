@@ -38,6 +38,13 @@ def short_scripts(seed: int | str) -> Iterator[Commands]:
         yield make_portable(_ScriptWriter(rng).write())
 
 
+def partitioned_scripts(seed: int | str) -> Iterator[Commands]:
+    """Yield scripts like `short_scripts`, but always with a split network, and with plain ids, keys and values."""
+    rng = Random(seed)
+    while True:
+        yield make_portable(_PartitionWriter(rng).write())
+
+
 class _ScriptWriter:
     """Writes one script. An action that is impossible at the moment adds nothing."""
 
@@ -295,3 +302,42 @@ class _ScriptWriter:
         self._put(client, key)
         if self._rng.random() < 0.5 and self._count("stabilize") < _MAX_STABILIZES:
             self._check_convergence()
+
+
+class _PartitionWriter(_ScriptWriter):
+    """Writes a script in which clients write and move while the network is split. A chain of links then heals it."""
+
+    def __init__(self, rng: Random) -> None:
+        super().__init__(rng)
+        self._servers = [*SERVER_IDS[: rng.choice((2, 3, 3, 4, 4, 5))]]
+        self._clients = [*CLIENT_IDS[: rng.choice((2, 2, 3))]]
+        self._keys = [b"x", b"y"][: rng.choice((1, 1, 2))]
+        self._value_form = b"v%d"
+        self._has_long_values = False
+
+    def write(self) -> list[Command]:
+        rng = self._rng
+        for server in self._servers:
+            self._add("joinServer", server)
+        for client in self._clients:
+            self._connect(client, self._any(self._servers))
+        if rng.random() < 0.5:
+            self._put()
+            self._stabilize()
+        for _ in range(rng.randint(1, 3)):
+            self._split()
+        actions: list[Callable[[], object]]
+        actions = [self._put, self._get, self._move_client, self._read_and_move, self._write_and_move]
+        actions += rng.sample((self._restart, self._kill, self._connect_client, self._stabilize), 2)
+        for action in rng.choices(actions, (4, 1, 3, 2, 1, 1, 1), k=rng.randint(3, 8)):
+            if len(self._script) < _MAX_LINES:
+                action()
+        if rng.random() < 0.7:
+            self._heal_as_chain()
+        self._check_convergence()
+        return self._script
+
+    def _heal_as_chain(self) -> None:
+        chain = self._rng.sample(sorted(self._network.running), len(self._network.running))
+        for pair in combinations(chain, 2):
+            self._add("createConnection" if pair in pairwise(chain) else "breakConnection", *pair)

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import zipfile
 from collections.abc import Sequence
-from itertools import islice, pairwise
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -18,7 +18,6 @@ from support.cases import run_variant
 from support.grades import grade, hand_in, marks
 
 from scripts.assignment import main
-from scripts.short_scripts import short_scripts
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 from tools.grading.case import Case
 from tools.grading.marking import mark
@@ -76,8 +75,38 @@ def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
     assert {(case.settings.visibility, first_problem(case.commands)) for case in hidden} == {("hidden", "")}
     for variant in (variants.Plain, type("AllFreedoms", variants.FREEDOMS, {})):
         assert score(variant, cases) == pytest.approx(100)
-    own = {tuple(command.line for command in script) for script in islice(short_scripts(1), 100)}
-    assert own.isdisjoint(case.script for case in hidden)
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
+def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> None:
+    assignment(tmp_path, "--hidden", "10", "--seed", str(seed))
+    hidden = [case for case in read_suite(tmp_path / "private-tests").cases if case.settings.is_generated_hidden]
+    slips = (variants.ClientMustComeFirst, variants.SmallerIdMustComeFirst, variants.ShortMessages)
+    bugs = (variants.LeakAcrossCut, variants.NoReadYourWrites, variants.NoMonotonicReads, variants.NoMultiHop)
+    assert score(variants.SingleDict, hidden) <= 10
+    assert max(score(bug, hidden) for bug in bugs) < min(score(slip, hidden) for slip in slips) < 50
+
+
+def test_private_suite_accepts_the_edits_of_the_public_one(tmp_path: Path) -> None:
+    assignment(tmp_path, "--hidden", "1", "--seed", "0")
+    for folder in (tmp_path / "tests", tmp_path / "private-tests"):
+        with (folder / "tests.toml").open("a") as settings:
+            settings.write('master = "java Master"\n[tests.01-put-and-get]\ntimeout = 40\n')
+        first = folder / "01-put-and-get.txt"
+        first.write_text(re.sub("points = .*", "points = 7", first.read_text()))
+        (folder / "02-print-store.txt").unlink()
+        suite = read_suite(folder)
+        assert (suite.problems, suite.rules.master) == ((), "java Master")
+        assert (suite.cases[0].settings.points, suite.cases[0].settings.timeout) == (7, 40)
+
+
+def test_one_large_recv_loses_points(tmp_path: Path) -> None:
+    class OneRecv(variants.Plain):
+        def merge(self, updates: dict[str, variants.Version], store: dict[str, variants.Version]) -> None:
+            if sum(len(value) for _, _, value in updates.values()) <= 65536:
+                super().merge(updates, store)
+
+    assert score(OneRecv, assignment(tmp_path)) < 100
 
 
 def test_only_the_private_tests_depend_on_the_seed(tmp_path: Path) -> None:

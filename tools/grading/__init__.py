@@ -2,7 +2,7 @@
 
 The modules form four groups. Intake prepares a submission, the sandbox runs it, the correctness modules judge what it
 printed, and the marks go to the results. bug_search/ (`daadkvs test`) and gradescope/ combine them, as scripts/grade.py
-does. assignment/ holds the ready-made assignment.
+does. assignment/ holds the ready-made assignment, and wrong_stores the bugs by which its hidden tests are chosen.
 
 Intake: from the teacher's files to a command
     downloads, platforms             split Canvas and Moodle downloads into submissions
