@@ -21,11 +21,15 @@ environment.enter(__name__)
 
 import argparse
 import re
+import shlex
 import signal
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
+from formats.output_paths import OutputError, check_outputs
 from formats.text import printable
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
@@ -34,7 +38,7 @@ from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
 from tools.grading.feedback import write_pages
 from tools.grading.gradebook import Gradebook
-from tools.grading.locator import AMBIGUOUS
+from tools.grading.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.marksheet import Marksheet
 from tools.grading.reporters import FORMATS, text, write
 from tools.grading.roster import RosterError, read_roster
@@ -50,7 +54,7 @@ from tools.grading.submissions import (
     choose_python,
     prepare,
 )
-from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, read_suite, write_template
+from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, describe_unused_output, read_suite, write_template
 from tools.grading.workers import Workers
 
 MIB = 1 << 20
@@ -58,6 +62,8 @@ MIB = 1 << 20
 _MAX_MESSAGE_LENGTH = 1000
 
 _TEST_FILE = re.compile(r"^tests\.toml$|[._-](out|output|ans|answers?|expected)(\.[a-z]+)?$", re.IGNORECASE)
+
+_SOURCE_SUFFIXES = (".py", ".sh", ".java", ".go", ".rs", ".c", ".cc", ".cpp", ".h", ".js", ".ts", ".zip", ".gz", ".tgz")
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -76,7 +82,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             print(f"{write_template(options.tests)} lists the settings of all tests; edit it as needed")
             return 0
         return _run(options)
-    except (SuiteError, RosterError, SubmissionError) as error:
+    except (OutputError, SuiteError, RosterError, SubmissionError) as error:
         return _fail(str(error))
 
 
@@ -89,6 +95,7 @@ def _run(options: argparse.Namespace) -> int:
     roster = read_roster(options.roster) if options.roster else None
     overrides = {name: value for name in ("runs", "timeout", "per_line") if (value := getattr(options, name))}
     suite = read_suite(options.tests, options.only, overrides)
+    _check_outputs(options, suite)
     points = total_points(suite.cases)
     gradebook = Gradebook(roster, points, options.column) if roster and options.gradebook else None
     _report("error", suite.problems)
@@ -96,7 +103,7 @@ def _run(options: argparse.Namespace) -> int:
     if not options.submissions and not options.master:
         return _fail("there is nothing to grade: give --master COMMAND or --submissions PATH …")
 
-    isolate, hidden = not options.no_namespaces, _confidential_paths(options)
+    isolate, hidden = not options.no_namespaces, _confidential_paths(options, suite)
     with Workers(options.jobs, isolate, options.user, "scripts.forked_masters", hidden) as workers:
         if options.submissions:
             sheet = Marksheet(_prepare_class(options, suite, workers), roster)
@@ -111,6 +118,8 @@ def _run(options: argparse.Namespace) -> int:
     if gradebook:
         sheet.enter_into(gradebook)
     try:
+        if options.feedback:  # Other results may go there too.
+            options.feedback.mkdir(parents=True, exist_ok=True)
         for form in FORMATS:
             if path := getattr(options, form):
                 write(form, path, results, suite.cases, problems)
@@ -123,17 +132,41 @@ def _run(options: argparse.Namespace) -> int:
     if gradebook and gradebook.is_changed and _prints_text(options):
         scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
         print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date.")
-    _print_closing_notes(options, sheet, workers.sharing)
+    _print_closing_notes(options, suite, sheet, workers.sharing)
     if problems:
         return 2
     return int(any(100 * result.score < options.fail_under * points for result in results))
 
 
-def _confidential_paths(options: argparse.Namespace) -> list[Path]:
-    """List what a run must not see: tests, expected outputs, submissions, the class list and earlier results."""
-    files = [path for path in options.tests.iterdir() if path.is_file()]
-    # Other files in the folder, such as a wrapper script, stay visible.
+def _check_outputs(options: argparse.Namespace, suite: Suite) -> None:
+    """Raise OutputError if a result can't be written, or would replace an input other than a gradebook's export."""
+    results = [path for form in FORMATS if (path := getattr(options, form)) and path != "-"]
+    results += options.feedback.glob("*.html") if options.feedback else ()
+    for outputs, roster in ((results, options.roster), ([options.gradebook], None)):
+        inputs = chain([roster], _test_files(options.tests, suite), _program_files(options))
+        check_outputs(outputs, folders=[options.feedback], inputs=inputs)
+
+
+def _test_files(folder: Path, suite: Suite) -> list[Path]:
+    """List the scripts, expected outputs and settings, but not other files in their folder, such as a wrapper."""
+    files = [path for path in folder.iterdir() if path.is_file()]
     tests = [path for path in files if path.suffix in SUFFIXES or _TEST_FILE.search(path.name)]
+    return [*tests, *suite.unused_outputs]
+
+
+def _program_files(options: argparse.Namespace) -> Iterator[Path]:
+    """Yield the files of what is graded. In a submission's folder only code counts, as it may hold earlier results."""
+    with suppress(ValueError):  # An invalid command is reported later.
+        yield from map(Path, shlex.split(options.master or ""))
+    for submission in options.submissions:
+        yield submission
+        for folder, _, names in os.walk(submission):
+            yield from (Path(folder, name) for name in names if name in PROGRAMS or name.endswith(_SOURCE_SUFFIXES))
+
+
+def _confidential_paths(options: argparse.Namespace, suite: Suite) -> list[Path]:
+    """List what a run must not see: tests, expected outputs, submissions, the class list and earlier results."""
+    tests = _test_files(options.tests, suite)
     others = [getattr(options, name) for name in ("roster", "gradebook", *FORMATS)]
     others += options.feedback.glob("*.html") if options.feedback else ()
     return [*tests, *options.submissions, *(Path(path) for path in others if path and os.path.isfile(path))]
@@ -196,12 +229,14 @@ def _grade(
     return results
 
 
-def _print_closing_notes(options: argparse.Namespace, sheet: Marksheet, sharing: str) -> None:
+def _print_closing_notes(options: argparse.Namespace, suite: Suite, sheet: Marksheet, sharing: str) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
     lines = [] if quiet and options.no_namespaces else [sharing]
-    if attention := [f"  {line}" for line in sheet.attention(guesses_only=quiet or not options.submissions)]:
-        lines += ["Needs your attention:", *attention]
+    attention = [*map(describe_unused_output, suite.unused_outputs)]
+    attention += sheet.attention(guesses_only=quiet or not options.submissions)
+    if attention:
+        lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
     for line in filter(None, lines):
         print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)
 

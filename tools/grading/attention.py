@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from formats.text import listed
+from tools.grading.marking import Mark
+from tools.grading.patterns import as_setting
 from tools.grading.scoring import CaseResult
 from tools.grading.submissions import Submission
 
@@ -24,9 +26,16 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
         yield "it never started another process, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
         yield f"it timed out in {_names(starved)} while the machine was busy, so grade it again"
+    if misprinted := [test for test in tests if test.share < 1 and any(_has_only_wrong_format(m) for m in test.marks)]:
+        pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
+        yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"
     if faults := [(test, mark.sole_fault) for test in tests if (mark := test.shown).sole_fault]:
         names = _names([test for test, _ in faults])
         yield f"all answers were correct in {names}, but earned no points. {faults[0][1]}"
+
+
+def _has_only_wrong_format(mark: Mark) -> bool:
+    return bool(mark.suggested_pattern) and not mark.sole_fault  # which has an entry of its own
 
 
 def _names(tests: Sequence[CaseResult]) -> str:

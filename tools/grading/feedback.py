@@ -2,7 +2,7 @@
 
 The page shows the marks and, for each failed test, the wrong answers with explanations, a diagram of a correct run with
 the student's answers marked, and the program's raw output. It is one file without JavaScript, so it can be mailed, read
-on a phone, or printed. Hidden tests are counted but not shown.
+on a phone, or printed. Of hidden tests, it shows only the subtotal.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from formats.text import from_text, shown
 from tools.grading.case import Case
 from tools.grading.explain import reference_timeline
 from tools.grading.marking import NOTHING, Difference, Mark
-from tools.grading.reporters import printable, repeated_errors, summary
+from tools.grading.reporters import hidden_subtotal, printable, repeated_errors, summary
 from tools.grading.roster import normalise
 from tools.grading.scoring import SubmissionResult
 from tools.report.builder import PRINTED_BYTES
@@ -51,7 +51,7 @@ figure { margin: 1rem 0; overflow-x: auto }
 
 
 def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> None:
-    """Write one page per submission, named after it, and report *progress*. Raises OSError."""
+    """Write one page per submission into an existing folder, and report *progress*. Raises OSError."""
     timelines: dict[str, RunTimeline | None] = {}
 
     def timeline(case: Case) -> RunTimeline | None:
@@ -59,7 +59,6 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
             timelines[case.name] = reference_timeline(case)
         return timelines[case.name]
 
-    folder.mkdir(parents=True, exist_ok=True)
     written: set[str] = set()
     for number, result in enumerate(results, 1):
         progress(f"writing page {number} of {len(results)}")
@@ -105,9 +104,8 @@ def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimel
             mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
             yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
         yield "</table>"
-    if len(shown) < len(result.cases):
-        hidden = len(result.cases) - len(shown)
-        yield f"<p>{hidden} hidden test{'s count' if hidden > 1 else ' counts'} as well.</p>"
+    if hidden := [test for test in result.cases if test.case.settings.visibility == "hidden"]:
+        yield f"<p>{hidden_subtotal(hidden)}</p>"
     for test in shown:
         if not test.passed and test.number not in repeated:
             yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'

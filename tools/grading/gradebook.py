@@ -46,6 +46,7 @@ class Gradebook:
             self._column, column = _moodle_column(roster, "Grade"), _moodle_column(roster, "Maximum grade")
             source, syntax = "Maximum grade", _MOODLE_NUMBER
             cells = {_cell(roster.rows[student.row], column) for student in roster.students()}
+        self._syntax = syntax
         number = syntax.fullmatch(min(cells)) if len(cells) == 1 else None
         self._decimal_point = (number and number["point"]) or "."
         self.maximum = _value(number) if number else Decimal(0)
@@ -80,6 +81,15 @@ class Gradebook:
         """Enter 0 for a student who handed in nothing. Return why the cell was left unchanged, or "" if it wasn't."""
         old = _cell(self._rows[student.row], self._column)
         return f"nothing was handed in, but the cell is {old}" if old else self.enter(student, 0)
+
+    def replacement(self, student: Student) -> str:
+        """Say which grade of the export was replaced by a different one, or return ""."""
+        old, new = (_cell(rows[student.row], self._column) for rows in (self._roster.rows, self._rows))
+        if not old or old == new:
+            return ""
+        before, after = self._syntax.fullmatch(old), self._syntax.fullmatch(new)
+        is_equal = before and after and _value(before) == _value(after)
+        return "" if is_equal else f"the gradebook had {old}, which was replaced by {new}"
 
     def write(self, path: Path) -> None:
         """Write the class list in UTF-8, with the grades that were entered. Raises OSError."""

@@ -32,6 +32,8 @@ class _Row:
     """Why a submission has no student, although there is a class list."""
     why_unchanged: str = ""
     """Why the student's gradebook cell was not filled in."""
+    replacement: str = ""
+    """Which earlier grade in that cell was overwritten."""
 
 
 class Marksheet:
@@ -91,6 +93,7 @@ class Marksheet:
                 continue
             if not submission.problem:
                 row.why_unchanged = gradebook.enter(row.student, self._results[row.submission].score)
+                row.replacement = gradebook.replacement(row.student)
             elif submission.fault is not Fault.EMPTY or submission.doubts:
                 row.why_unchanged = submission.doubts[0] if submission.fault is Fault.EMPTY else submission.problem
             elif self.unmatched:
@@ -110,7 +113,7 @@ class Marksheet:
             spellings[row.submission].add(row.student.submission if row.student else "")
         for row in self._rows:
             submission, result = self.submissions[row.submission], self._results[row.submission]
-            reasons = [*concerns(submission, result.cases)]
+            reasons = [*concerns(submission, result.cases), row.replacement]
             if submission.fault is Fault.REVIEW or (not guesses_only and submission.fault is not Fault.EMPTY):
                 reasons.append(submission.problem)
             if not guesses_only:

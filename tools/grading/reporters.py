@@ -90,6 +90,13 @@ def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
     return repeated
 
 
+def hidden_subtotal(hidden: Sequence[CaseResult]) -> str:
+    """Add up the tests that a student may not see. The total and the other tests imply this sum anyway."""
+    score, points = round(sum(item.score for item in hidden), 2), total_points([item.case for item in hidden])
+    subject = f"{len(hidden)} hidden test{'s count' if len(hidden) > 1 else ' counts'}"
+    return f"{subject} as well: {score:g} of {points:g} points."
+
+
 def _verdict(result: CaseResult) -> str:
     return "ok" if result.passed else "part" if result.share > 0 else "no"
 
@@ -351,9 +358,8 @@ def _head(result: SubmissionResult) -> Iterator[str]:
         )
         yield f"| {' | '.join(cells)} |"
     yield ""
-    hidden = len(result.cases) - len(shown)
-    if hidden:
-        yield f"{hidden} hidden test{'s' if hidden > 1 else ''} counted as well."
+    if hidden := [item for item in result.cases if item.case.settings.visibility != "visible"]:
+        yield hidden_subtotal(hidden)
         yield ""
 
 

@@ -69,6 +69,8 @@ class Suite(NamedTuple):
     """Overrides of the rules, by submission name."""
     warnings: tuple[str, ...] = ()
     """Remarks about tests that may not do what their author intended."""
+    unused_outputs: tuple[Path, ...] = ()
+    """Files that look like expected outputs, but have an unknown suffix. Each has a warning too."""
 
     def rules_of(self, submission: str, master: str | None = None) -> SubmissionSettings:
         """Return the rules for a submission. *master* is its command, unless it has one of its own."""
@@ -150,6 +152,7 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
     only = [normalize_name(name) for name in only]
     cases: dict[str, Case] = {}
     warnings: list[str] = []
+    known = {*files, *(output for outputs in files.values() for output in outputs)}
     unknown = sorted({*given.tests, *only} - {normalize_name(path.stem) for path in files})
     problems += [f"{folder}: there is no test {name!r}" for name in unknown]
     for path, outputs in files.items():
@@ -170,9 +173,27 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
         accepts_any_design = case.settings.check == "guarantees" or case.overrides_guarantees
         if accepts_any_design and (problem := first_problem(case.commands)):
             warnings.append(f"{path}: {problem}")
+    unused = [path for path in _entries(folder) if path not in known and _looks_like_output(path, cases)]
+    warnings += map(describe_unused_output, unused)
     if not cases:
         raise SuiteError("\n".join(problems + warnings) or f"{folder}: no test is left")
-    return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions, tuple(warnings))
+    return Suite(tuple(cases.values()), tuple(problems), given.rules, given.submissions, tuple(warnings), tuple(unused))
+
+
+def describe_unused_output(path: Path) -> str:
+    """Say what to do about one of `Suite.unused_outputs`."""
+    return f"{path}: not used, because its suffix is unknown; if it is an expected output, make the suffix .out"
+
+
+def _looks_like_output(path: Path, cases: Mapping[str, Case]) -> bool:
+    """Check whether a file is named after a test without an expected output, and holds mostly answers to it."""
+    stem = Path(normalize_name(path.stem))
+    case = cases.get(stem.name) or cases.get(stem.stem)
+    if case is None or case.expected_output is not None or not path.is_file() or _has_commands(path):
+        return False
+    lines = [line.strip() for line in _read_lines(path) if line.strip()]
+    keys, values = tuple(key + b":" for key in case.keys), tuple(case.values)
+    return 2 * sum(line.startswith(keys) or line.endswith(values) for line in lines) > len(lines)
 
 
 def _has_invalid_lines(case: Case) -> bool:

@@ -42,6 +42,32 @@ def test_zero_for_correct_answers(run: RunResult, cause: str, settings: dict[str
     assert assess(wrong, **settings)[1] == []
 
 
+@pytest.mark.parametrize("settings", [{}, *ALL_OR_NOTHING])
+@pytest.mark.parametrize(
+    "output", [cases.CORRECT.replace(b":", b": "), b"> > " + cases.CORRECT.replace(b"\n", b"\n> ")]
+)
+def test_points_lost_to_the_format(output: bytes, settings: dict[str, str]) -> None:
+    result, (concern,) = assess(RunResult(output, b"", "ended"), **settings)
+    assert result.score < 1
+    assert concern.startswith("only its output format was wrong in case") and result.shown.suggested_pattern in concern
+    assert assess(RunResult(output.replace(b"red", b"ERR_KEY", 1), b"", "ended"), **settings)[1] == []
+
+
+def test_expected_output_with_unknown_suffix(tmp_path: Path) -> None:
+    files = {
+        "one.exp": "a:b\n",
+        "one.txt.sol": "b\n",
+        "one.md": "Tests a:b.\n",
+        "one.txt.bak": SCRIPT,
+        "x.exp": "a:b\n",
+    }
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, **files})
+    done = grade(tests, "--master", "echo a:b")
+    attention = done.stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert done.returncode == 0
+    assert [line.partition(": not used")[0] for line in attention] == [f"  {tests}/one.exp", f"  {tests}/one.txt.sol"]
+
+
 @pytest.mark.parametrize("starved", [False, True])
 def test_timeout_on_a_busy_machine(starved: bool) -> None:
     _, found = assess(RunResult(b"", b"", "time", starved=starved))

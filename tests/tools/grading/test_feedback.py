@@ -49,7 +49,7 @@ def test_answers_reasons_and_diagram(tmp_path: Path) -> None:
     hand_in(tmp_path / "tests", {"secret.txt": "#: visibility = 'hidden'\n" + SCRIPT})
     text = text_of(page(tmp_path / "tests", "a:old\na:old\n"))
     assert "ann: 0 of 2 points" in text
-    assert "1 hidden test counts as well." in text and "secret" not in text
+    assert "1 hidden test counts as well: 0 of 1 points." in text and "secret" not in text
     assert "Client 5 wrote a = new in line 7." in text
     assert "✗ old, not ERR_DEP" in text  # in the diagram
     assert "✗ printStore 0" in text

@@ -57,6 +57,17 @@ def test_canvas_round_trip(tests: Path) -> None:
     assert written == CANVAS.format(correct="20.00", missing="")
 
 
+def test_replaced_grades_are_listed(tests: Path) -> None:
+    export = "Student,ID,Store (7)\nPoints Possible,,20.00\nAnn,101,12.5\nBob,102,20\nCy,103,\nDi,104,B+\n"
+    uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
+    written, stdout = filled(tests, export, dict.fromkeys(uploads, CORRECT))
+    assert written.count(",20.00\n") == 5
+    assert stdout.partition("Needs your attention:\n")[2].splitlines() == [
+        "  Ann: the gradebook had 12.5, which was replaced by 20.00",
+        "  Di: the gradebook had B+, which was replaced by 20.00",
+    ]
+
+
 def test_moodle_round_trip(tests: Path) -> None:
     written, _ = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
     assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')

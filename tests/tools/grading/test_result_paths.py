@@ -1,0 +1,51 @@
+"""`grade` checks its output paths before it grades anything."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from support.grades import CORRECT, SCRIPT, grade, hand_in
+
+EXPORT = "Student,ID,Store (7)\nPoints Possible,,5\nAnn,101,\n"
+FILES = {
+    "tests/one.txt": SCRIPT,
+    "tests/one.out": "a:b\n",
+    "tests/tests.toml": "[defaults]\n",
+    "class.csv": EXPORT,
+    "ann/master.py": CORRECT,
+    "other.txt": SCRIPT,
+}
+
+
+def grade_class(folder: Path, *options: str | Path) -> tuple[int, str, str]:
+    done = grade(folder / "tests", "--submissions", folder / "ann", "--class", folder / "class.csv", *options)
+    return done.returncode, done.stdout, done.stderr
+
+
+@pytest.mark.parametrize(
+    ("option", "path", "cause"),
+    [
+        ("--csv", "class.csv", "an input"),
+        ("--json", "tests/one.out", "an input"),
+        ("--gradebook", "tests/tests.toml", "an input"),
+        ("--tap", "ann/master.py", "an input"),
+        ("--summary", "other.txt", "this script"),
+        ("--csv", "missing/marks.csv", "No such file"),
+        ("--feedback", "class.csv", "Not a directory"),
+    ],
+)
+def test_refused_before_grading(tmp_path: Path, option: str, path: str, cause: str) -> None:
+    status, stdout, stderr = grade_class(hand_in(tmp_path, FILES), option, tmp_path / path)
+    assert (status, stdout) == (2, "")
+    assert stderr.startswith(f"error: {tmp_path / path}: ") and cause in stderr
+    assert {name: (tmp_path / name).read_text() for name in FILES} == FILES
+
+
+def test_earlier_results_and_the_export_may_be_replaced(tmp_path: Path) -> None:
+    hand_in(tmp_path, {**FILES, "ann/marks.json": "{}", "tests/marks.tap": "old"})
+    options = ["--json", tmp_path / "ann/marks.json", "--tap", tmp_path / "tests/marks.tap"]
+    options += ["--feedback", tmp_path / "new", "--csv", tmp_path / "new/marks.csv"]
+    assert grade_class(tmp_path, *options, "--gradebook", tmp_path / "class.csv")[0] == 0
+    assert (tmp_path / "class.csv").read_text() == EXPORT.replace("101,", "101,5.00")
+    assert {path.name for path in (tmp_path / "new").iterdir()} == {"Ann.html", "marks.csv"}
