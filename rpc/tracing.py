@@ -156,10 +156,15 @@ def process_of(path: Path) -> str:
     return path.stem.replace("-", " ")
 
 
+def files_in(folder: Path) -> list[Path]:
+    """List the files in *folder* that are named like our traces. Other programs use the suffix too."""
+    return sorted(path for path in folder.glob("*.trace") if PROCESS.fullmatch(path.stem))
+
+
 def clear() -> None:
     """Remove an earlier run's traces from the directory, if tracing is on. Raises OSError."""
     if on:
-        for path in _folder.glob("*.trace"):
+        for path in files_in(_folder):
             path.unlink()
 
 
@@ -290,9 +295,7 @@ def stream_run(folder: Path) -> dict[str, Iterator[TraceEvent]]:
         raise TraceError(f"{folder}: no such folder")
     traces: dict[str, Iterator[TraceEvent]] = {}
     is_empty = True
-    for path in sorted(folder.glob("*.trace")):
-        if not PROCESS.fullmatch(path.stem):
-            raise TraceError(f"{path}: this is not the trace of a process")
+    for path in files_in(folder):
         events = _events(path)
         first = list(islice(events, 1))
         is_empty = is_empty and not first
@@ -352,7 +355,7 @@ def align_clocks(folder: Path, offsets: Mapping[str, int]) -> None:
     """
     if not any(offsets.values()):
         return
-    traces = {process_of(path): list(read(path)) for path in folder.glob("*.trace")}
+    traces = {process_of(path): list(read(path)) for path in files_in(folder)}
     moved = {
         process: [event._replace(time=event.time + offsets.get(file_of(process), 0)) for event in events]
         for process, events in traces.items()

@@ -125,7 +125,7 @@ class AgentService(ForkService):
     def exposed_trace_files(self) -> tuple[str, ...]:
         """List the trace files written on this host."""
         folder = tracing.folder()
-        return () if folder is None else tuple(sorted(path.name for path in folder.glob("*.trace")))
+        return () if folder is None else tuple(path.name for path in tracing.files_in(folder))
 
     def exposed_read_trace(self, name: str, offset: int) -> bytes:
         """Return the chunk of a trace at *offset*, or b"" at its end."""
