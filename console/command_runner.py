@@ -168,6 +168,7 @@ class CommandRunner:
 
     def process_died(self, node_id: int, text: str) -> None:
         """Report the death of a server or client, as an error of the command that noticed it."""
+        text += self._missing_run_directory()
         if self.history is not None:
             self.history.notice("died", [node_id], text)
         self.failed = True
@@ -196,10 +197,19 @@ class CommandRunner:
             text = "gave up waiting" if is_read_only else "gave up waiting; it may still take effect"
         else:
             text = describe_internal_error(error)
+        if cause == OTHER:
+            text += self._missing_run_directory()
         if self.history is not None:
             self.history.fail(command, text, cause, uncertain)
         self.failed = True
         self.output.fail(text, self._trace_problem("error", command.name, text, cause), uncertain)
+
+    def _missing_run_directory(self) -> str:
+        """Return the end of an error message if the run directory is gone, which breaks every new connection."""
+        folder = self.cluster.record.parent
+        if os.path.exists(folder / "owner"):
+            return ""
+        return f"; the run directory {folder}, which holds the sockets, was deleted or emptied, so start a new run"
 
     def _trace_problem(
         self, kind: Literal["error", "warning"], command_name: str, reason: str, cause: Cause = OTHER

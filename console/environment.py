@@ -32,6 +32,8 @@ _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")
 
 _OUT_OF_MEMORY = "could not be started: out of memory"
 
+_MAKE = "run `make` to set up .venv and ./master"
+
 _ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 _VENV = os.path.join(_ROOT, ".venv")
 
@@ -53,6 +55,8 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
         return
     if sys.version_info < OLDEST:
         _leave_old_python()
+    if packages and sys.prefix == sys.base_prefix:
+        _restart_in_venv()  # first, because whatever is imported here must be imported again
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
@@ -68,10 +72,8 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
     from importlib.machinery import PathFinder  # lighter than importlib.util
 
     missing = [package for package in packages if not PathFinder.find_spec(package)]
-    if not missing and sys.prefix != sys.base_prefix:
-        return
-    _restart_in_venv()
     if missing:
+        _restart_in_venv()
         _fail(f"required packages are missing; {advice(missing)}")
 
 
@@ -95,7 +97,8 @@ def _memory_is_low() -> bool:
 
 def _leave_old_python() -> "NoReturn":
     _restart_in_venv()
-    _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], advice()))
+    remedy = _MAKE if IS_CHECKOUT else advice()
+    _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], remedy))
 
 
 def _restart_in_venv() -> None:
@@ -127,7 +130,7 @@ def advice(missing: "Iterable[str]" = ()) -> str:
     if not IS_CHECKOUT:
         return "reinstall Daadkvs"
     if all(package in PACKAGES for package in missing):
-        return "run `make` to set up .venv and ./master"
+        return f"{_MAKE}, or `pip install -r requirements.txt` in a virtual environment"
     return f"run `make check` to add {', '.join(missing)} to .venv"
 
 

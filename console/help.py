@@ -147,8 +147,8 @@ PAGES = {
     "reset": CommandHelp(
         example=("reset",),
         see_also=("run", "exit"),
-        details="This is like restarting Daadkvs with the same options. Data survives only with --data-dir, and the "
-        "trace and history start over.",
+        details="This is like restarting Daadkvs with the same options. The trace and the history start over. With "
+        "--data-dir, the stores are kept, and joinServer brings them back.",
     ),
 }
 
@@ -170,8 +170,9 @@ TOPICS = {
         (
             "Read Your Writes: a client that has written a key never reads an older value of it.",
             "Monotonic Reads: a client that has read a key never reads an older value of it.",
-            "Both guarantees apply per client and per key. A server that would violate one answers ERR_DEP, and the "
-            "client tries its next server. ERR_KEY only means that the server has no value.",
+            "Both guarantees apply per client and per key. The client rejects an answer that would violate one, and "
+            "tries its next server. If none is left, it prints ERR_DEP. ERR_KEY only means that the server has no "
+            "value.",
             "If one write to a key happened before another, the later one wins. If they are concurrent, the larger "
             "timestamp wins on every server (last-writer-wins). So after stabilize, the last put wins.",
             "The store is eventually consistent: other clients may not see a put until gossip or stabilize has "
@@ -180,20 +181,22 @@ TOPICS = {
         ("clocks", "links", "get", "stabilize"),
     ),
     "clocks": Topic(
-        "vector clocks, and what timestamps decide",
+        "vector clocks, concurrent writes and timestamps",
         (
-            "Every server and client has one vector clock, across all keys. It has an entry for each start of a "
-            "server, which counts the puts accepted there.",
+            "Every server and client has one vector clock, across all keys. Each entry counts the puts that one server "
+            "has accepted since one of its starts. A start without puts has no entry.",
             "On a put, the server merges the client's clock into its own (the larger value of each entry), adds 1 to "
             "its own entry, and stamps the write with the result. Only puts tick a clock.",
             "Every reply to a client, and every answer in gossip or stabilize, carries the server's clock, which the "
             "receiver merges. A get does not change the server's clock.",
             "Write A happened before B if A's clock is at most B's in every entry. If neither happened before the "
             "other, they are concurrent: [1,0] is before [1,1], but concurrent with [0,1].",
-            "Clocks tell causality from conflict. Timestamps, which the master issues in script order, pick the winner "
-            "and decide ERR_DEP, even between concurrent writes. Version vectors tell gossip which writes are missing.",
+            "The clocks decide what is obsolete: a server drops a write if another write to the key happened after it. "
+            "Concurrent writes are all kept, as siblings, until a put replaces them.",
+            "Timestamps, which the master issues in script order, pick the winner: get and printStore show the sibling "
+            "with the latest one. versions shows them all.",
         ),
-        ("guarantees", "links", "report"),
+        ("guarantees", "links"),
     ),
     "links": Topic(
         "how writes get from one server to another",
@@ -218,6 +221,11 @@ TOPIC_ALIASES = {
     "gossip": "links",
     "partition": "links",
     "clock": "clocks",
+    "vector": "clocks",
+    "concurrent": "clocks",
+    "conflict": "clocks",
+    "sibling": "clocks",
+    "siblings": "clocks",
     "timestamp": "clocks",
 }
 """Other words that users look up, and the topics that explain them."""

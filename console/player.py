@@ -151,7 +151,7 @@ def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
 
     Ctrl-C, Ctrl-D and end of file count as Escape.
     """
-    with terminal.cbreak_mode():
+    with terminal.cbreak_mode(resumed=lambda: console.show(question)):
         console.show(question)
         while (key := _read_key(console)) != ESCAPE and key not in keys:
             pass

@@ -38,11 +38,12 @@ from console.streams import hidden_when_writing
 from console.text_output import PromptOutput, coloured
 from control import grammar
 from control.explain import Explanations, SessionTracker
+from control.line_reader import CUT_LINE, may_be_cut
 from control.membership import Overview
 from control.script_reader import ScriptStep
 from control.settings import input_files
 from formats.output_paths import OutputError, check_outputs
-from formats.text import from_text, to_text
+from formats.text import from_text, printable, to_text
 from rpc import tracing, transport
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ FILE_COMMANDS = ("run", "step", "report")
 REPORT_SCRIPT = Path(__file__).resolve().parent.parent / "scripts" / "report.py"
 
 RESET_NOTICE = "(the cluster has been reset)"
+KEPT_DATA_NOTICE = "(all processes are stopped; the data in --data-dir is kept for joinServer)"
 
 _SEPARATOR = re.compile("[ \t]+")
 
@@ -114,7 +116,8 @@ class Prompt:
     def run(self, version: str) -> None:
         """Read and run lines until `exit`, `quit`, `reset` or Ctrl-D."""
         greeting = f"Daadkvs {version}. Type help for the commands, exit or Ctrl-D to end."
-        self._print(RESET_NOTICE if self.reset_requested else greeting)
+        reset_notice = KEPT_DATA_NOTICE if self._runner.arguments.data_dir else RESET_NOTICE
+        self._print(reset_notice if self.reset_requested else greeting)
         self.reset_requested = False
         self._editor = self._editor or self._open_editor()
         self._set_wakeup_fd()
@@ -132,6 +135,11 @@ class Prompt:
                     self._print("")
                     return
                 except KeyboardInterrupt:
+                    continue
+                except _LineCutError:
+                    self._line_number += 1
+                    self._runner.attribute_errors_to("")
+                    self._runner.error(CUT_LINE.error)
                     continue
                 except Exception as error:
                     if isinstance(self._editor, _PlainInput):
@@ -275,7 +283,8 @@ class Prompt:
             self._print("\n".join(help_page(known[word.lower()], width)))
         else:
             data = from_text(word)
-            self._runner.error(f"help: {grammar.unknown(data, (*grammar.ALL_COMMANDS, *TOPICS))}")
+            suggestion = grammar.did_you_mean(data, known.values()) or "; help lists the commands and topics"
+            self._print(f"(no help for {printable(data)}{suggestion})")
 
     def _status(self) -> None:
         self._runner.attribute_errors_to("status")
@@ -361,6 +370,10 @@ class Prompt:
             self._print(f"{page} shows the session so far{'; open it in a browser' if result.stderr else ''}")
 
 
+class _LineCutError(Exception):
+    """The terminal may have dropped the end of a line, so the line must not run."""
+
+
 class _PlainInput:
     """The fallback for `LineEditor`, with only the terminal driver's own line editing."""
 
@@ -371,9 +384,9 @@ class _PlainInput:
         self._interrupted = interrupted
 
     def read(self) -> list[str]:
-        """Wait for one or more lines. Raises EOFError for Ctrl-D, and KeyboardInterrupt for Ctrl-C."""
+        """Wait for one or more lines. Raises EOFError (Ctrl-D), KeyboardInterrupt (Ctrl-C) or _LineCutError."""
         terminal.write(self._terminal_fd, PROMPT)
-        data = b""
+        data, is_cut = b"", False
         while not data.endswith(b"\n"):
             if self._wakeup_fd in select.select([0, self._wakeup_fd], [], [])[0]:
                 if self._interrupted():
@@ -384,6 +397,9 @@ class _PlainInput:
             if not chunk:
                 break
             data += chunk
+            is_cut = is_cut or may_be_cut(0, chunk)
+        if is_cut:
+            raise _LineCutError
         if not data:
             raise EOFError
         return to_text(data).removesuffix("\n").split("\n")

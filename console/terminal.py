@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import fcntl
 import os
+import signal
 import struct
 import termios
 import tty
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 ERASE_LINE = "\r\x1b[K"
@@ -71,8 +72,11 @@ def pending_bytes() -> int:
 
 
 @contextmanager
-def cbreak_mode() -> Iterator[None]:
-    """Deliver keys one by one and without echo in this block. Ctrl-C still sends SIGINT."""
+def cbreak_mode(resumed: Callable[[], None] | None = None) -> Iterator[None]:
+    """Deliver keys one by one and without echo in this block. Ctrl-C still sends SIGINT.
+
+    A shell resets the mode after Ctrl-Z. If *resumed* is given, `fg` restores the mode and then calls it.
+    """
     try:
         saved = termios.tcgetattr(0)
     except termios.error:
@@ -81,8 +85,17 @@ def cbreak_mode() -> Iterator[None]:
     changed = [*saved]
     changed[tty.LFLAG] &= ~(termios.ICANON | termios.ECHO | termios.IEXTEN)
     termios.tcsetattr(0, termios.TCSADRAIN, changed)
+
+    def resume(*_: object) -> None:
+        assert resumed is not None
+        with suppress(termios.error):  # after `bg`, this stops us again, and the SIGCONT of `fg` interrupts it
+            termios.tcsetattr(0, termios.TCSADRAIN, changed)
+            resumed()
+
+    handler = signal.signal(signal.SIGCONT, resume if resumed else signal.SIG_DFL)
     try:
         yield
     finally:
+        signal.signal(signal.SIGCONT, handler)
         with suppress(termios.error):
             termios.tcsetattr(0, termios.TCSADRAIN, saved)

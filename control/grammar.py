@@ -236,9 +236,13 @@ def _normalize_shape(name: str, text: bytes) -> bytes:
 
 def unknown(word: bytes, names: Iterable[str]) -> str:
     """Build the error message for an unknown command, with suggestions from *names*."""
-    text = f"unknown command: {printable(word)}"
+    return f"unknown command: {printable(word)}{did_you_mean(word, names)}"
+
+
+def did_you_mean(word: bytes, names: Iterable[str]) -> str:
+    """Return the end of a message that suggests the *names* similar to *word*, or "" if there are none."""
     similar = _similar(word.decode("ascii", "replace"), tuple(names)) if len(word) <= _MAX_TYPO_BYTES else ()
-    return f"{text}; did you mean {' or '.join(similar)}?" if similar else text
+    return f"; did you mean {' or '.join(similar)}?" if similar else ""
 
 
 @lru_cache

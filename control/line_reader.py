@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import re
 import select
+import termios
+import tty
 from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -20,6 +22,9 @@ MAX_READY_READS = 64
 CTRL_Z_SECONDS = 0.5
 """How long a line that ends in Ctrl-Z waits for the end of the input. Its writer may be waiting for an answer."""
 
+TERMINAL_LINE_BYTES = 4094
+"""The longest line that has certainly survived a terminal's own line editing. Linux keeps one byte more."""
+
 _CR_LINE = re.compile(rb"[^\r]+")
 
 
@@ -27,6 +32,15 @@ class OversizedLine(NamedTuple):
     """A placeholder for a line that was discarded because it has more than *limit* bytes."""
 
     limit: int
+    advice: str = ""
+
+    @property
+    def error(self) -> str:
+        """The error message."""
+        return f"the line is longer than {self.limit} bytes{self.advice and '; '}{self.advice}"
+
+
+CUT_LINE = OversizedLine(TERMINAL_LINE_BYTES, "a terminal without the line editor cuts such lines, so use a file")
 
 
 class LineReader:
@@ -79,6 +93,8 @@ class LineReader:
         except OSError as error:
             self.failure, data = str(error.strerror), b""
         self._at_eof = not data
+        if may_be_cut(self._fd, data):
+            self._partial = CUT_LINE
         try:
             data = self._decoder.decode(data, final=self._at_eof)
         except NotTextError as error:
@@ -128,6 +144,16 @@ class LineReader:
                 return
         if rest := rest.removeprefix(BOM):
             self.lines.append(rest)
+
+
+def may_be_cut(fd: int, data: bytes) -> bool:
+    """Check whether a terminal may have dropped part of *data*, the result of one read. It then is a single line."""
+    if len(data) <= TERMINAL_LINE_BYTES or b"\n" in data[: TERMINAL_LINE_BYTES + 1]:
+        return False
+    try:
+        return bool(termios.tcgetattr(fd)[tty.LFLAG] & termios.ICANON)
+    except termios.error:  # not a terminal
+        return False
 
 
 def wait_for(fd: int, event: int, timeout: float | None = None) -> bool:

@@ -3,7 +3,7 @@
 This module needs no installed packages, because control/cleanup.py must work without them.
 
     /tmp/daadkvs-UID-HASH-RANDOM                   the *run directory*, with sockets and temporary stores. HASH
-                                                   identifies the checkout. If /tmp isn't writable, it is in TMPDIR.
+                                                   identifies the checkout. If /tmp is unusable, it is in TMPDIR.
     /tmp/daadkvs-UID-HASH-RANDOM/owner             identifies the run; see below
     TMPDIR/daadkvs-UID-HASH-RANDOM-stores-RANDOM   temporary stores, if TMPDIR is a different directory
 
@@ -80,7 +80,16 @@ class RunDirectory:
 
     def __init__(self, path: str | None = None) -> None:
         """Create the run directory, or adopt the one at *path*. Raises OSError, leaving no directory."""
-        self.path = path or tempfile.mkdtemp(prefix=_name_prefix(), dir=_base())
+        try:
+            self._claim(path or _make_directory("/tmp"))  # not TMPDIR, because sockets need short paths
+        except OSError:
+            if path:
+                raise
+            self._claim(_make_directory(tempfile.gettempdir()))
+
+    def _claim(self, path: str) -> None:
+        """Lock a directory and record its owner. Raises OSError, after removing it."""
+        self.path = path
         """The absolute path."""
         self._folder = open_private(self.path)
         self.temporary = [self.path]
@@ -156,9 +165,8 @@ def stores_prefix(run: str) -> str:
     return f"{run}-stores-"
 
 
-def _base() -> str:
-    """Return the parent for run directories: /tmp if writable, because sockets need short paths. Raises OSError."""
-    return "/tmp" if os.access("/tmp", os.W_OK | os.X_OK) else tempfile.gettempdir()
+def _make_directory(parent: str) -> str:
+    return tempfile.mkdtemp(prefix=_name_prefix(), dir=parent)
 
 
 def search_paths() -> list[str]:

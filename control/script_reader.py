@@ -116,9 +116,7 @@ class Script:
         self.number += 1
         if isinstance(line, OversizedLine):
             self.position += line.limit + 1
-            return ScriptStep(
-                f"{self._name} {self.number}", None, f"the line is longer than {line.limit} bytes", self.number
-            )
+            return ScriptStep(f"{self._name} {self.number}", None, line.error, self.number)
         self.position += len(line) + 1
         if self._show is not None:
             self._show(line)

@@ -93,5 +93,11 @@ def test_pages_and_topics(tmp_path: Path, term: str) -> None:
         assert "gossip" in "\n".join(terminal.do("help links"))
         assert terminal.do("help gossip") == terminal.do("help links")
         assert "Only puts tick" in " ".join(" ".join(terminal.do("help clocks")).split())
-        assert terminal.do("help nope") == ["error: help: unknown command: nope"]
-        assert terminal.do("help guarantee") == ["error: help: unknown command: guarantee; did you mean guarantees?"]
+        assert terminal.do("help vector") == terminal.do("help concurrent") == terminal.do("help clocks")
+
+
+def test_unknown_topic_is_not_an_error(tmp_path: Path) -> None:
+    with Terminal(tmp_path, term="dumb") as terminal:
+        assert terminal.do("help nope") == ["(no help for nope; help lists the commands and topics)"]
+        assert terminal.do("help guarantee") == ["(no help for guarantee; did you mean guarantees?)"]
+        assert terminal.end("exit\r") == 0

@@ -343,4 +343,5 @@ def test_reset_keeps_input_and_data_dir(tmp_path: Path) -> None:
         terminal.type("\x1b[200~" + "\n".join(lines) + "\n\x1b[201~")
         terminal.until_shown("k:v")
         terminal.until_prompt(7)
-        assert terminal.lines[-5:-1] == [RESET_NOTICE, f"{PROMPT}joinServer 0", f"{PROMPT}printStore 0", "k:v"]
+        kept = "(all processes are stopped; the data in --data-dir is kept for joinServer)"
+        assert terminal.lines[-5:-1] == [kept, f"{PROMPT}joinServer 0", f"{PROMPT}printStore 0", "k:v"]

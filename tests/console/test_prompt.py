@@ -80,7 +80,7 @@ def test_typo_suggestions(tmp_path: Path, term: str) -> None:
         assert terminal.do("put(5, k, v)") == [
             "error: unknown command: put(5,; separate the arguments with spaces, without brackets or commas"
         ]
-        assert terminal.do("help stablize") == ["error: help: unknown command: stablize; did you mean stabilize?"]
+        assert terminal.do("help stablize") == ["(no help for stablize; did you mean stabilize?)"]
 
 
 @both_terminals

@@ -191,7 +191,8 @@ def test_upgraded_interpreter(set_up: Machine) -> None:
     python.symlink_to(bare_python())
     message, status = set_up.master()
     assert (message, status) == (
-        "error: required packages are missing; run `make` to set up .venv and ./master\n",
+        "error: required packages are missing; run `make` to set up .venv and ./master, "
+        "or `pip install -r requirements.txt` in a virtual environment\n",
         2,
     )
     python.unlink()
