@@ -32,6 +32,13 @@ series of short runs would never finish a compaction.
 Compaction needs free space before it frees any. So on a nearly full disk, appends wait for the snapshot, and a batch
 that would use up the space for the next snapshot is refused. The master then sends its puts one at a time.
 
+The largest timestamp
+---------------------
+A new master must start above every stored timestamp, even if DIR/clock is older than a store. So that it need not read
+whole stores, a persistent log records the store's largest timestamp at the start and then every `TIMESTAMP_BYTES`.
+`largest_timestamp` reads backwards to the last such record. (A separate file would not do: copying a backup over the
+folder replaces that file, but leaves newer generations in place.)
+
 Power loss
 ----------
 With fsync "always" or "interval", everything reaches stable storage before anything depends on it: the end of a log
@@ -54,13 +61,16 @@ Two things are normal after a crash:
 - A log ends in a *torn* record, beyond the size that the next log (if any) recorded for it. The record was never
   acknowledged. It is ignored, and truncated before the next append.
 - A log has no complete header, because it was just being created. This can't be the reason if something exists that is
-  written after that header: the mark in the lock file for log.0, snapshot.G for log.G, or a later log.
+  written after that header: the mark in the lock file for log.0, snapshot.G for log.G, or a later log. Such a log
+  has recorded no size, so the previous log may be torn.
 
 Anything else is *corruption*: a wrong checksum, an unreadable block, a missing or truncated file, a snapshot without
 its end, or a file from another generation or store. So are zeros in place of the last record: some file systems leave
 them after a power loss, but they could equally be a lost record. Corruption is reported with file and offset, the file
 is set aside, and a new generation starts. Every readable record is kept, but no stored context is trusted, since it
 might cover lost writes. The peers then resend whatever is missing.
+
+A *stray* file, such as a copy named log.20260131, is treated as corrupt too, but its number counts for nothing.
 
 Files of an older format are upgraded by an ordinary compaction at the start, so a crash during it loses nothing. If it
 fails, the server still answers gets, and tries again before each append.
@@ -72,6 +82,7 @@ file shows no progress. It covers about the last second of writes with "interval
 from __future__ import annotations
 
 import errno
+import itertools
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -82,8 +93,20 @@ from typing import NamedTuple, Protocol
 
 import msgpack
 
+from formats.delta import unpack_delta
 from formats.files import Lock, check_owner, has_free_space, make_folder, remove, sync_folder, sync_path
-from formats.wal import Progress, RecordFile, Scan, StorageError, batch_body, create_file, file_header, printable
+from formats.wal import (
+    BLOCK_BYTES,
+    Progress,
+    RecordFile,
+    Scan,
+    StorageError,
+    batch_body,
+    create_file,
+    file_header,
+    printable,
+    timestamp_body,
+)
 
 SYNC_SECONDS = 1.0
 """The time between two syncs of the log with `--fsync interval`."""
@@ -94,11 +117,15 @@ SLACK_BYTES = 512 << 10
 SYNC_BYTES = 4 << 20
 """How much of a snapshot is written between two fsyncs."""
 
+TIMESTAMP_BYTES = 16 << 10
+"""How much is logged between two records of the largest timestamp. A smaller store needs none."""
+
 
 class SnapshotSource(Protocol):
     """What storage needs from the model."""
 
     live_bytes: int
+    largest_timestamp: int
 
     def snapshot(self) -> Iterator[bytes]:
         """Return the current store as deltas, which another thread may consume while the model changes."""
@@ -118,8 +145,8 @@ class _StartPlan(NamedTuple):
 
     log_size: int | None
     """The offset at which the newest log continues, or None if corruption requires a new generation."""
-    sealed: list[Path]
-    """The snapshot and the logs that precede the continued log."""
+    sealed: dict[Path, int]
+    """The snapshot and the logs that precede the continued log, each with its size without a torn record."""
     obsolete: list[Path]
     """Files to delete."""
     corrupt: list[Path]
@@ -161,6 +188,7 @@ class Storage:
             folder, incarnation, fsync != "never", persistent, start_executor, self._progress
         )
         self._plan: _StartPlan
+        self._timestamp_at = (-1, 0)  # the generation and the offset of the last 'T' record
         with _as_storage_error(folder):
             make_folder(folder, fsync != "never")
             check_owner(folder)
@@ -187,36 +215,44 @@ class Storage:
         lineage = next((scan.lineage for scan in scans if scan.lineage), self._incarnation)
         for scan in scans:
             scan.require_identity(int(scan.path.suffix[1:]), lineage)
+        corruptions += [
+            f"{path}: not one of this store's files, although it is named like one" for path in files.strays
+        ]
         corruptions = [printable(message) for message in corruptions]
         corruptions += [message for scan in scans for message in scan.corruptions]
         if corruptions:  # the leftovers of an interrupted compaction may fill the gaps
             scans += [Scan(path, progress=self._progress) for path in files.obsolete]
             corrupt = [scan.path for scan in scans if scan.corruptions and scan.path.suffix != ".part"]
-            self._plan = _StartPlan(None, [], [scan.path for scan in scans if scan.path not in corrupt], corrupt)
+            obsolete = [scan.path for scan in scans if scan.path not in corrupt]
+            scans += [Scan(path, progress=self._progress) for path in files.strays]
+            self._plan = _StartPlan(None, {}, obsolete, corrupt + files.strays)
         else:
             log_size = scans[-1].end if scans else 0
-            self._plan = _StartPlan(log_size, [scan.path for scan in scans[:-1]], files.obsolete, [])
+            self._plan = _StartPlan(log_size, {scan.path: scan.end for scan in scans[:-1]}, files.obsolete, [])
         self._generations.number, self._generations.lineage = files.last, lineage
         self._generations.has_old_format = any(scan.has_old_format for scan in scans)
         self._generations.underestimate = scans[0].underestimate if scans else 0
         return Recovery((delta for scan in scans for delta in scan.deltas()), corruptions)
 
     def _scan_logs(self, files: StoreFiles) -> tuple[list[Scan], list[str]]:
-        """Return the scanned logs in order, and a message for each missing one. Raises OSError, StorageError."""
+        """Return the scanned logs in order, and a message for each gap. Raises OSError, StorageError."""
         scans: list[Scan] = []
-        missing: list[str] = []
         min_size: int | None = 0  # as recorded by the following log; the last log may end anywhere
-        for generation in range(files.last, files.first - 1, -1) if files.snapshots or files.logs else ():
-            if generation in files.logs:
-                scan = Scan(files.logs[generation], min_size, self._progress)
-                if self._had_header(generation, files):
-                    scan.require_header()
-                scans.insert(0, scan)
-                min_size = scan.previous_log_size
-            else:
-                missing.insert(0, f"{self._folder}: log.{generation} is missing")
+        for generation, path in sorted(files.logs.items(), reverse=True):
+            scan = Scan(path, min_size, self._progress)
+            if self._had_header(generation, files):
+                scan.require_header()
+            scans.insert(0, scan)
+            if generation - 1 not in files.logs:
                 min_size = None
-        return scans, missing
+            elif scan.records or scan.corruptions:  # else it was just being created
+                min_size = scan.previous_log_size
+        present = [files.first - 1, *sorted(files.logs), files.last + 1] if files.snapshots or files.logs else []
+        gaps = [(before + 1, after - 1) for before, after in itertools.pairwise(present) if after - before > 1]
+        return scans, [
+            f"{self._folder}: log.{first} " + ("is missing" if first == last else f"to log.{last} are missing")
+            for first, last in gaps
+        ]
 
     def _had_header(self, generation: int, files: StoreFiles) -> bool:
         """Check whether something exists that is only written after the header of this generation's log."""
@@ -238,6 +274,8 @@ class Storage:
                     with suppress(StorageError, OSError):  # a server on a full disk can still answer gets
                         self._generations.compact_now(source)
             self._lock.mark()
+        with suppress(StorageError):
+            self._log_timestamp(source, sync=self._fsync != "never")
 
     def _remove_obsolete(self) -> None:
         """Delete the obsolete files, but set corrupt ones aside."""
@@ -258,12 +296,25 @@ class Storage:
         *source* must not contain the delta yet, because a snapshot of it may be taken. A *batch* number lets
         `cut_batch` remove the delta after a crash. Raises StorageError, with nothing appended.
         """
+        if self._persistent and self._generations.log.is_detached():
+            raise StorageError(f"{self._generations.log.path}: deleted or moved while the server was running")
         self.renew(source)
         self._generations.make_space(source, len(delta))
         if batch is not None and self._generations.would_block_compaction(source, len(delta)):
             raise StorageError(f"{self._generations.log.path}: {os.strerror(errno.ENOSPC)}")
+        self._log_timestamp(source)
         kind, body = (b"D", delta) if batch is None else (b"G", batch_body(batch, delta))
         self._generations.log.append(kind, body, self._fsync == "always")
+
+    def _log_timestamp(self, source: SnapshotSource, sync: bool = False) -> None:
+        """Record the largest timestamp of *source*, if that is due. Raises StorageError."""
+        generations, log = self._generations, self._generations.log
+        if not self._persistent or generations.has_old_format or generations.total_bytes() < TIMESTAMP_BYTES:
+            return
+        generation, offset = self._timestamp_at
+        if generation != generations.number or log.size - offset >= TIMESTAMP_BYTES:
+            log.append(b"T", timestamp_body(source.largest_timestamp), sync)
+            self._timestamp_at = generations.number, log.size
 
     def discard_batch(self, source: SnapshotSource) -> None:
         """Remove the batch that was appended last, and that *source* does not contain.
@@ -287,8 +338,16 @@ class Storage:
         """
         if self._generations.log.failure is None and not self._generations.has_old_format:
             return
-        with _as_storage_error(self._folder):
-            self._generations.compact_now(source)
+        try:
+            with _as_storage_error(self._folder):
+                self._generations.compact_now(source)
+        except StorageError as error:
+            if not self._generations.has_old_format:
+                raise
+            raise StorageError(
+                f"{error}; {self._folder} has the format of an earlier release, "
+                "and its upgrade needs space for a second copy of the store"
+            ) from error
 
     def sync(self) -> None:
         """Fsync the log. Raises StorageError, after which `renew` is required."""
@@ -346,16 +405,16 @@ class Generations:
         """Return the expected size of a snapshot."""
         return source.live_bytes + self.underestimate
 
-    def resume(self, size: int, sealed: list[Path], removes_files: bool) -> None:
+    def resume(self, size: int, sealed: dict[Path, int], removes_files: bool) -> None:
         """Continue the newest log at offset *size*, after the *sealed* files. Raises StorageError, OSError.
 
         *removes_files* says whether the caller will delete files that *sealed* supersedes. The previous process may
         have died before syncing, so everything that we depend on is synced here.
         """
         self._log = RecordFile(self._folder / f"log.{self.number}", size)
-        self._sealed_bytes = sum(path.stat().st_size for path in sealed)
+        self._sealed_bytes = sum(sealed.values())
         if size == 0:
-            previous_size = sealed[-1].stat().st_size if sealed and sealed[-1].name.startswith("log") else 0
+            previous_size = sealed.get(self._folder / f"log.{self.number - 1}", 0)
             self._log.append(b"H", file_header("log", self.number, self.lineage, previous_size))
         if self._durable:
             self._log.sync()
@@ -519,6 +578,8 @@ class StoreFiles(NamedTuple):
     """By generation, starting with the newest snapshot's."""
     obsolete: list[Path]
     """Files superseded by the newest snapshot, and incomplete snapshots."""
+    strays: list[Path]
+    """Files that are numbered beyond the store's generations, and whose header doesn't confirm their number."""
 
     @property
     def first(self) -> int:
@@ -532,12 +593,12 @@ class StoreFiles(NamedTuple):
 
 
 def list_files(folder: Path) -> StoreFiles:
-    """List the logs and snapshots in *folder*, except those set aside. Raises OSError."""
+    """List the logs and snapshots in *folder*, except those set aside. Raises OSError, StorageError."""
     snapshots: dict[int, Path] = {}
     logs: dict[int, Path] = {}
     obsolete: list[Path] = []
     for path in sorted(folder.iterdir()):
-        match = re.fullmatch(r"(snapshot|log)\.(\d+)(\.part)?", path.name)
+        match = re.fullmatch(r"(snapshot|log)\.(0|[1-9][0-9]*)(\.part)?", path.name)
         if match is None:
             continue
         kind, number, is_partial = match.groups()
@@ -545,11 +606,26 @@ def list_files(folder: Path) -> StoreFiles:
             obsolete.append(path)
         else:
             (snapshots if kind == "snapshot" else logs)[int(number)] = path
+    limit = _last_plausible_generation([*snapshots.items(), *logs.items()])
+    strays = [files.pop(number) for files in (snapshots, logs) for number in sorted(files) if number > limit]
     newest = max(snapshots, default=0)
     for files in (snapshots, logs):
         for generation in [generation for generation in files if generation < newest]:
             obsolete.append(files.pop(generation))
-    return StoreFiles(snapshots, logs, obsolete)
+    return StoreFiles(snapshots, logs, obsolete, strays)
+
+
+def _last_plausible_generation(files: list[tuple[int, Path]]) -> int:
+    """Return the largest generation that one of these numbered files can really have. Raises OSError, StorageError.
+
+    A file's header normally confirms its number. The generations right after a confirmed one may have lost theirs.
+    """
+    numbers = {number for number, _ in files}
+    if max(numbers, default=0) - min(numbers, default=0) > 1:
+        for number, path in sorted(files, reverse=True):
+            if Scan(path, part=slice(BLOCK_BYTES)).generation == number:
+                return next(last for last in itertools.count(number + 1) if last + 1 not in numbers)
+    return max(numbers, default=0)
 
 
 def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
@@ -571,6 +647,49 @@ def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
                     sync_path(last.path)
         finally:
             lock.release()
+
+
+def sync_logs(folder: Path) -> None:
+    """Finish syncing the logs of a server with fsync "interval" that is dead or about to stop. Raises StorageError."""
+    with _as_storage_error(folder), suppress(FileNotFoundError):
+        for _, path in sorted(list_files(folder).logs.items(), reverse=True):  # compaction may delete the older ones
+            sync_path(path)
+
+
+def largest_timestamp(stores: Path) -> tuple[int, list[str]]:
+    """Return the largest timestamp in all folders of a directory of stores, and the paths that can't be read."""
+    largest, unreadable = 0, []
+    for folder in sorted(stores.glob("server-*")):
+        path = folder
+        try:
+            check_owner(folder)
+            files = list_files(folder)
+            for _, path in (*sorted(files.logs.items(), reverse=True), *files.snapshots.items()):
+                timestamp, covers_older_files = _largest_timestamp_of(path)
+                largest = max(largest, timestamp)
+                if covers_older_files:
+                    break
+        except (OSError, StorageError, ValueError, TypeError):
+            unreadable.append(printable(str(path)))
+    return largest, unreadable
+
+
+def _largest_timestamp_of(path: Path) -> tuple[int, bool]:
+    """Return a file's largest timestamp, and whether it has a 'T' record. Only its end is read if it has one."""
+    tail = 2 * TIMESTAMP_BYTES
+    while True:
+        scan = Scan(path, 0, part=slice(-tail, None))
+        found = scan.last_timestamp_record()
+        if found is not None or tail >= scan.size:
+            index, timestamp = found or (0, 0)
+            return max([timestamp, *map(largest_timestamp_in, scan.deltas(index))]), found is not None
+        tail *= 8
+
+
+def largest_timestamp_in(packed: bytes) -> int:
+    """Return the largest timestamp in a delta from disk. Raises ValueError or TypeError."""
+    writes, _, clock = unpack_delta(packed, from_disk=True)
+    return max([clock.latest if clock else 0, *(write.timestamp for write in writes)])
 
 
 def folder_of(stores: Path, server_id: int) -> Path:

@@ -499,3 +499,9 @@ class HybridClock:
     def observe(self, timestamp: int) -> None:
         """Ensure that all future timestamps are larger than *timestamp*."""
         self._last = max(self._last, timestamp)
+
+    def release(self) -> None:
+        """Give back the unused part of the reservation, so that the next run need not start ahead of the wall clock."""
+        if self._reserve is not None and self._last < self._bound:
+            self._bound = self._last
+            self._reserve(self._bound)

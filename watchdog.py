@@ -11,21 +11,25 @@ import os
 import select
 import signal
 import socket
+from pathlib import Path
 
 import server
+from formats.wal import StorageError
 from rpc import transport
 from rpc.forking import fork_listening
 from rpc.server_options import ServerOptions
+from storage import sync_logs
 
 
 class Watchdog(transport.Service):
-    """The calls that the master makes to a watchdog. There is one thread, and no call blocks for long."""
+    """The calls that the master makes to a watchdog. There is one thread, and only `sync` waits for a disk."""
 
     def __init__(self, server_id: int, run_directory: str) -> None:
         self._server_id = server_id
         self._run_directory = run_directory
         self._pid = 0
         self._address = ""
+        self._folder_to_sync: Path | None = None
         self.liveness_socket: socket.socket | None = None
         """Becomes readable when the server dies. None while there is no server."""
 
@@ -37,6 +41,7 @@ class Watchdog(transport.Service):
         if self.liveness_socket is not None:
             raise RuntimeError("the server is already running")
         unpacked = ServerOptions.from_bytes(options)
+        self._folder_to_sync = Path(unpacked.folder) if unpacked.fsync == "interval" else None
         ours, theirs = socket.socketpair()
         started = fork_listening(
             f"daadkvs server {self._server_id} ({self._run_directory})",
@@ -57,6 +62,15 @@ class Watchdog(transport.Service):
         if self.liveness_socket is not None:
             os.kill(self._pid, signal.SIGKILL)
             self.reap_server()
+
+    def exposed_sync(self) -> str | None:
+        """With `--fsync interval`, sync what the server has logged, even if it is dead. Return any error."""
+        try:
+            if self._folder_to_sync is not None:
+                sync_logs(self._folder_to_sync)
+        except StorageError as error:
+            return str(error)
+        return None
 
     def reap_server(self) -> None:
         """Wait for the dying server to exit, and remove its address."""
@@ -80,7 +94,9 @@ def main(listener: transport.Listener, server_id: int, run_directory: str) -> No
             ready = {readable for readable, _ in poller.poll()}
             if watchdog.liveness_socket is not None and watchdog.liveness_socket.fileno() in ready:
                 watchdog.reap_server()
+                watchdog.exposed_sync()
             if fd in ready:
                 on_readable()
     except EOFError:
         watchdog.exposed_kill()
+        watchdog.exposed_sync()

@@ -14,6 +14,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from itertools import takewhile
 from pathlib import Path
 from typing import Literal, assert_never
@@ -97,7 +98,8 @@ class Cluster:
         except BaseException:
             self._run.remove()
             raise
-        self._launcher = Launcher(settings, self._members, self._supervisor, self._hosts, self._clock, warn)
+        offset = data.next_incarnation_offset() if data else 0
+        self._launcher = Launcher(settings, self._members, self._supervisor, self._hosts, self._clock, warn, offset)
 
     def _open_hosts(self, data: DataDirectory | None) -> Hosts:
         """Set up the local or remote hosts. Raises EngineError, OSError or StorageError."""
@@ -112,6 +114,7 @@ class Cluster:
 
         hosts = Placement(engine, self._settings, self._run, data, self._warn)
         self.startup_warnings += hosts.missing
+        self._clock.observe(hosts.largest_timestamp)
         return hosts
 
     def close(self) -> None:
@@ -119,6 +122,9 @@ class Cluster:
         if self._is_closed:
             return
         self._is_closed = True
+        self._launcher.secure_stores([server for server in self._members.servers.values() if server.running])
+        with suppress(StorageError):  # then the next run starts above the reserved bound
+            self._clock.release()
         self._supervisor.close()
         self._hosts.end()
         self._run.remove()
@@ -182,6 +188,7 @@ class Cluster:
         (server_id,) = command.ids
         self._members.running_server(server_id)
         self._supervisor.take_down([server_id])
+        self._launcher.secure_stores([self._members.servers[server_id]])
 
     def _join_client(self, command: Command) -> None:
         client_id, server_id = command.ids

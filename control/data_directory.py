@@ -1,6 +1,6 @@
 """The directory given by --data-dir: the master's clock and the folders of all servers.
 
-    DIR/lock             locked while a master uses the directory
+    DIR/lock             locked while a master uses the directory; holds the last run's incarnation offset
     DIR/clock            a decimal upper bound on all timestamps issued so far (see vector_clock.py)
     DIR/clock.part       the first bound, while it is being written
     DIR/clock.damaged-T  a corrupt clock file, set aside at time T
@@ -11,8 +11,17 @@
     DIR/lock-HOST        on a remote host: locked while the agent of HOST uses DIR
     DIR/server-ID/       the files of one server, described in storage.py
 
-If the clock is corrupt, or missing although there are stores, a new bound is found by reading every record of every
-store. The owner of DIR is trusted with its content. Other users aren't, even if they can create files in it.
+The owner of DIR is trusted with its content. Other users aren't, even if they can create files in it.
+
+Restores and copies
+-------------------
+Any part of DIR may have been restored from a backup, or moved here from a copy that has been in use too. So no file can
+tell what has been issued already, and two runs may start from identical files.
+
+- Timestamps start above both DIR/clock and every store. They also skip a random few, so that two such runs are unlikely
+  to issue the same ones while their clocks are ahead of the wall clock.
+- An incarnation is a timestamp plus the run's *offset*, which is the last run's plus a large random step. The step
+  makes incarnations unique. The last offset only keeps them in the order of their starts, for display.
 """
 
 from __future__ import annotations
@@ -20,16 +29,26 @@ from __future__ import annotations
 import errno
 import os
 import re
-from collections.abc import Callable, Iterator, Mapping
+import secrets
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from formats.delta import largest_number_in
 from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
-from formats.wal import Scan, StorageError, printable
+from formats.wal import StorageError
+from storage import largest_timestamp
 
 LARGEST_CLOCK = 1 << 60
 """The largest valid bound. Microseconds since 1970 reach it in the year 38,500."""
+
+MAX_SKIP = 1 << 16
+"""How many timestamps a run may skip. That is less time than a run takes, so the wall clock catches up."""
+
+MAX_OFFSET_STEP = 1 << 36
+"""Two runs that start from identical files have a chance of one in this many to give a server the same incarnation."""
+
+OFFSET_LIMIT = 1 << 52
+"""Where the offset wraps around. Until the year 2112, incarnations stay below 2**53, and so exact in JavaScript."""
 
 
 class CorruptClockError(StorageError):
@@ -39,9 +58,10 @@ class CorruptClockError(StorageError):
 class DataDirectory:
     """A data directory, which one master uses at a time."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, random_below: Callable[[int], int] = secrets.randbelow) -> None:
         """Create the directory if necessary, and lock it. Raises StorageError."""
         self.path = path
+        self._random_below = random_below
         try:
             make_folder(path, sync=True)
             self._lock = Lock(path / "lock")
@@ -50,19 +70,35 @@ class DataDirectory:
         except OSError as error:
             raise StorageError(f"{error.filename or path}: {error.strerror}") from error
 
-    def recover_clock(self, now: Callable[[], int], warn: Callable[[str], None]) -> int:
-        """Return the bound that new timestamps must exceed, rebuilding it if necessary. Raises StorageError.
+    def close(self) -> None:
+        """Unlock the directory."""
+        self._lock.release()
 
-        *now* returns the wall-clock time in microseconds. Corruption is reported to *warn*.
-        """
+    def next_incarnation_offset(self) -> int:
+        """Choose the number that this run adds to a timestamp to get an incarnation."""
         try:
-            return self.read_clock()
+            last = int(self._lock.read())
+        except (OSError, ValueError):
+            last = 0
+        offset = (last + 1 + self._random_below(MAX_OFFSET_STEP)) % OFFSET_LIMIT
+        self._lock.write(b"%020d\n" % offset)
+        return offset
+
+    # -- the clock -----------------------------------------------------------------------------------------
+
+    def recover_clock(self, now: Callable[[], int], warn: Callable[[str], None]) -> int:
+        """Return the bound that new timestamps must exceed. Raises StorageError.
+
+        *now* returns the wall-clock time in microseconds. A corrupt clock file is reported to *warn*.
+        """
+        bound, unreadable = largest_timestamp(self.path)
+        try:
+            bound = max(bound, self.read_clock())
         except CorruptClockError as error:
-            bound, unreadable = self.find_bound(largest_number_in)
             set_aside = "the file is set aside, and " if self.set_clock_aside(max(now(), bound + 1)) else ""
             missed = f" (except {', '.join(unreadable)}, which can't be read)" if unreadable else ""
             warn(f"{error}; {set_aside}timestamps continue above the largest one in all stores there{missed}")
-            return bound
+        return bound + self._random_below(MAX_SKIP)
 
     def read_clock(self) -> int:
         """Return the reserved bound, or 0 for a new directory. Raises CorruptClockError, StorageError."""
@@ -74,7 +110,7 @@ class DataDirectory:
                 raise ValueError
             return int(text)
         except FileNotFoundError:
-            if any(self._store_files()):
+            if any(self.path.glob("server-*/log.*")) or any(self.path.glob("server-*/snapshot.*")):
                 raise CorruptClockError(f"{file}: missing, although there are stores") from None
             return 0
         except ValueError:
@@ -82,24 +118,6 @@ class DataDirectory:
         except OSError as error:
             kind = CorruptClockError if error.errno == errno.EIO else StorageError
             raise kind(f"{file}: {error.strerror}") from error
-
-    def find_bound(self, largest_in: Callable[[bytes], int]) -> tuple[int, list[str]]:
-        """Scan all stores, and return their largest clock value and the unreadable files.
-
-        *largest_in* finds that value in one delta, and may raise ValueError or TypeError.
-        """
-        bound, unreadable = 0, []
-        for path in self._store_files():
-            try:
-                bound = max(bound, Scan(path, 0).largest_number(largest_in))
-            except (OSError, StorageError, ValueError, TypeError):
-                unreadable.append(printable(str(path)))
-        return bound, unreadable
-
-    def _store_files(self) -> Iterator[Path]:
-        """Yield all logs and snapshots, including those that are incomplete or set aside."""
-        for pattern in ("server-*/log.*", "server-*/snapshot.*"):
-            yield from self.path.glob(pattern)
 
     def set_clock_aside(self, timestamp: int) -> bool:
         """Rename a corrupt clock file, and return whether there was one. Raises StorageError."""
@@ -116,7 +134,7 @@ class DataDirectory:
         """Durably reserve all timestamps up to *bound*. Raises StorageError.
 
         The number is overwritten in place, which works on a full disk. A torn write of only the leading digits can't
-        lower it. The very first number is written to a temporary file and renamed.
+        lower a rising bound. The very first number is written to a temporary file and renamed.
         """
         file, part = self.path / "clock", self.path / "clock.part"
         number = b"%020d\n" % bound

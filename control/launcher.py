@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from contextlib import suppress
 
 import msgpack
 
@@ -10,10 +11,11 @@ from control.grammar import CommandError
 from control.hosts import Host, Hosts
 from control.membership import ClientEntry, Membership, ServerEntry
 from control.settings import Settings
-from control.supervisor import Supervisor
+from control.supervisor import Supervisor, gather, send
 from formats.limits import RECOVERY_TIMEOUTS
 from formats.wal import StorageError
 from rpc import transport
+from rpc.deadline import Deadline
 from rpc.server_options import ServerOptions
 from vector_clock import HybridClock
 
@@ -29,14 +31,19 @@ class Launcher:
         hosts: Hosts,
         clock: HybridClock,
         warn: Callable[[str], None],
+        incarnation_offset: int = 0,
     ) -> None:
-        """Create a launcher. *warn* is called when a server starts despite a corrupt or missing store."""
+        """Create a launcher. *warn* is called for a corrupt or missing store.
+
+        An incarnation is a timestamp plus *incarnation_offset* (see control/data_directory.py).
+        """
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
         self._hosts = hosts
         self._clock = clock
         self._warn = warn
+        self._incarnation_offset = incarnation_offset
 
     def start_server(self, server: ServerEntry) -> None:
         """Start or restart a server, and wait until it is ready. Raises CommandError, after rolling back."""
@@ -63,7 +70,7 @@ class Launcher:
         if server.pending_rollback is not None and host.has_store(server.id):
             host.cut_batch(server.id, server.pending_rollback, self._settings.data_directory is not None)
         server.pending_rollback = None
-        incarnation = self._clock.next()
+        incarnation = self._clock.next() + self._incarnation_offset
         if server.watchdog is None:
             server.watchdog_pid, address = host.start("watchdog", server.id, f"watchdog-{server.id}-{incarnation}")
             server.watchdog = host.connect(address, self._supervisor.limit)
@@ -122,6 +129,25 @@ class Launcher:
         self._supervisor.forget_process(server)
         if server.id not in self._members.servers:
             self._supervisor.drop_watchdog(server)
+
+    def secure_stores(self, servers: Collection[ServerEntry]) -> None:
+        """Sync the last puts of servers that have just been killed or are about to stop, and warn if any are lost."""
+        if self._settings.fsync == "interval":
+            calls = {server.id: (server.watchdog, "sync") for server in servers if server.watchdog is not None}
+            for server_id, error in gather(send(calls), Deadline(self._settings.timeout)).answers.items():
+                if error is not None:
+                    self._warn(f"{error}; the last puts of server {server_id} may not survive a power loss")
+        if self._settings.data_directory is not None:
+            with suppress(transport.CallError, transport.CallInterruptedError):
+                for server in servers:
+                    self._warn_if_deleted(server)
+
+    def _warn_if_deleted(self, server: ServerEntry) -> None:
+        """Raises CallError or CallInterruptedError if the server's host doesn't answer."""
+        host = server.host
+        with suppress(OSError):
+            if host is not None and not host.is_lost and not host.has_store(server.id):
+                self._warn(f"{host.folder(server.id)}: deleted while server {server.id} was running; its store is lost")
 
     def start_client(self, client_id: int) -> ClientEntry:
         """Start a client. Raises CommandError, leaving no process behind."""

@@ -9,6 +9,7 @@ import os
 import shutil
 import stat
 import time
+from contextlib import suppress
 from pathlib import Path
 
 LOCK_RETRY_SECONDS = 0.01
@@ -155,20 +156,26 @@ class Lock:
             return False
         return True
 
+    def read(self) -> bytes:
+        """Return the short note that `write` has left in the file. Raises OSError."""
+        return os.pread(self._fd, 100, 0)
+
+    def write(self, note: bytes) -> None:
+        """Try to overwrite the start of the file with a note.
+
+        This uses the lock's own descriptor: closing a second one for the same file would release the lock.
+        """
+        with suppress(OSError):
+            os.pwrite(self._fd, note, 0)
+
     def is_marked(self) -> bool:
         """Check whether any process has called `mark` on this file."""
         return os.fstat(self._fd).st_size > 0
 
     def mark(self) -> None:
-        """Record that the directory holds data, so that the loss of all other files can be detected.
-
-        This uses the lock's own descriptor: closing a second one for the same file would release the lock.
-        """
-        try:
-            if not self.is_marked():
-                os.pwrite(self._fd, b"in use\n", 0)
-        except OSError:
-            pass  # then a loss of all files goes unnoticed
+        """Try to record that the directory holds data, so that the loss of all other files can be detected."""
+        if not self.is_marked():
+            self.write(b"in use\n")
 
     def release(self) -> None:
         """Release the lock."""

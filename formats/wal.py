@@ -20,6 +20,8 @@ Because the header CRC covers the offset, a value that contains a copy of a reco
     |      | gave as the size of a snapshot's writes (see storage.py), and 0 in a log                |
     | 'D'  | a delta (formats/delta.py), with all that was acknowledged together                     |
     | 'G'  | the delta of a batch (protocol/batch.py), after the batch's number (8 bytes)            |
+    | 'T'  | in a log: the largest timestamp that the store held or had heard of before this record  |
+    |      | (8 bytes). It is optional, and recovery ignores it                                      |
     | 'E'  | last in a snapshot: its number of deltas, as msgpack                                    |
 
 A scan keeps every record with valid checksums, even after a corrupt region, and reports the rest by offset. Only the
@@ -36,7 +38,7 @@ import os
 import struct
 import threading
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -50,6 +52,7 @@ MAGIC = b"\x9bDkr"
 HEADER = struct.Struct("<4sIII")
 _OFFSET = struct.Struct("<Q")
 _BATCH_NUMBER = struct.Struct("<Q")
+_TIMESTAMP = struct.Struct("<Q")
 
 LOAD_BYTES = 1 << 20
 """How much of a file is read at a time."""
@@ -107,6 +110,11 @@ def batch_body(batch: int, delta: bytes) -> bytes:
     return _BATCH_NUMBER.pack(batch) + delta
 
 
+def timestamp_body(timestamp: int) -> bytes:
+    """Encode the body of a 'T' record."""
+    return _TIMESTAMP.pack(timestamp)
+
+
 # -- scanning a file ---------------------------------------------------------------------------------------
 
 
@@ -137,11 +145,15 @@ class FileHeader(NamedTuple):
 class Scan:
     """The result of scanning one file: where its valid records are, and what is wrong with it."""
 
-    def __init__(self, path: Path, min_size: int | None = None, progress: Progress | None = None) -> None:
-        """Read and verify the whole file. Raises OSError, StorageError.
+    def __init__(
+        self, path: Path, min_size: int | None = None, progress: Progress | None = None, part: slice = slice(None)
+    ) -> None:
+        """Read and verify the file. Raises OSError, StorageError.
 
         *min_size* is the size that a log is known to have reached. An incomplete last record that starts at or after
         this offset is torn. If it starts earlier, or the size is unknown, it is corrupt.
+
+        If only a *part* of the file is scanned, the records in it are exact, but its edges may count as corruption.
         """
         self.path = path
         self._min_size = min_size
@@ -152,31 +164,31 @@ class Scan:
         self.torn_at: int | None = None
         fd = open_file(path, os.O_RDONLY)
         try:
-            self.size = os.fstat(fd).st_size
-            self._data = self._load(fd, self.size) if self.size else b""
+            start, self.size, _ = part.indices(os.fstat(fd).st_size)
+            self._data = self._load(fd, start, self.size) if self.size else b""
         finally:
             os.close(fd)
-        self._walk(self.size)
+        self._walk(start, self.size)
         if min_size is not None and self.size < min_size:
             self._report(self.size, f"the file has been truncated; it had {min_size} bytes")
         self._header = self._read_header()
         if path.name.startswith("snapshot") and not self._is_whole_snapshot():
             self._report(self.size, "the snapshot has no valid end")
 
-    def _load(self, fd: int, size: int) -> mmap.mmap | bytes:
-        """Return the file's content. Unreadable blocks are reported and replaced by zeros.
+    def _load(self, fd: int, start: int, size: int) -> mmap.mmap | bytes:
+        """Return the file's content, for use from *start* on. Unreadable blocks are reported and replaced by zeros.
 
         The file is read before it is mapped, because touching an unreadable mapped page would kill the process.
         """
         try:
-            for offset in range(0, size, LOAD_BYTES):
+            for offset in range(start, size, LOAD_BYTES):
                 os.pread(fd, LOAD_BYTES, offset)
                 self._progress.advance(LOAD_BYTES)
             return mmap.mmap(fd, 0, access=mmap.ACCESS_READ)
         except OSError:
             pass
         data = bytearray(size)
-        for offset in range(0, size, BLOCK_BYTES):
+        for offset in range(start, size, BLOCK_BYTES):
             try:
                 block = os.pread(fd, BLOCK_BYTES, offset)
                 data[offset : offset + len(block)] = block
@@ -185,9 +197,8 @@ class Scan:
             self._progress.advance(BLOCK_BYTES)
         return bytes(data)
 
-    def _walk(self, size: int) -> None:
+    def _walk(self, offset: int, size: int) -> None:
         """Verify record after record. After an invalid header, search for the next valid one."""
-        offset = 0
         while offset < size:
             length = self._length_at(offset, size)
             if length is None:
@@ -269,6 +280,11 @@ class Scan:
         return self._header.lineage if self._header else None
 
     @property
+    def generation(self) -> int | None:
+        """The generation that the file's header names, if known."""
+        return self._header.generation if self._header else None
+
+    @property
     def previous_log_size(self) -> int | None:
         """The size of the previous log when this one was created, if known."""
         return (self._header.previous_log_size or None) if self._header else None
@@ -301,19 +317,21 @@ class Scan:
         elif self.lineage not in (None, lineage):
             self._report(0, "the file belongs to another store")
 
-    def deltas(self) -> Iterator[bytes]:
+    def deltas(self, first_record: int = 0) -> Iterator[bytes]:
         """Yield the readable deltas in the order in which they were written."""
-        for record in self.records:
+        for record in self.records[first_record:]:
             self._progress.advance(record.end - record.start)
             if record.kind == b"D":
                 yield self._body(record)
             elif record.kind == b"G":
                 yield self._body(record, skip=_BATCH_NUMBER.size)
 
-    def largest_number(self, largest_in: Callable[[bytes], int]) -> int:
-        """Return the file's largest value of the master's clock. *largest_in* finds it in one delta."""
-        batches = (self._batch_number(record) for record in self.records if record.kind == b"G")
-        return max(self.lineage or 0, max(batches, default=0), max(map(largest_in, self.deltas()), default=0))
+    def last_timestamp_record(self) -> tuple[int, int] | None:
+        """Return the index and the timestamp of the last 'T' record, or None if there is none."""
+        for index, record in reversed(list(enumerate(self.records))):
+            if record.kind == b"T":
+                return index, *_TIMESTAMP.unpack(self._body(record))
+        return None
 
     def final_batch_offset(self, batch: int) -> int | None:
         """Return the offset of a batch's record, or None if it is missing or any record, even corrupt, follows it."""
@@ -369,6 +387,13 @@ class RecordFile:
         self.size += len(record)
         if sync:
             self.synced = self.size
+
+    def is_detached(self) -> bool:
+        """Check whether the file has been deleted, moved or replaced, so that recovery would not find new records."""
+        try:
+            return not os.path.samestat(os.fstat(self._fd), os.stat(self.path))
+        except OSError as error:
+            return isinstance(error, FileNotFoundError | NotADirectoryError)
 
     def remove_last(self) -> None:
         """Remove the record that was appended last. Raises OSError; the next append then tries again first."""

@@ -31,7 +31,7 @@ from rpc import process_table, tls, tracing, transport
 from rpc.forking import inherit, raise_descriptor_limit
 from rpc.spawner import GC_THRESHOLDS, ForkService, Roles, kill_in_session
 from rpc.tls import Credentials
-from storage import cut_batch, folder_of, holds_store
+from storage import cut_batch, folder_of, holds_store, largest_timestamp
 
 PARENT_SENTINEL = 0
 """The descriptor that closes when the parent is gone."""
@@ -227,7 +227,8 @@ class _Agent:
 
     def greeting(self) -> dict[str, Any]:
         """Return what the master needs to know to use this agent."""
-        return {"address": self._listener.address, "stores": str(self._stores)}
+        largest, _ = largest_timestamp(self._stores)
+        return {"address": self._listener.address, "stores": str(self._stores), "largest timestamp": largest}
 
     def serve(self) -> None:
         """Serve the master until the run is over, and then clean up."""

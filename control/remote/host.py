@@ -57,6 +57,8 @@ class RemoteHost:
         """Whether the host was lost because its machine stopped responding."""
         self.endpoint = tls.endpoint_of(greeting["address"])
         """The IP address and port at which the agent listens."""
+        self.largest_timestamp = int(greeting["largest timestamp"])
+        """The largest timestamp in the host's stores when its agent started."""
         self._host_timeout = host_timeout
         self._stores = Path(greeting["stores"])
         self._backend = backend

@@ -61,6 +61,8 @@ class Placement:
             raise
         self.missing = [f"host {name} is not used: {reason}" for name, reason in self._pool.errors.items()]
         """Warnings about the hosts that could not be used at the start."""
+        self.largest_timestamp = max(host.largest_timestamp for host in self._pool.hosts.values())
+        """The largest timestamp that was stored on any host at the start."""
 
     def has_new_loss(self) -> bool:
         before, self._known_losses = self._known_losses, self._pool.count_losses()

@@ -6,13 +6,14 @@ import os
 from pathlib import Path
 
 import pytest
-from support.incarnations import OPEN, Incarnation, data_file, flip, run_python
+from support.incarnations import OPEN, Incarnation, run_python
 
-from control.data_directory import CorruptClockError, DataDirectory
-from formats.delta import largest_number_in
+from control.data_directory import MAX_SKIP, OFFSET_LIMIT, CorruptClockError, DataDirectory
 from formats.wal import StorageError
 from model import Model
-from vector_clock import Replica, ReplicaClock
+from vector_clock import Replica
+
+FAR = 1 << 50
 
 
 def test_new_clock_is_zero(tmp_path: Path) -> None:
@@ -57,39 +58,47 @@ def test_missing_clock(eager: None, tmp_path: Path) -> None:
         directory.read_clock()
 
 
-@pytest.mark.parametrize("where", ["a log", "a snapshot", "a corrupt log", "a context", "a batch", "an incarnation"])
-def test_bound_is_found_in_stores(eager: None, tmp_path: Path, where: str) -> None:
-    far = 1 << 50
-    small, large = (
-        Incarnation(tmp_path / "server-0", 5),
-        Incarnation(tmp_path / "server-1", far if where == "an incarnation" else 5),
-    )
-    small.put((b"k", b"v"))
-    if where in ("a log", "a snapshot", "a corrupt log"):
-        peer = Model(Replica(7, 1))
-        peer.put(b"far", b"v", far)
-        large.pull_from(peer)
-        large.model.clock = ReplicaClock(large.model.replica)  # so that it accepts the earlier puts below
-    elif where == "a context":
-        peer = Model(Replica(7, far))
-        peer.put(b"k", b"v", 1)
-        peer.apply([Model(Replica(8, 1)).put(b"k", b"w", 2)])  # the first write remains only in the context
-        large.pull_from(peer)
-    elif where == "a batch":
-        large.put((b"k", b"v"), batch=far)
-    while where == "a snapshot" and (large.folder / "log.0").exists():
-        large.put((b"hot", b"v" * 100))
-    end = data_file(large.folder, "log").stat().st_size
-    large.put((b"k", b"v"))
-    small.close()
-    large.close()
-    if where == "a corrupt log":
-        flip(large.folder / "log.0", end + 30)
-        (large.folder / "log.0").rename(large.folder / "log.0.damaged-9")
+def test_clock_starts_above_a_store_that_is_ahead(tmp_path: Path) -> None:
+    replica, peer, warnings = Incarnation(tmp_path / "server-3"), Model(Replica(7, 1)), []
+    peer.put(b"k", b"v", FAR)
+    replica.pull_from(peer)
+    replica.close()
     directory = DataDirectory(tmp_path)
-    assert directory.find_bound(largest_number_in) == (far, [])
+    directory.write_clock(5)
+    assert FAR <= directory.recover_clock(lambda: 0, warnings.append) < FAR + MAX_SKIP
+    directory.write_clock(2 * FAR)
+    assert 2 * FAR <= directory.recover_clock(lambda: 0, warnings.append) < 2 * FAR + MAX_SKIP
+    assert warnings == []
+
+
+def test_corrupt_clock_names_unreadable_stores(tmp_path: Path) -> None:
+    (tmp_path / "server-0").mkdir()
     os.mkfifo(tmp_path / "server-0" / "log.7")
-    assert directory.find_bound(largest_number_in) == (far, [f"{tmp_path}/server-0/log.7"])
+    warnings = []
+    DataDirectory(tmp_path).recover_clock(lambda: 0, warnings.append)
+    assert [warning.partition("there (")[2] for warning in warnings] == [
+        f"except {tmp_path}/server-0/log.7, which can't be read)"
+    ]
+
+
+def test_copies_start_differently(tmp_path: Path) -> None:
+    copies = [DataDirectory(tmp_path / str(number)) for number in range(20)]
+    for copy in copies:
+        copy.write_clock(FAR)
+    assert len({copy.next_incarnation_offset() for copy in copies}) == len(copies)
+    assert len({copy.recover_clock(lambda: 0, pytest.fail) for copy in copies}) > len(copies) // 2
+
+
+def test_incarnation_offsets_ascend(tmp_path: Path) -> None:
+    offsets = [DataDirectory(tmp_path).next_incarnation_offset() for _ in range(20)]
+    assert offsets == sorted(set(offsets))
+
+
+@pytest.mark.parametrize("last", [b"junk", b"-5", b"%d" % (OFFSET_LIMIT - 1), b"9" * 90])
+def test_incarnations_are_exact_as_doubles(tmp_path: Path, last: bytes) -> None:
+    (tmp_path / "lock").write_bytes(last)
+    year_2100 = 4_102_444_800_000_000
+    assert 0 <= DataDirectory(tmp_path).next_incarnation_offset() < 2**53 - year_2100
 
 
 def test_clock_io_errors(tmp_path: Path) -> None:
