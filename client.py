@@ -17,7 +17,16 @@ from typing import Any
 import msgpack
 
 from formats.limits import grace_period
-from formats.messages import Operation, Reply, Stored, outcome_of, outcome_to_wire, pack_operation
+from formats.messages import (
+    GetAnswer,
+    Operation,
+    Reply,
+    SessionState,
+    Stored,
+    outcome_of,
+    outcome_to_wire,
+    pack_operation,
+)
 from protocol.batch import SubBatch
 from protocol.session import RefusedError, ServerLostError, Session
 from protocol.shaping import Delivery, LinkChannel, LinkChannels, Shape
@@ -107,25 +116,25 @@ class _Client(transport.Service):
         # The master still counts a lost server as running, and this client must choose the same server as the master.
         server = next(one for one in self._session.connections if one in self._addresses or one in self._lost)
         self._sub_batch = SubBatch(self._session, keys, payload)
-        gets = None
+        packed_gets = None
         try:
-            answers = self._remote(server).call(
+            reply = self._remote(server).call(
                 "execute_group", batch_id, self._id, members, tuple(self._sub_batch.columns)
             )
-            if answers is not None:
-                gets, seen = answers
-                self._sub_batch.commit(seen)
+            if reply is not None:
+                gets = self._sub_batch.receive(reply)
+                packed_gets = msgpack.packb(gets)
                 if tracing.on:
                     self._trace_batch(server, gets)
         except transport.ResourceLimitError:
             pass  # the batch is discarded, and a command that runs alone will report the reason
         except transport.CallError as failure:
             self._record_loss(server, _cause_of(failure))
-        return gets, ((server, self._lost[server]),) if server in self._lost else ()
+        return packed_gets, ((server, self._lost[server]),) if server in self._lost else ()
 
-    def _trace_batch(self, server: int, gets: bytes) -> None:
+    def _trace_batch(self, server: int, gets: list[GetAnswer]) -> None:
         values, timestamps = msgpack.unpackb(self._sub_batch.columns.payload)
-        answers = iter(msgpack.unpackb(gets))
+        answers = iter(gets)
         outcomes = [
             outcome_to_wire(Stored(server, timestamp) if value is not None else outcome_of(next(answers), server))
             for value, timestamp in zip(values, timestamps, strict=True)
@@ -140,9 +149,8 @@ class _Client(transport.Service):
         tracing.event("operated", operations=packed, outcomes=msgpack.packb(outcomes), clock=clock)
 
     def exposed_versions(self, keys: tuple[bytes, ...] | None) -> bytes:
-        """Return the packed vector clock and the result of `Session.seen_by_key`, packed together."""
-        packed: bytes = msgpack.packb((self._session.clock.vector.pack(), self._session.seen_by_key(keys)))
-        return packed
+        """Return the packed `SessionState` of these keys, or of all keys."""
+        return SessionState(self._session.clock.vector, self._session.versions(keys)).pack()
 
     def exposed_undo_group(self) -> None:
         """Forget the last sub-batch, because its batch has been discarded."""

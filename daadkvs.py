@@ -45,6 +45,7 @@ __all__ = [
     "Stores",
     "Text",
     "Uncertain",
+    "Version",
     "outcomes",
 ]
 
@@ -124,6 +125,15 @@ class Answer(NamedTuple):
     def raw(self) -> bytes | None:
         """The value as bytes."""
         return self.value.encode() if isinstance(self.value, str) else self.value
+
+
+class Version(NamedTuple):
+    """One of the values that a server holds for a key."""
+
+    value: Text
+    timestamp: int
+    clock: list[list[int]]
+    """The write's vector clock: [server, incarnation, counter] for each entry."""
 
 
 class Stores(dict[int, dict[Text, Text]]):
@@ -329,7 +339,7 @@ class Run:
         for message in messages:
             if _is_event(message):
                 events.append(Event(message["type"], message["error"], tuple(message.get("ids", ()))))
-            elif message["type"] not in ("skipped", "snapshot"):
+            elif message["type"] not in ("skipped", "snapshot", "gossip"):
                 answers.append(_to_answer(message, tuple(events)))
                 self.events += events
                 events = []
@@ -344,6 +354,19 @@ class Run:
         """Return the stores of all running servers. They are read one by one, and gossip may run in between."""
         running = [server_id for server_id, server in self.status().servers.items() if server.pid is not None]
         return Stores({server_id: self.store(server_id) for server_id in running})
+
+    def versions(self, server: SupportsIndex, key: Text) -> list[Version]:
+        """Return a server's siblings of a key, the winner first. There are several only if writes were concurrent."""
+        raw = _to_bytes(key)
+        words = (raw,) if _fits_on_line(raw) else ()  # any other key is picked from the whole store
+        versions = self._execute("versions", server, *words).json["versions"]
+        if any("value" not in version for version in versions):
+            raise DaadkvsError(f"versions: {server} is a client, not a server")
+        return [
+            Version(_from_json(version["value"]), version["timestamp"], version["clock"])
+            for version in versions
+            if _to_bytes(version["key"]) == raw
+        ]
 
     def status(self) -> Status:
         """Return the servers, clients and partitions."""
@@ -368,10 +391,22 @@ class Run:
 
     def snapshot(self, since: SupportsIndex = 0) -> dict[str, Any]:
         """Return the changes since the snapshot numbered *since*, or the whole state. New deaths go to `events`."""
-        messages = self._master.request(b"snapshot %d\n" % operator.index(since), 1)
+        return self._request(b"snapshot %d" % operator.index(since), "snapshot")
+
+    def pause_gossip(self) -> dict[str, Any]:
+        """Stop gossip until `resume_gossip`, also on servers that join later. Return the JSON reply."""
+        return self._request(b"pauseGossip", "gossip")
+
+    def resume_gossip(self) -> dict[str, Any]:
+        """End a pause of gossip, and return the JSON reply. With a gossip interval of 0, gossip stays off."""
+        return self._request(b"resumeGossip", "gossip")
+
+    def _request(self, command: bytes, reply_type: str) -> dict[str, Any]:
+        """Send a command that does not count as a line, and return its reply."""
+        messages = self._master.request(command + b"\n", 1)
         if errors := self._collect(messages):
             raise DaadkvsError(f"{errors[0].error}", errors)
-        return next(message for message in messages if message["type"] == "snapshot")
+        return next(message for message in messages if message["type"] == reply_type)
 
     def history(self) -> list[dict[str, Any]]:
         """Return the history so far: a header, then an entry for the start and the end of each command."""
@@ -482,7 +517,7 @@ def _from_json(text: str) -> Text:
 
 def _is_event(message: dict[str, Any]) -> bool:
     """Check whether a message is unsolicited: neither the header nor the reply to a line."""
-    if message["type"] in ("run", "snapshot"):
+    if message["type"] in ("run", "snapshot", "gossip"):
         return False
     return message["type"] in ("died", "warning") or "line" not in message
 

@@ -41,7 +41,7 @@ from control.settings import (
 from formats.wal import StorageError
 from rpc import tracing
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 
 def main() -> int:

@@ -1,27 +1,28 @@
-"""One replica of the store: puts, gets, session guarantees and anti-entropy.
+"""One replica of the store: puts, gets, conflicts and anti-entropy.
 
 This module does no I/O and no locking. vector_clock.py defines replica, dot, vector clock and context.
-protocol/gossip.py decides who pulls from whom, and when.
+protocol/gossip.py decides who pulls from whom, and when. A replica knows nothing of sessions (protocol/session.py).
 
 Theory of operation
 -------------------
-For each key, the store keeps only the latest write that it has received (last-writer-wins). This is the key's *current*
-write. Every replica applies the same total order, so replicas that have received the same writes hold the same store,
-whatever the order of arrival.
+For each key, the store keeps every write that is not obsolete: no other write that it holds happened after it. These
+are the key's *siblings*. Usually there is one, and several mean a conflict. Gets and printStore show the *winner*, the
+sibling with the latest timestamp. A put happens after everything that its replica holds, so it replaces all siblings.
+Puts, pulls and recovery share one merge, whose result does not depend on the order of the writes.
 
-Writes spread by *anti-entropy*: replica A *pulls* from replica B. A sends its context, and B answers with its current
-writes that this context does not cover. If the answer contains all of them, B adds its own context, without the
+Writes spread by *anti-entropy*: replica A *pulls* from replica B. A sends its context, and B answers with those of
+its writes that this context does not cover. If the answer contains all of them, B adds its own context, without the
 entries that A has already.
 
     A                                              B
-    | -- PullRequest(A's context, cursor) -------> |   finds the current writes that A is missing,
+    | -- PullRequest(A's context, cursor) -------> |   finds the writes that A is missing,
     | <- PullAnswer(delta, cursor) --------------- |   up to about 1 MiB, in one atomic step
 
 A *delta* is a list of writes, with B's vector clock and an optional context. A applies the writes, adds their dots to
 its own context and merges the clock. Only then does it merge B's context, if there is one.
 
-Why send the context only with a complete answer? Suppose that B accepted k=1 with dot 1 and then k=2 with dot 2. Only
-dot 2 is current, but B's context is {1, 2}. A partial answer might not include dot 2. If A merged the context anyway,
+Why send the context only with a complete answer? Suppose that B accepted k=1 with dot 1 and then k=2 with dot 2. B
+holds only dot 2, but its context is {1, 2}. A partial answer might not include dot 2. If A merged the context anyway,
 it would claim to know k without holding it, and no replica would ever send it.
 
 If the missing writes do not fit in one answer, the answer carries a cursor from which A continues. When A reaches the
@@ -29,28 +30,24 @@ end, it asks once more from the start, with its updated context. B keeps no stat
 safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of a pull
 depends on how much A is missing and not on the size of the store.
 
+A partial answer includes a losing sibling only if A has its winner. Otherwise A could show a value that B does not.
+
 The write-ahead log is a sequence of the same deltas. Recovery applies them as if a peer had sent them. Only puts and
 deltas change the replica's vector clock, and both are logged, so a restart restores it exactly.
-
-Session guarantees
-------------------
-A server may be out of date, but a session must never read a value older than one that it has written (*Read Your
-Writes*) or read (*Monotonic Reads*). The session therefore remembers the largest timestamp that it has seen of each
-key, and sends it with each get. A server answers only if it holds that write or a later one. Otherwise the session
-tries its next server, and if none can answer, the result is ERR_DEP. Keys are independent of each other.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
-from itertools import chain, islice, takewhile
+from itertools import chain, groupby, islice, takewhile
+from operator import attrgetter
 from typing import NamedTuple
 
-from formats.delta import Delta, pack_delta, take_chunk
-from formats.messages import Missing, Operation, Reply, Write, answer_to_get
+from formats.delta import Delta, Format1Delta, pack_delta, take_chunk
+from formats.messages import Answer, Operation, Reply, Write
 from vector_clock import (
     Context,
     Dot,
@@ -61,8 +58,8 @@ from vector_clock import (
     WireContext,
     WireDot,
     clock_of,
-    is_older,
-    supersedes,
+    rank,
+    siblings_among,
 )
 
 CHUNK_BYTES = 1 << 20
@@ -95,21 +92,16 @@ class PullAnswer(NamedTuple):
 class Decision(NamedTuple):
     """The results of a sequence of operations, to be committed once their writes are logged."""
 
-    answers: list[Write | Missing]
-    """One per operation. The answer to a put is its write."""
-    reply_clocks: dict[int, NodeClock]
-    """By session: the replica's clock just after the session's last operation."""
+    replies: dict[int, Reply]
+    """By session."""
     writes: list[Write]
     """The writes of all puts, in order."""
-    current: dict[bytes, Write]
-    """The writes that will become current, by key, oldest first."""
     clock: ReplicaClock
     """The replica's clock after all operations."""
 
-    def single_reply(self) -> Reply:
-        """Return the reply to an operation that ran alone."""
-        (answer,), (clock,) = self.answers, self.reply_clocks.values()
-        return Reply(None if self.writes else answer_to_get(answer), clock)
+
+Prune = Callable[[list[Write]], list[Write]]
+"""Selects the siblings among the writes to one key, the winner first."""
 
 
 class Model:
@@ -122,11 +114,11 @@ class Model:
         self.largest_timestamp = 0
         """The largest timestamp of all writes that the replica has received or heard of."""
         self.live_bytes = 0
-        """The approximate size of the current writes in a log, excluding their vector clocks."""
-        self._store: dict[bytes, Write] = {}
-        """Key -> its current write."""
-        self._index: dict[tuple[int, int], dict[int, bytes]] = {}
-        """The current writes by dot: replica -> counter -> key. The newest come last, so a pull can ignore the rest."""
+        """The approximate size of all siblings in a log, excluding their vector clocks."""
+        self._store: dict[bytes, list[Write]] = {}
+        """Key -> its siblings, the winner first."""
+        self._index: dict[tuple[int, int], dict[int, Write]] = {}
+        """All siblings by dot: replica -> counter -> write. The newest come last, so a pull can ignore the rest."""
         self._newest: dict[tuple[int, int], int] = {}
         """Replica -> the largest counter that has ever been in the index."""
         self._unsorted: set[tuple[int, int]] = set()
@@ -140,95 +132,124 @@ class Model:
         The caller must log the writes and then call `commit`. If logging fails, the writes never existed and their dots
         are free again.
         """
-        clock = copy(self.clock)
-        answers, reply_clocks, writes, winners, _ = decision = Decision([], {}, [], {}, clock)
+        replies, writes, clock = decision = Decision({}, [], copy(self.clock))
+        answers: defaultdict[int, list[Answer | None]] = defaultdict(list)  # by session
+        last_puts: dict[bytes, Write] = {}  # by key
         last_of = {operation.session: operation for operation in operations}
         for operation in operations:
-            key, value, timestamp, seen, session, client_clock = operation
-            current = winners.get(key) or self._store.get(key)
+            key, value, timestamp, session, client_clock = operation
             if value is None:
-                answers.append(readable(current, seen))
+                winner = last_puts.get(key) or self.winner(key)
+                answers[session].append(winner and Answer(winner.value, winner.version))
             else:
                 if client_clock is not None:
                     clock.merge(client_clock)
-                write = Write(key, value, *clock.stamp(timestamp))
-                answers.append(write)
+                version = clock.stamp(timestamp)
+                write = last_puts[key] = Write(key, value, *version)
                 writes.append(write)
-                if current is None or supersedes(write, current):
-                    winners.pop(key, None)  # so that the newest comes last
-                    winners[key] = write
+                answers[session].append(Answer(None, version))
             if operation is last_of[session]:
-                reply_clocks[session] = clock.read()
+                replies[session] = Reply(answers[session], clock.read())
         return decision
 
     def commit(self, decision: Decision) -> None:
         """Apply the latest decision, after its writes have been logged."""
         if decision.writes:
+            self._merge(decision.writes)
             self.context.vector[self.replica] = decision.writes[-1].counter
             self.clock = decision.clock
-        for write in decision.current.values():
-            self._replace(write, self._store.get(write.key))
 
     def answer_bytes(self, operations: Iterable[Operation]) -> int:
-        """Estimate an upper bound on the total size of the values that these operations will return."""
+        """Estimate an upper bound on the total size of the values and clocks that these operations will return."""
         put: dict[bytes, int] = {}
+        pasts: set[tuple[int, bytes]] = set()  # each session is sent each distinct clock once
         total = 0
-        for key, value, *_ in operations:
+        for key, value, _, session, _ in operations:
             if value is not None:
                 put[key] = max(len(value), put.get(key, 0))
+            elif (winner := self.winner(key)) is None:
+                total += put.get(key, 0)
             else:
-                current = self._store.get(key)
-                total += max(len(current.value) if current else 0, put.get(key, 0))
-        return total
-
-    def get(self, key: bytes, seen: int | None = None) -> Write | Missing:
-        """Return the current write of *key*, unless it is older than the timestamp that the session has *seen*."""
-        return readable(self._store.get(key), seen)
+                total += max(len(winner.value), put.get(key, 0))
+                pasts.add((session, winner.past))
+        return total + sum(len(past) for _, past in pasts)
 
     def put(self, key: bytes, value: bytes, timestamp: int, client_clock: NodeClock | None = None) -> Write:
         """Create a write and apply it immediately. For replicas without a log."""
-        decision = self.decide([Operation(key, value, timestamp, None, clock=client_clock)])
+        decision = self.decide([Operation(key, value, timestamp, clock=client_clock)])
         self.commit(decision)
         return decision.writes[0]
 
+    def winner(self, key: bytes) -> Write | None:
+        """Return the write that a get of *key* finds, if there is any."""
+        siblings = self._store.get(key)
+        return siblings[0] if siblings else None
+
     def writes(self, key: bytes | None = None) -> list[Write]:
-        """Return the current writes sorted by key, as printStore shows them; or only the write of *key*, if any."""
+        """Return the winners sorted by key, as printStore shows them; or only the winner of *key*, if any."""
         keys = sorted(self._store) if key is None else [key] if key in self._store else []
-        return [self._store[key] for key in keys]
+        return [self._store[key][0] for key in keys]
+
+    def siblings(self, keys: Iterable[bytes] | None = None) -> list[Write]:
+        """Return the siblings of each of these keys in turn, or of all keys. Each key's winner comes first."""
+        return [write for key in (self._store if keys is None else keys) for write in self._store.get(key, ())]
 
     # -- updates -------------------------------------------------------------------------------------------
 
-    def apply(self, writes: Iterable[Write], context: Context | None = None, clock: NodeClock | None = None) -> None:
-        """Merge writes into the store by last-writer-wins, then merge the sender's *context* and *clock*, if given.
+    def apply(
+        self,
+        writes: Sequence[Write],
+        context: Context | None = None,
+        clock: NodeClock | None = None,
+        prune: Prune = siblings_among,
+    ) -> None:
+        """Merge writes into the store, and then the sender's *context*, which covers them, and its *clock*, if given.
 
         This is idempotent and commutative: repeating or reordering writes gives the same store.
         """
-        for write in writes:
-            self.context.add(write.dot)
-            current = self._store.get(write.key)
-            if current is None or supersedes(write, current):
-                self._replace(write, current)
+        self._merge(writes, prune)
         if context is not None:
             self.context.join(context)
+        else:
+            for replica, group in groupby(writes, _replica_of):
+                self.context.add_all(Replica(*replica), (write.counter for write in group))
         if clock is not None:
             self.clock.merge(clock)
             self.largest_timestamp = max(self.largest_timestamp, clock.latest)
 
-    def _replace(self, write: Write, superseded: Write | None) -> None:
-        """Make *write* the current write of its key, and update the index."""
-        key, _, timestamp, server, incarnation, counter, _ = write
-        self.live_bytes += write.size
-        if superseded is not None:
-            del self._index[superseded.server, superseded.incarnation][superseded.counter]
-            self.live_bytes -= superseded.size
-        replica = server, incarnation
+    def _merge(self, writes: Sequence[Write], prune: Prune = siblings_among) -> None:
+        """Add all writes to the store, and then remove whatever has become obsolete."""
+        contested: set[bytes] = set()
+        for write in writes:
+            if not self._add_to_index(write):
+                continue
+            if write.key in self._store:
+                self._store[write.key].append(write)
+                contested.add(write.key)
+            else:
+                self._store[write.key] = [write]
+        for key in contested:
+            candidates = self._store[key]
+            siblings = self._store[key] = prune(candidates)
+            if len(siblings) < len(candidates):
+                for obsolete in set(candidates).difference(siblings):
+                    del self._index[obsolete.server, obsolete.incarnation][obsolete.counter]
+                    self.live_bytes -= obsolete.size
+        self.largest_timestamp = max([self.largest_timestamp, *map(attrgetter("timestamp"), writes)])
+
+    def _add_to_index(self, write: Write) -> bool:
+        """Add a write to the index. Return False if it is there already."""
+        replica, counter = (write.server, write.incarnation), write.counter
+        index = self._index.setdefault(replica, {})
+        if counter in index:
+            return False
         if counter < self._newest.get(replica, 0):
             self._unsorted.add(replica)
         else:
             self._newest[replica] = counter
-        self._index.setdefault(replica, {})[counter] = key
-        self._store[key] = write
-        self.largest_timestamp = max(self.largest_timestamp, timestamp)
+        index[counter] = write
+        self.live_bytes += write.size
+        return True
 
     def would_change(self, writes: Iterable[Write], context: Context | None, clock: NodeClock | None = None) -> bool:
         """Return whether `apply` would change the store, the context or the vector clock."""
@@ -241,18 +262,28 @@ class Model:
     # -- anti-entropy --------------------------------------------------------------------------------------
 
     def answer(self, request: PullRequest) -> PullAnswer:
-        """Answer a peer's pull with the next chunk of the writes that it is missing."""
-        theirs, cursor = Context.from_wire(request.context), request.cursor
-        missing = self.missing_in(theirs, Dot.from_wire(cursor) if cursor else None)
-        chunk, clock = take_chunk(missing, CHUNK_BYTES), self.clock.read()
-        if next(missing, None) is not None:
-            last = chunk[-1]
-            return PullAnswer(pack_delta(chunk, None, clock), (last.server, last.incarnation, last.counter))
-        is_complete = cursor is None
-        return PullAnswer(pack_delta(chunk, self.context.beyond(theirs) if is_complete else None, clock), None)
+        """Answer a peer's pull with everything that it is missing, or else with the next chunk of that."""
+        theirs, clock = Context.from_wire(request.context), self.clock.read()
+        if request.cursor is None:
+            missing = self.missing_in(theirs)
+            chunk = take_chunk(missing, CHUNK_BYTES)
+            if next(missing, None) is None:
+                return PullAnswer(pack_delta(chunk, self.context.beyond(theirs), clock), None)
+        missing = self.missing_in(theirs, request.cursor and Dot.from_wire(request.cursor))
+        ready = (write for write in missing if not self._awaits_winner(write, theirs))
+        chunk = take_chunk(ready, CHUNK_BYTES)
+        if request.cursor is not None and next(ready, None) is None:
+            return PullAnswer(pack_delta(chunk, None, clock), None)
+        last = chunk[-1]
+        return PullAnswer(pack_delta(chunk, None, clock), (last.server, last.incarnation, last.counter))
+
+    def _awaits_winner(self, write: Write, context: Context) -> bool:
+        """Return whether *write* loses to a sibling that *context* does not cover."""
+        winner = self._store[write.key][0]
+        return winner is not write and not context.covers(winner.dot)
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
-        """Yield the current writes that *context* does not cover, in dot order, starting *after* the given dot."""
+        """Yield the writes that *context* does not cover, in dot order, starting *after* the given dot."""
         beyond = self.context.beyond(context)
         for replica in sorted(replica for replica in {*beyond.vector, *beyond.cloud} if replica in self._index):
             known = context.vector.get(replica, 0)
@@ -262,20 +293,20 @@ class Model:
                 if replica == after.replica:
                     known = max(known, after.counter)
             cloud = context.cloud.get(replica)
-            for counter, key in self._keys_after(replica, known):
-                if cloud is None or not cloud.has(counter, counter + 1):
-                    yield self._store[key]
+            for write in self._writes_after(replica, known):
+                if cloud is None or not cloud.has(write.counter, write.counter + 1):
+                    yield write
 
-    def _keys_after(self, replica: Replica, counter: int) -> Iterator[tuple[int, bytes]]:
-        """Return (counter, key) for the current writes of *replica* above *counter*, in ascending order."""
+    def _writes_after(self, replica: Replica, counter: int) -> Iterator[Write]:
+        """Return the writes of *replica* above *counter*, in ascending order."""
         if replica in self._unsorted:
             self._index[replica] = dict(sorted(self._index[replica].items()))
             self._unsorted.discard(replica)
-        keys = self._index[replica]
-        newest = list(takewhile(counter.__lt__, islice(reversed(keys), MANY_WRITES)))
+        index = self._index[replica]
+        newest = list(takewhile(counter.__lt__, islice(reversed(index), MANY_WRITES)))
         if len(newest) < MANY_WRITES:  # the usual case, whose cost does not depend on the size of the store
-            return ((counter, keys[counter]) for counter in reversed(newest))
-        return islice(keys.items(), bisect_right(list(keys), counter), None)
+            return map(index.__getitem__, reversed(newest))
+        return islice(index.values(), bisect_right(list(index), counter), None)
 
     # -- snapshots and recovery ----------------------------------------------------------------------------
 
@@ -284,19 +315,29 @@ class Model:
 
         They are packed lazily from a copy, so another thread may consume them while the replica changes.
         """
-        return _snapshot_deltas(list(self._store.values()), self.context.copy(), self.clock.read())
+        return _snapshot_deltas(self.siblings(), self.context.copy(), self.clock.read())
 
     def recover(self, deltas: Iterable[Delta], corrupted: bool) -> None:
         """Replay the deltas from disk. If the files were *corrupted*, ignore contexts: they may cover lost writes."""
         last_puts: dict[tuple[int, int], Version] = {}  # by incarnation of this server
-        for writes, context, clock in deltas:
-            self.apply(writes, None if corrupted else context, clock)
+        for delta in deltas:
+            writes, context, clock = delta
+            prune = _last_writer if isinstance(delta, Format1Delta) else siblings_among
+            self.apply(writes, None if corrupted else context, clock, prune)
             if clock is None and writes:  # the server's own puts, the last of which has its clock at the time
                 version = writes[-1].version
                 last_puts[version.dot.replica] = max(version, last_puts.get(version.dot.replica, version))
         for version in sorted(last_puts.values(), reverse=True):  # the newest usually covers all the others
             if not self.clock.read().vector.covers(version.dot):
                 self.clock.merge(NodeClock(clock_of(version), version.timestamp))
+
+
+_replica_of = attrgetter("server", "incarnation")
+
+
+def _last_writer(writes: list[Write]) -> list[Write]:
+    """Keep only the write with the latest timestamp, as the releases did that wrote format 1."""
+    return [max(writes, key=rank)]
 
 
 def _snapshot_deltas(writes: list[Write], context: Context, clock: NodeClock) -> Iterator[bytes]:
@@ -338,15 +379,3 @@ class Pull:
             self._is_complete = False
         self.done = self._cursor is None and self._is_complete
         return delta
-
-
-# -- session guarantees ------------------------------------------------------------------------------------
-
-
-def readable(current: Write | None, seen: int | None) -> Write | Missing:
-    """Return the *current* write of a key if a session that has *seen* this timestamp may read it, or else why not."""
-    if current is None:
-        return Missing.KEY if seen is None else Missing.DEPENDENCY
-    if seen is not None and is_older(current.timestamp, seen):
-        return Missing.DEPENDENCY
-    return current

@@ -38,7 +38,7 @@ from formats.delta import pack_delta
 from formats.messages import Columns, Operation, Write
 from formats.wal import Progress, StorageError
 from model import Model
-from protocol.batch import Answers, ServerBatch
+from protocol.batch import ServerBatch
 from protocol.peer import GossipRequest, Peer, unpack_entries
 from protocol.shaping import Shape
 from rpc import tracing, transport
@@ -139,7 +139,7 @@ class Server:
                 tracing.event(
                     "started",
                     incarnation=options.incarnation,
-                    delta=pack_delta(self._peer.model.writes()),
+                    delta=pack_delta(self._peer.model.siblings()),
                     damages=recovery.corruptions,
                     clock=self._peer.model.clock.read().vector.to_wire(),
                 )
@@ -190,12 +190,13 @@ class Server:
             except (StorageError, LatePutError) as error:
                 return str(error)
             self._after_append()
+            reply = decision.replies[operation.session]
             if tracing.on:
-                parts = [tracing.operations(operations, decision.answers)]
+                parts = [tracing.operations(operations, reply)]
                 tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())
-        return decision.single_reply().pack()
+        return reply.pack()
 
-    def prepare_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> Answers | None:
+    def prepare_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> bytes | None:
         """Prepare a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
 
         Blocks until all *members* have sent their sub-batches, for at most half the timeout.
@@ -211,7 +212,7 @@ class Server:
                 self._wait(self._batch_closed, lambda: batch.closed)
             batch.close()
             self._batch_closed.notify_all()
-            return batch.answers.get(session)
+            return batch.replies.get(session)
 
     def _prepare(self, batch: ServerBatch) -> None:
         """Prepare a complete batch, unless it must be aborted. The caller holds the lock."""
@@ -223,8 +224,10 @@ class Server:
             return
         self._after_append()
         if tracing.on and decision is not None:
-            operations = batch.operations()
-            parts = [tracing.operations(operations, decision.answers, session) for session in batch.sub_batches]
+            parts = [
+                tracing.operations(operations, decision.replies[session], session)
+                for session, operations in batch.sub_batches.items()
+            ]
             tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())
 
     def commit_batch(self, batch_id: int) -> None:
@@ -250,16 +253,17 @@ class Server:
         self._released.wait_for(lambda: not self._peer.batches.exchanges_paused)
 
     def writes(self, key: bytes | None = None) -> Iterable[Write]:
-        """Return the current writes sorted by key, or only the write of *key*."""
+        """Return the winners sorted by key, or only the winner of *key*."""
         with self._lock:
             return self._peer.model.writes(key)
 
-    def changes_since(self, context: bytes) -> tuple[bytes, bytes, list[Write]]:
-        """Return the packed context and vector clock, and the current writes that *context* does not cover."""
+    def changes_since(self, context: bytes, key: bytes | None) -> tuple[bytes, bytes, list[Write]]:
+        """Return the packed context and clock, and the siblings of *key*, or of all keys changed since *context*."""
+        known = Context.from_wire(msgpack.unpackb(context))
         with self._lock:
             model = self._peer.model
-            writes = list(model.missing_in(Context.from_wire(msgpack.unpackb(context))))
-            return _pack(model.context.to_wire()), model.clock.read().vector.pack(), writes
+            keys = dict.fromkeys(write.key for write in model.missing_in(known)) if key is None else [key]
+            return _pack(model.context.to_wire()), model.clock.read().vector.pack(), model.siblings(keys)
 
     # -- links ---------------------------------------------------------------------------------------------
 
@@ -460,9 +464,9 @@ class _Service(transport.Service):
         """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
         return next(messages.timestamped_chunks(self._server.writes(key)), b"")
 
-    def exposed_news(self, context: bytes, max_value_bytes: int) -> tuple[bytes, bytes, bytes]:
+    def exposed_news(self, context: bytes, max_value_bytes: int, key: bytes | None) -> tuple[bytes, bytes, bytes]:
         """Return the result of `changes_since`, with only the first chunk of writes. `print_more` returns the rest."""
-        known, clock, writes = self._server.changes_since(context)
+        known, clock, writes = self._server.changes_since(context, key)
         self._chunks = messages.brief_chunks(writes, max_value_bytes)
         return known, clock, self.exposed_print_more()
 
@@ -483,8 +487,8 @@ class _Service(transport.Service):
         return self._server.execute(messages.unpack_operation(operation))
 
     def exposed_execute_group(
-        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes, bytes]
-    ) -> Answers | None:
+        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
+    ) -> bytes | None:
         return self._server.prepare_batch(batch_id, session, members, Columns(*sub_batch))
 
     # for neighbours

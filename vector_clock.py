@@ -2,8 +2,8 @@
 
 This module does no I/O. The wall clock is passed in.
 
-Three mechanisms share the work. *Vector clocks* tell causality from conflict. *Timestamps* pick the winner among writes
-and enforce the session guarantees. *Version vectors* tell gossip what a replica is missing.
+Three mechanisms share the work. *Vector clocks* decide whether one write replaces another or conflicts with it.
+*Timestamps* pick the winner of a conflict. *Version vectors* tell gossip what a replica is missing.
 
 Vector clocks
 -------------
@@ -20,17 +20,16 @@ puts that it has heard of. To *merge* two clocks is to take the larger counter i
 4. Nothing else changes a clock. The requests of gets and pulls carry none.
 
 Write A *happened before* write B if A's clock is at most B's in every entry. If neither happened before the other, they
-are *concurrent*. `VectorClock.compare` decides which.
+are *concurrent*. `happened_before` is this definition.
 
 The order of writes
 -------------------
-Conflicts are resolved by *last-writer-wins*. If one write to a key happened before another, the later one wins. Among
-concurrent writes, the one with the larger timestamp wins. A write that happened before another also has the smaller
-timestamp, so comparing timestamps applies both rules (`supersedes`). Replicas converge because they all apply this one
-total order, no matter when each write arrives, and even if a clock were wrong.
+A write is *obsolete* once another write to its key happened after it, and only the clocks decide that. The writes that
+remain are concurrent, and are called *siblings*. The *winner* is the sibling with the largest timestamp
+(last-writer-wins). Neither rule depends on the order of arrival, so replicas that received the same writes agree.
 
-Two dots share a timestamp only if a client failed over and two servers stored the same put. They are one write, and the
-larger dot is kept.
+Two dots share a timestamp only if a client failed over and two servers stored the same put. Each may have replaced
+other writes, so a replica keeps both. They are shown as one, and neither is older than the other.
 
 What a replica knows
 --------------------
@@ -43,7 +42,7 @@ are known. The *dot cloud* holds the ranges of dots beyond a gap. When the gap c
 
 The safety of replication rests on one invariant:
 
-    If a replica's context covers a dot, the replica holds that write or one that supersedes it.
+    If a replica's context covers a dot, the replica holds that write or one that happened after it.
 
 A replica may therefore merge a peer's context into its own only after it has received all of that peer's writes. A
 replica's vector clock has no such invariant: it may count writes that the replica has heard of but does not hold.
@@ -62,8 +61,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
-from operator import lt
-from typing import Any, NamedTuple, Protocol
+from operator import attrgetter, lt
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import msgpack
 
@@ -127,7 +126,7 @@ class VectorClock:
         """Each replica with its counter, sorted by replica."""
         return tuple(Dot(Replica(*replica), counter) for replica, counter in sorted(self._counters.items()))
 
-    def counter(self, replica: Replica) -> int:
+    def counter(self, replica: tuple[int, int]) -> int:
         """Return how many puts of *replica* the clock counts."""
         return self._counters.get(replica, 0)
 
@@ -246,7 +245,29 @@ class Version(NamedTuple):
         return Dot(Replica(self.server, self.incarnation), self.counter)
 
 
-def clock_of(version: Version) -> VectorClock:
+class Versioned(Protocol):
+    """A version, or a write that has its fields."""
+
+    @property
+    def timestamp(self) -> int: ...
+
+    @property
+    def server(self) -> int: ...
+
+    @property
+    def incarnation(self) -> int: ...
+
+    @property
+    def counter(self) -> int: ...
+
+    @property
+    def past(self) -> bytes: ...
+
+    @property
+    def dot(self) -> Dot: ...
+
+
+def clock_of(version: Versioned) -> VectorClock:
     """Return the vector clock of a write.
 
     Taking the write's own entry from its dot lets consecutive writes of a replica share one `past`.
@@ -287,9 +308,9 @@ class ReplicaClock:
     def stamp(self, timestamp: int) -> Version:
         """Increment the replica's own entry, and return the version of a new write.
 
-        Raises LatePutError if the write would happen after one with a larger timestamp, and yet lose to it.
+        Raises LatePutError if the write would replace one with a larger timestamp, which came later in the script.
         """
-        if is_older(timestamp, self._latest):
+        if timestamp < self._latest:
             raise LatePutError
         self._counter += 1
         self._latest, self._vector = timestamp, None
@@ -298,30 +319,43 @@ class ReplicaClock:
 
 # -- the order of writes -----------------------------------------------------------------------------------
 
+_V = TypeVar("_V", bound=Versioned)
 
-class Versioned(Protocol):
-    """A version, or a write that has one."""
-
-    @property
-    def timestamp(self) -> int: ...
-
-    @property
-    def dot(self) -> Dot: ...
+rank = attrgetter("timestamp", "server", "incarnation", "counter")
+"""The sort key of last-writer-wins: the timestamp, and then the dot."""
 
 
-def is_older(timestamp: int, other: int) -> bool:
-    """Return whether the write with *timestamp* is older than the write with the *other* timestamp.
+def happened_before(version: Versioned, other: Versioned) -> bool:
+    """Return whether one write happened before the *other*: its clock is at most the other's, and not the same."""
+    return clock_of(version).compare(clock_of(other)) is Causality.BEFORE
 
-    Timestamps extend happened-before, so this one comparison orders causally related and concurrent writes alike.
+
+def is_older(version: Versioned, other: Versioned) -> bool:
+    """Return whether a write is older than the *other*: it happened before it, or is concurrent and loses to it."""
+    if version.timestamp == other.timestamp:  # the same put, perhaps stored by two servers during a fail-over
+        return False
+    if happened_before(other, version):
+        return False
+    return happened_before(version, other) or version.timestamp < other.timestamp
+
+
+def siblings_among(writes: Iterable[_V]) -> list[_V]:
+    """Return those writes to one key that happened before none of the others, the winner first.
+
+    Calling `happened_before` for each pair would be too slow with many servers. But a write happened before another
+    exactly if the other's clock covers its dot, and most siblings share their `past`. One pass per `past` is enough.
     """
-    return timestamp < other
+    last_of = {(write.server, write.incarnation): write for write in sorted(writes, key=_counter)}
+    pasts: set[bytes] = set()
+    for replica, write in sorted(last_of.items(), key=lambda item: item[1].timestamp, reverse=True):
+        if len(last_of) > 1 and replica in last_of and write.past not in pasts:  # an obsolete write adds nothing
+            pasts.add(write.past)
+            counter = VectorClock.unpack(write.past).counter
+            last_of = {at: other for at, other in last_of.items() if other.counter > counter(at) or other is write}
+    return sorted(last_of.values(), key=rank, reverse=True)
 
 
-def supersedes(write: Versioned, other: Versioned) -> bool:
-    """Return whether *write* replaces another write to the same key (last-writer-wins)."""
-    if write.timestamp == other.timestamp:  # one put, stored by two servers during a fail-over
-        return write.dot > other.dot
-    return is_older(other.timestamp, write.timestamp)
+_counter = attrgetter("counter")
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------
@@ -405,6 +439,11 @@ class Context:
         """Add one dot."""
         replica, counter = dot
         self._add_range(replica, counter, counter + 1)
+
+    def add_all(self, replica: Replica, counters: Iterable[int]) -> None:
+        """Add the dots of one replica that have these counters."""
+        for counter in counters:
+            self._add_range(replica, counter, counter + 1)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""

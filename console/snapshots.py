@@ -2,7 +2,7 @@
 
 The cost of a snapshot depends on how much has changed, not on the size of the stores:
 
-- The master sends each server the context that it reported last time, and gets only the writes beyond that context.
+- The master sends each server the context that it reported last time, and gets only the keys that have changed.
 - With gossip off, a put changes only the server that accepted it, so the other servers are not queried.
 - A client is asked only about the keys that it has used.
 
@@ -15,21 +15,21 @@ import codecs
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Any, assert_never
 
 import msgpack
 
+from console.versions import clock_to_json, version_to_json
 from control.cluster import Cluster
 from control.membership import Overview
 from formats.delta import unpack_delta
-from formats.messages import Command, CommandOutcome, Stored
+from formats.messages import EMPTY_CONTEXT, BriefWrite, Command, CommandOutcome, Stored, shown_once
 from rpc import tracing
-from vector_clock import Context, VectorClock, Version, clock_of
+from vector_clock import Context, VectorClock
 
 MAX_VALUE_BYTES = 100
 """Longer values are truncated."""
-
-EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
 
 Json = dict[str, Any]
 
@@ -98,7 +98,7 @@ class SnapshotTracker:
         reported = dict(baseline.clocks)
         fields = {**_stores(cluster, overview, baseline), "sessions": _sessions(cluster, overview, baseline)}
         fields["node_clocks"] = [
-            {"id": node_id, "clock": _clock(clock)}
+            {"id": node_id, "clock": clock_to_json(clock)}
             for node_id, clock in sorted(baseline.clocks.items())
             if clock != reported.get(node_id)
         ]
@@ -121,9 +121,9 @@ class SnapshotTracker:
                 hop = {"time": time, "from": details["neighbour"], "to": node_id}
                 exchange = hop | {
                     "vector": details["context"][0],
-                    "versions": [_version(write.key, write.version) for write in writes],
-                    "clock": _clock(VectorClock.from_wire(details["carried"])),
-                    "merged": _clock(VectorClock.from_wire(details["clock"])),
+                    "versions": [version_to_json(write.key, write.version) for write in writes],
+                    "clock": clock_to_json(VectorClock.from_wire(details["carried"])),
+                    "merged": clock_to_json(VectorClock.from_wire(details["clock"])),
                 }
                 if writes:
                     told.append({**hop, "keys": [_decode(write.key) for write in writes]})
@@ -138,25 +138,33 @@ class SnapshotTracker:
 
 
 def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
-    """Return the fields `stores` and `clocks`. A server that does not answer stays dirty."""
+    """Return the fields `stores`, `clocks` and `siblings`. A server that does not answer stays dirty."""
     pids = {server_id: pid for server_id in baseline.dirty_servers if (pid := overview.servers[server_id])}
     new = {server_id for server_id, pid in pids.items() if baseline.pids.get(server_id) != pid}
     known = {server_id: EMPTY_CONTEXT if server_id in new else baseline.contexts[server_id] for server_id in pids}
-    stores, clocks = [], []
-    for server_id, (context, clock, rows) in sorted(cluster.changes_since(known, MAX_VALUE_BYTES).items()):
+    stores, clocks, siblings = [], [], []
+    for server_id, (context, clock, writes) in sorted(cluster.changes_since(known, MAX_VALUE_BYTES).items()):
         baseline.pids[server_id], baseline.contexts[server_id] = pids[server_id], context
         baseline.clocks[server_id] = clock
         baseline.dirty_servers.remove(server_id)
-        if rows or server_id in new:
-            entries = [
-                [_decode(key), _decode(value, is_truncated=len(value) < size), timestamp, size]
-                for key, value, timestamp, size, _ in rows
-            ]
+        by_key = [list(group) for _, group in groupby(writes, lambda write: write.key)]
+        reported = Context.from_wire(msgpack.unpackb(known[server_id]))
+        winners = [winner for winner, *_ in by_key if not reported.covers(winner.version.dot)]
+        winners.sort(key=lambda winner: winner.version.dot)
+        if winners or server_id in new:
+            entries = [[_decode(one.key), _value(one), one.version.timestamp, one.size] for one in winners]
             stores.append({"id": server_id, **({"whole": True} if server_id in new else {}), "entries": entries})
-            clocks.append(
-                {"id": server_id, "versions": [_version(key, Version(*version)) for key, *_, version in rows]}
-            )
-    return {"stores": stores, "clocks": clocks}
+            clocks.append({"id": server_id, "versions": [version_to_json(one.key, one.version) for one in winners]})
+        if conflicting := [write for group in by_key if len(group) > 1 for write in shown_once(group)]:
+            versions = [
+                version_to_json(one.key, one.version) | {"value": _value(one), "size": one.size} for one in conflicting
+            ]
+            siblings.append({"id": server_id, "versions": versions})
+    return {"stores": stores, "clocks": clocks, "siblings": siblings}
+
+
+def _value(write: BriefWrite) -> str:
+    return _decode(write.value, is_truncated=len(write.value) < write.size)
 
 
 def _sessions(cluster: Cluster, overview: Overview, baseline: _Baseline) -> list[Json]:
@@ -169,8 +177,10 @@ def _sessions(cluster: Cluster, overview: Overview, baseline: _Baseline) -> list
         baseline.pids[client_id], baseline.clocks[client_id] = pids[client_id], clock
         baseline.dirty_keys.pop(client_id, None)
         if seen or client_id in new:
-            entries = _clock(clock)
-            versions = [{"key": _decode(key), "timestamp": timestamp, "clock": entries} for key, timestamp in seen]
+            entries = clock_to_json(clock)
+            versions = [
+                {"key": _decode(key), "timestamp": one.timestamp, "clock": entries} for key, one in seen.items()
+            ]
             sessions.append({"id": client_id, **({"whole": True} if client_id in new else {}), "versions": versions})
     return sessions
 
@@ -187,14 +197,6 @@ def _new_events(overview: Overview, baseline: _Baseline) -> Iterator[tuple[int, 
                 baseline.trace_offsets[name] = end
                 if event.name in ("learnt", "lost"):
                     yield node_id, event
-
-
-def _version(key: bytes, version: Version) -> Json:
-    return {"key": _decode(key), "timestamp": version.timestamp, "clock": _clock(clock_of(version))}
-
-
-def _clock(clock: VectorClock) -> list[list[int]]:
-    return [[*replica, counter] for replica, counter in clock.entries]
 
 
 def _decode(data: bytes, is_truncated: bool = False) -> str:

@@ -34,8 +34,9 @@ from control.settings import Settings
 from control.stabilize import stabilize_cluster
 from control.supervisor import Supervisor, gather, send
 from formats.causes import Cause
-from formats.limits import PROBE_SECONDS, client_timeout
+from formats.limits import MAX_VALUE, PROBE_SECONDS, client_timeout
 from formats.messages import (
+    EMPTY_CONTEXT,
     Command,
     CommandOutcome,
     Done,
@@ -51,6 +52,7 @@ from formats.messages import (
     Unusable,
     Value,
     outcome_from_wire,
+    unpack_brief,
 )
 from formats.wal import StorageError
 from protocol.batch import Batch, Committed, Discarded, Route
@@ -474,16 +476,18 @@ class Cluster:
             found[server_id] = next(((value, timestamp) for _, value, timestamp in entries), None)
         return found
 
-    def sessions(self, keys: Mapping[int, tuple[bytes, ...] | None]) -> dict[int, SessionState]:
+    def sessions(
+        self, keys: Mapping[int, tuple[bytes, ...] | None], seconds: float = PROBE_SECONDS
+    ) -> dict[int, SessionState]:
         """Return what clients have seen. *keys* maps each client to the keys of interest (None for all).
 
-        A client that is dead or does not answer within `PROBE_SECONDS` is left out, and is not killed.
+        A client that is dead or does not answer within *seconds* is left out, and is not killed.
         """
         clients = [client for client in self._members.clients.values() if client.id in keys]
         sent = send({client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote})
         return {
             client_id: SessionState.unpack(packed)
-            for client_id, packed in gather(sent, Deadline(PROBE_SECONDS)).answers.items()
+            for client_id, packed in gather(sent, Deadline(seconds)).answers.items()
         }
 
     @property
@@ -491,23 +495,47 @@ class Cluster:
         """Whether gossip is on and not paused, so that stores can change between commands."""
         return self._settings.gossip_interval > 0 and self._gossip == "running"
 
-    def changes_since(self, known: Mapping[int, bytes], max_value_bytes: int) -> dict[int, ServerChanges]:
-        """Fetch each server's current writes that its packed context in *known* does not cover, if it answers."""
-        calls = {server_id: ("news", context, max_value_bytes) for server_id, context in known.items()}
-        (answers,) = self._supervisor.ask_without_killing(calls)
-        found: dict[int, ServerChanges] = {}
-        for server_id, (context, clock, chunk) in answers.items():
-            found[server_id] = ServerChanges(
-                context, VectorClock.unpack(clock), msgpack.unpackb(chunk) if chunk else []
-            )
-        more = {server_id for server_id, changes in found.items() if changes.rows}
+    def changes_since(
+        self, known: Mapping[int, bytes], max_value_bytes: int, key: bytes | None = None, seconds: float = PROBE_SECONDS
+    ) -> dict[int, ServerChanges]:
+        """Fetch each server's siblings: of *key*, or of all keys that have one beyond its packed context in *known*.
+
+        A server that takes more than *seconds* for any chunk is left out, and is not killed.
+        """
+        calls = {server_id: ("news", context, max_value_bytes, key) for server_id, context in known.items()}
+        (answers,) = self._supervisor.ask_without_killing(calls, seconds=seconds)
+        found = {
+            server_id: ServerChanges(context, VectorClock.unpack(clock), unpack_brief(chunk))
+            for server_id, (context, clock, chunk) in answers.items()
+        }
+        more = {server_id for server_id, changes in found.items() if changes.siblings}
         while more:
-            (chunks,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)))
+            (chunks,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)), seconds=seconds)
             for server_id in more - chunks.keys():
                 del found[server_id]  # it timed out; the next call fetches all of this again
             more = {server_id for server_id, chunk in chunks.items() if chunk}
             for server_id in more:
-                found[server_id].rows.extend(msgpack.unpackb(chunks[server_id]))
+                found[server_id].siblings.extend(unpack_brief(chunks[server_id]))
+        return found
+
+    def versions(self, node_id: int, key: bytes | None) -> ServerChanges | SessionState:
+        """Return the vector clock and the versions of a server or client, for one key or for all.
+
+        Raises CommandError if it is not running or does not answer within the timeout. It is not killed for that.
+        """
+        self.notice_deaths()
+        seconds = self._settings.timeout
+        found: ServerChanges | SessionState | None
+        if node_id in self._members.clients:
+            self._members.running_client(node_id)
+            found = self.sessions({node_id: None if key is None else (key,)}, seconds).get(node_id)
+        elif node_id in self._members.servers:
+            self._members.running_server(node_id)
+            found = self.changes_since({node_id: EMPTY_CONTEXT}, MAX_VALUE, key, seconds).get(node_id)
+        else:
+            raise CommandError(f"there is no server or client {node_id}")
+        if found is None:
+            raise CommandError(f"{'client' if node_id in self._members.clients else 'server'} {node_id} did not answer")
         return found
 
 

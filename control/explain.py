@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from formats.messages import Command, CommandOutcome, NoValue, Stored, Value
 from formats.text import capital, listed, shown
-from vector_clock import is_older
 
 if TYPE_CHECKING:
     from control.membership import Overview
@@ -119,13 +118,13 @@ def _describe_held(write: HeldWrite | None, facts: GetFacts) -> str:
         held += f", written by client {write.author}{in_line(write.where)}"
     if required is None:
         return held
-    if is_older(write.timestamp, required.timestamp):  # even if their vector clocks are concurrent
-        return f"{held}. That write has an earlier timestamp, so the server must not return it"
+    if write.timestamp < required.timestamp:
+        return f"{held}. That write has an earlier timestamp, so the client must not read it"
     if facts.is_err_dep:
         return f"was out of date at the time, but has since received {write.value} by gossip"
     if write.timestamp == required.timestamp:
         return f"{held}. That is the write that the client had already seen"
-    return f"{held}. That write has a later timestamp, so the server may return it"
+    return f"{held}. That write has a later timestamp, so the client may read it"
 
 
 def _locate_write(facts: GetFacts) -> Iterator[str]:
@@ -270,16 +269,12 @@ class SessionTracker:
             dependency,
             asked=[(server, held[server]) for server in cluster.connections(client) if server in held],
             is_err_dep=True,
-            up_to_date=[
-                server
-                for server, write in held.items()
-                if write and not is_older(write.timestamp, dependency.timestamp)
-            ],
+            up_to_date=[server for server, write in held.items() if write and write.timestamp >= dependency.timestamp],
             partitions=overview.partitions(),
             unresponsive=sorted(overview.links.keys() - held.keys()),
         )
         for server, timestamp in self._observed[command.key].items():
-            if is_older(timestamp, dependency.timestamp) or server in facts.up_to_date:
+            if timestamp < dependency.timestamp or server in facts.up_to_date:
                 continue
             if overview.servers.get(server) is None:
                 facts.down[server] = self._outages.get(server, Outage())
@@ -318,6 +313,11 @@ class Explanations:
             answer = "ERR_DEP" if outcome is None else "ERR_KEY"
         heading = f"{where}: {shown(command.line)} returned {answer}."
         self._recent.append(_Explanation(where, heading, reasons, is_err_dep=outcome is None))
+
+    def add_failure(self, where: str, line: bytes, error: str) -> None:
+        """Remember that the get in *line* failed with an *error*, so that an older get isn't explained instead."""
+        reasons = [f"The error was: {error}."]
+        self._recent.append(_Explanation(where, f"{where}: {shown(line)} failed.", reasons, is_err_dep=False))
 
     def of(self, line: str) -> list[str]:
         """Return a heading and the reasons for the last get, or the last in line number *line*; [] if there is none."""

@@ -138,13 +138,15 @@ class Supervisor:
             sent = {server_id: sent[server_id] for server_id in busy}
         return answers
 
-    def ask_without_killing(self, *requests: tuple[Any, ...] | Mapping[int, tuple[Any, ...]]) -> list[dict[int, Any]]:
-        """Query servers for up to `PROBE_SECONDS` or until Ctrl-C, and return each request's answers by server id.
+    def ask_without_killing(
+        self, *requests: tuple[Any, ...] | Mapping[int, tuple[Any, ...]], seconds: float = PROBE_SECONDS
+    ) -> list[dict[int, Any]]:
+        """Query servers for up to *seconds* or until Ctrl-C, and return each request's answers by server id.
 
         A request is one call for all running servers, or a mapping as in `ask_servers`. A slow server is left out but
         not killed. A server that fails in any other way is reported and killed.
         """
-        deadline = Deadline(PROBE_SECONDS)
+        deadline = Deadline(seconds)
         calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in requests]
         sent = [send(self._to_running(each)) for each in calls]
         all_results = [gather(calls, deadline) for calls in sent]

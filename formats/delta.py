@@ -14,19 +14,19 @@ A delta is a msgpack array of four fields:
 No delta refers to another, so each record stays readable if an earlier one is corrupt.
 
 Stores of format 1, and traces from the same releases, have two fields: a row for each write, with its clock as a flat
-list; and a context whose cloud lists every counter. Those writes keep their clocks, which cover only one key.
+list; and a context whose cloud lists every counter. Those writes keep their clocks, which cover only one key, and
+include the write's own dot.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.messages import Write
+from formats.messages import Write, shared_past
 from formats.validation import check_bytes, check_numbers, checker
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, WireContext
 
@@ -37,6 +37,10 @@ class Delta(NamedTuple):
     writes: list[Write]
     context: Context | None = None
     clock: NodeClock | None = None
+
+
+class Format1Delta(Delta):
+    """A delta of format 1. Its clocks can't tell which writes are obsolete: only its timestamps can."""
 
 
 def pack_delta(writes: Iterable[Write], context: Context | None = None, clock: NodeClock | None = None) -> bytes:
@@ -65,7 +69,7 @@ def unpack_delta(packed: bytes, from_disk: bool = False) -> Delta:
     writes = []
     if columns:
         *others, indexes = columns
-        shared = list(map(_shared, pasts))
+        shared = list(map(shared_past, pasts))
         writes = list(map(Write._make, zip(*others, map(shared.__getitem__, indexes), strict=True)))
     return Delta(
         writes,
@@ -92,15 +96,9 @@ def _validate(columns: Any, pasts: Any, context: Any) -> None:
 _is_context = checker(WireContext | None)
 
 
-@lru_cache(maxsize=1024)
-def _shared(past: bytes) -> bytes:
-    """Return an equal object that is already in use, if possible, so that writes from many deltas share one clock."""
-    return past
-
-
 def _from_format_1(rows: Sequence[Any], old_context: Sequence[Any] | None) -> Delta:
     """Convert a delta of format 1. Its clock is the merge of the clocks of all its writes."""
-    writes = [Write._make((*row[:-1], _shared(msgpack.packb(row[-1])))) for row in rows]
+    writes = [Write._make((*row[:-1], shared_past(msgpack.packb(row[-1])))) for row in rows]
     vector = VectorClock(sorted(write.dot for write in writes))  # the last counter of each replica counts
     for past in {write.past for write in writes}:
         vector = vector.merge(VectorClock.unpack(past))
@@ -111,7 +109,7 @@ def _from_format_1(rows: Sequence[Any], old_context: Sequence[Any] | None) -> De
         for server, incarnation, counters in cloud:
             for counter in counters:
                 context.add(Dot(Replica(server, incarnation), counter))
-    return Delta(writes, context, NodeClock(vector, max((write.timestamp for write in writes), default=0)))
+    return Format1Delta(writes, context, NodeClock(vector, max((write.timestamp for write in writes), default=0)))
 
 
 def take_chunk(writes: Iterator[Write], limit: int) -> list[Write]:
@@ -128,6 +126,16 @@ def take_chunk(writes: Iterator[Write], limit: int) -> list[Write]:
         if size >= limit:
             break
     return chunk
+
+
+def largest_timestamp_in(packed: bytes) -> int:
+    """Return the largest timestamp in a delta from disk, without building its writes. Raises ValueError, TypeError."""
+    fields = msgpack.unpackb(packed, use_list=False)
+    if len(fields) == 2:  # format 1
+        return max((timestamp for _, _, timestamp, *_ in fields[0]), default=0)
+    columns, _, _, clock = fields
+    _, latest = clock or (None, 0)
+    return int(max([latest, *(columns[2] if columns else ())]))
 
 
 def largest_number_in(packed: bytes) -> int:

@@ -4,15 +4,15 @@ Theory of operation
 -------------------
 A put or get takes several forms on its way from the master to a replica and back:
 
-    master                 client                 server                replica
-    | -- one Command ----> | -- Operation ------> | -- Operation -----> |
-    | -- or Columns -----> | -- Columns --------> | -- Operations ----> |
-    | <- answers to gets - | <- answers, clock -- | <- Write, Missing - |
+    master                 client                 server
+    | -- one Command ----> | -- Operation ------> |
+    | -- or Columns -----> | -- Columns --------> |
+    | <- answers to gets - | <- Reply ----------- |
 
-A *command* is a line of the script. A batch of puts and gets travels as *columns* (keys, values, timestamps, and the
-timestamps that the session has seen), so that each process unpacks only what it needs. An *operation* is one row of
-these columns. The server returns an answer for each get, and its vector clock. The *outcome* is the final result of a
-command, after any fail-over to other servers. Keys and values are arbitrary bytes, and may be empty.
+A *command* is a line of the script. A batch of puts and gets travels as *columns* (keys, values and timestamps), so
+that each process unpacks only what it needs. An *operation* is one row of these columns. The server's *reply* has the
+version that each operation wrote or read, which the client checks against its session. The *outcome* is the final
+result of a command, after any fail-over to other servers. Keys and values are arbitrary bytes, and may be empty.
 
 A store travels to the master in *chunks*, which keeps messages small however large the store is.
 
@@ -27,14 +27,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
-from typing import Any, NamedTuple
+from functools import lru_cache
+from typing import Any, NamedTuple, TypeVar
 
 import msgpack
 
 from formats.commands import Command as Command
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.validation import check_bytes, check_numbers, checker
-from vector_clock import Dot, NodeClock, Replica, VectorClock, Version, WireClock
+from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, Version, WireClock
 
 WRITE_OVERHEAD_BYTES = 64
 """The approximate size of a write in the log, excluding its key, value and vector clock."""
@@ -79,31 +80,66 @@ class Operation(NamedTuple):
     key: bytes
     value: bytes | None
     timestamp: int
-    seen: int | None
-    """The largest timestamp of the key that the session had seen before this operation, or before its batch."""
     session: int = 0
     """Tells the sessions of a batch apart."""
     clock: NodeClock | None = None
     """The client's clock, for a put. In a batch it goes with the first put only: the rest adds nothing to it."""
 
 
-class Reply(NamedTuple):
-    """A server's reply to an operation that ran alone."""
+class Answer(NamedTuple):
+    """A server's answer to one operation: the write that a put has made, or the winner that a get has found."""
 
-    answer: Any
-    """The result of `answer_to_get`, or None for a put."""
+    value: bytes | None
+    """None for a put."""
+    version: Version
+
+
+class Reply(NamedTuple):
+    """A server's reply to the operations of one session: a single command, or a sub-batch."""
+
+    answers: list[Answer | None]
+    """One per operation. None for a get of a key that has no value."""
     clock: NodeClock
+    """The server's clock just after the last operation."""
 
     def pack(self) -> bytes:
-        """Serialize the reply."""
-        packed: bytes = msgpack.packb((self.answer, self.clock.to_wire()))
+        """Serialize the reply. It holds each distinct vector clock once."""
+        pasts: dict[bytes, int] = {}
+        rows = [answer and _row(*answer, pasts) for answer in self.answers]
+        packed: bytes = msgpack.packb((rows, list(pasts), self.clock.to_wire()))
         return packed
 
     @classmethod
     def unpack(cls, packed: bytes) -> Reply:
-        """Deserialize the result of `pack`."""
-        answer, clock = msgpack.unpackb(packed, use_list=False)
-        return cls(answer, NodeClock.from_wire(clock))
+        """Unpack and validate the result of `pack`. Raises ValueError or TypeError if it is malformed."""
+        rows, pasts, clock = msgpack.unpackb(packed, use_list=False)
+        found = [row for row in rows if row is not None]
+        if type(rows) is not tuple or not _are_answers((found, pasts)):
+            raise ValueError("not a reply")
+        if any(counter == 0 or index >= len(pasts) for _, _, _, _, counter, index in found):
+            raise ValueError("not versions")
+        pasts = list(map(shared_past, pasts))
+        return cls([row and Answer(row[0], _version_in(row, pasts)) for row in rows], NodeClock.from_wire(clock))
+
+
+_are_answers = checker(tuple[list[tuple[bytes | None, int, int, int, int, int]], list[bytes]])
+
+
+def _row(first: bytes | None, version: Version, pasts: dict[bytes, int]) -> tuple[Any, ...]:
+    """Encode a key or value and its version. The `past` is replaced by its number in *pasts*, which it is added to."""
+    timestamp, server, incarnation, counter, past = version
+    return first, timestamp, server, incarnation, counter, pasts.setdefault(past, len(pasts))
+
+
+def _version_in(row: Sequence[Any], pasts: Sequence[bytes]) -> Version:
+    _, timestamp, server, incarnation, counter, index = row
+    return Version(timestamp, server, incarnation, counter, pasts[index])
+
+
+@lru_cache(maxsize=1024)
+def shared_past(past: bytes) -> bytes:
+    """Return an equal object that is already in use, if possible, so that versions from many messages share it."""
+    return past
 
 
 class Missing(Enum):
@@ -113,6 +149,10 @@ class Missing(Enum):
     """The replica has no value for the key, and the session has not seen one."""
     DEPENDENCY = "ERR_DEP"
     """The replica is out of date: the session has seen a newer version of the key."""
+
+
+GetAnswer = tuple[bytes, int] | str
+"""What a get prints: a value with its timestamp, or the value of a `Missing`."""
 
 
 # -- puts and gets in transit ------------------------------------------------------------------------------
@@ -125,32 +165,29 @@ class Columns(NamedTuple):
     """`[key, …]`."""
     payload: bytes
     """`[[value or nil for a get, …], [timestamp, …]]`."""
-    seen: bytes
-    """What the session has seen of each key: `[timestamp or nil, …]`."""
     clock: bytes
     """The client's clock: `NodeClock.to_wire`."""
 
     def operations(self, session: int = 0) -> list[Operation]:
         """Unpack and validate the rows. Raises ValueError or TypeError if any is malformed."""
-        keys, (values, timestamps), seen, clock = [msgpack.unpackb(column, use_list=False) for column in self]
-        if not {type(keys), type(values), type(timestamps), type(seen)} == {tuple} or not keys:
+        keys, (values, timestamps), clock = [msgpack.unpackb(column, use_list=False) for column in self]
+        if not {type(keys), type(values), type(timestamps)} == {tuple} or not keys:
             raise ValueError("not columns")
         check_bytes(keys, MAX_KEY)
         check_bytes([value for value in values if value is not None], MAX_VALUE)
         check_numbers(timestamps)
-        check_numbers([timestamp for timestamp in seen if timestamp is not None])
         clocks: list[NodeClock | None] = [None] * len(values)
         first_put = next((row for row, value in enumerate(values) if value is not None), None)
         if first_put is not None:
             clocks[first_put] = NodeClock.from_wire(clock)
-        rows = zip(keys, values, timestamps, seen, [session] * len(keys), clocks, strict=True)
+        rows = zip(keys, values, timestamps, [session] * len(keys), clocks, strict=True)
         return list(map(Operation._make, rows))
 
 
 def pack_operation(operation: Operation) -> bytes:
     """Pack an operation that runs alone, for which columns would only add overhead."""
-    key, value, timestamp, seen, _, clock = operation
-    packed: bytes = msgpack.packb((key, value, timestamp, seen, clock and clock.to_wire()))
+    key, value, timestamp, _, clock = operation
+    packed: bytes = msgpack.packb((key, value, timestamp, clock and clock.to_wire()))
     return packed
 
 
@@ -159,25 +196,13 @@ def unpack_operation(packed: bytes) -> Operation:
     row = msgpack.unpackb(packed, use_list=False)
     if not _is_operation(row):
         raise ValueError("not an operation")
-    key, value, timestamp, seen, clock = row
+    key, value, timestamp, clock = row
     if len(key) > MAX_KEY or len(value or b"") > MAX_VALUE:
         raise ValueError("not an operation")
-    return Operation(key, value, timestamp, seen, clock=clock and NodeClock.from_wire(clock))
+    return Operation(key, value, timestamp, clock=clock and NodeClock.from_wire(clock))
 
 
-_is_operation = checker(tuple[bytes, bytes | None, int, int | None, WireClock | None])
-
-
-def pack_columns(operations: Sequence[Operation]) -> Columns:
-    """Pack one or more operations of one session into columns."""
-    keys, values, timestamps, seen, _, clocks = zip(*operations, strict=True)
-    clock = next(filter(None, clocks), NodeClock())
-    return Columns(*map(msgpack.packb, (keys, (values, timestamps), seen, clock.to_wire())))
-
-
-def answer_to_get(found: Write | Missing) -> Any:
-    """Encode the answer to a get as `(value, timestamp)`, "ERR_KEY" or "ERR_DEP"."""
-    return found.value if isinstance(found, Missing) else (found.value, found.timestamp)
+_is_operation = checker(tuple[bytes, bytes | None, int, WireClock | None])
 
 
 # -- outcomes of commands ----------------------------------------------------------------------------------
@@ -266,8 +291,8 @@ _TYPES: dict[str, Callable[..., OperationOutcome]] = {
 _NAMES = {kind: name for name, kind in _TYPES.items()}
 
 
-def outcome_of(answer: Any, server: int) -> OperationSuccess:
-    """Convert a server's answer to a get (see `answer_to_get`) into an outcome."""
+def outcome_of(answer: GetAnswer, server: int) -> OperationSuccess:
+    """Convert a session's answer to a get, which it has from *server*, into an outcome."""
     if isinstance(answer, str):
         return NoValue(server) if answer == Missing.KEY.value else Unsatisfied(server)
     value, timestamp = answer
@@ -306,6 +331,19 @@ class PullProgress(NamedTuple):
 
 # -- snapshots of the cluster ------------------------------------------------------------------------------
 
+EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
+"""The packed context of a replica that knows of no writes."""
+
+
+class BriefWrite(NamedTuple):
+    """A write whose value may be truncated."""
+
+    key: bytes
+    value: bytes
+    size: int
+    """The size of the whole value."""
+    version: Version
+
 
 class ServerChanges(NamedTuple):
     """What a server holds beyond an earlier context."""
@@ -313,25 +351,34 @@ class ServerChanges(NamedTuple):
     context: bytes
     """Its present context, packed."""
     clock: VectorClock
-    rows: list[Any]
-    """The new writes, as in `brief_chunks`."""
+    siblings: list[BriefWrite]
+    """The siblings of each key that has a new one. Those of one key are adjacent, the winner first."""
 
 
 class SessionState(NamedTuple):
     """What a client has seen."""
 
     clock: VectorClock
-    seen: list[tuple[bytes, int]]
-    """Keys, each with the largest timestamp that the client has read or written."""
+    versions: dict[bytes, Version]
+    """By key: the version that the client has last written or read."""
+
+    def pack(self) -> bytes:
+        """Serialize the state."""
+        pasts: dict[bytes, int] = {}
+        rows = [_row(key, version, pasts) for key, version in self.versions.items()]
+        packed: bytes = msgpack.packb((self.clock.pack(), rows, list(pasts)))
+        return packed
 
     @classmethod
     def unpack(cls, packed: bytes) -> SessionState:
-        """Deserialize a client's reply."""
-        clock, seen = msgpack.unpackb(packed)
-        return cls(VectorClock.unpack(clock), seen)
+        """Deserialize the result of `pack`."""
+        clock, rows, pasts = msgpack.unpackb(packed)
+        return cls(VectorClock.unpack(clock), {row[0]: _version_in(row, pasts) for row in rows})
 
 
 # -- a store in chunks -------------------------------------------------------------------------------------
+
+_W = TypeVar("_W", Write, BriefWrite)
 
 
 def timestamped_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
@@ -341,14 +388,23 @@ def timestamped_chunks(writes: Iterable[Write]) -> Iterator[bytes]:
 
 
 def brief_chunks(writes: Iterable[Write], max_value_bytes: int) -> Iterator[bytes]:
-    """Yield packed lists of `(key, truncated value, timestamp, size of the full value, version)`."""
+    """Yield packed lists of writes with truncated values, for `unpack_brief`."""
     for chunk in in_chunks(writes):
-        yield msgpack.packb(
-            [
-                (write.key, write.value[:max_value_bytes], write.timestamp, len(write.value), write.version)
-                for write in chunk
-            ]
-        )
+        yield msgpack.packb([(one.key, one.value[:max_value_bytes], len(one.value), one.version) for one in chunk])
+
+
+def unpack_brief(chunk: bytes) -> list[BriefWrite]:
+    """Unpack a result of `brief_chunks`, or b"" for no writes."""
+    rows = msgpack.unpackb(chunk) if chunk else []
+    return [BriefWrite(key, value, size, Version(*version)) for key, value, size, version in rows]
+
+
+def shown_once(writes: Iterable[_W]) -> list[_W]:
+    """Return these writes without the second copy of any put that two servers have stored during a fail-over."""
+    first: dict[tuple[bytes, bytes, int], _W] = {}
+    for write in writes:
+        first.setdefault((write.key, write.value, write.version.timestamp), write)
+    return list(first.values())
 
 
 def in_chunks(writes: Iterable[Write]) -> Iterator[list[Write]]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any, assert_never
+from typing import assert_never
 
 from formats.messages import (
     Command,
     CommandOutcome,
     Done,
+    GetAnswer,
     Missing,
     NoValue,
     PrintedStore,
@@ -26,8 +27,8 @@ def line(key: bytes, value: bytes) -> tuple[bytes, ...]:
     return key, b":", value, b"\n"
 
 
-def answer_line(key: bytes, answer: Any) -> tuple[bytes, ...]:
-    """Return the parts of the line for a server's answer to a get (see `messages.answer_to_get`)."""
+def answer_line(key: bytes, answer: GetAnswer) -> tuple[bytes, ...]:
+    """Return the parts of the line for the answer to a get."""
     return line(key, answer.encode() if isinstance(answer, str) else answer[0])
 
 

@@ -8,20 +8,20 @@ On its own, a command costs two round trips: master to client, and client to ser
 consecutive puts and gets together if they are already waiting on its standard input.
 
 The commands of a *batch* get consecutive timestamps. Those of one client form its *sub-batch*, which travels as columns
-(formats/messages.py). The client adds what it has seen, and sends the sub-batch to its first running server.
+(formats/messages.py). The client adds its vector clock, and sends the sub-batch to its first running server.
 A batch takes effect on all its servers or on none, by two-phase commit:
 
     master                clients                server
     | -- sub-batches ---> | -- sub-batch ------> |   waits for all members,
     |                     |                      |   decides and logs everything at once
-    | <- answers -------- | <- answers, clock -- |
+    | <- answers -------- | <- reply ----------- |
     | -- commit or discard --------------------> |   applies the writes, or truncates its log
 
 1. *Prepare.* A server waits for the sub-batches of all its *members*, the clients that use it in this batch. It decides
    their commands in timestamp order, which is script order, and logs the writes in one record, but does not apply them.
    It *aborts* instead if a sub-batch is late, if the answers would be too large for a message, or if logging fails.
-2. *Commit*, if every client has returned its answers and no get has *missed*. A get misses if its server answers
-   ERR_DEP although the client has another server to ask. The master then prints the answers in script order.
+2. *Commit*, if every client has returned its answers and no get has *missed*. A get misses if the session rejects
+   its answer and has another server to ask. The master then prints the answers in script order.
 3. Otherwise *discard*. Servers drop their decisions and truncate their logs, and clients restore their sessions.
    Nothing of the batch remains, so its commands run again as if they were new, with new timestamps
    (protocol/batch_planner.py).
@@ -40,45 +40,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from operator import attrgetter
-from typing import Any, Literal, NamedTuple, Protocol
+from typing import Literal, NamedTuple, Protocol
 
 import msgpack
 
-from formats.messages import Columns, Missing, Operation, OperationSuccess, Stored, answer_to_get, outcome_of
+from formats.messages import Columns, GetAnswer, Missing, Operation, OperationSuccess, Reply, Stored, outcome_of
 from formats.output import answer_line
 from model import Decision
 from protocol.session import Session
-from vector_clock import NodeClock
 
 BATCH_BYTES = 1 << 20
 """The approximate maximum size of the keys and values in a batch."""
 
 ANSWER_BYTES = 16 << 20
-"""The approximate maximum size of the values that one server returns for a batch. Above it, the server aborts."""
+"""The approximate limit on the values and clocks that one server returns for a batch. Above it, the server aborts."""
 
 
 # -- the server's side -------------------------------------------------------------------------------------
-
-
-Answers = tuple[bytes, bytes]
-"""A server's reply to a session, in two packed parts: the answers to its gets, and what the session has now seen.
-
-That is a timestamp or nil for each operation, and the server's clock as of the session's last operation.
-"""
-
-
-def pack_answers(operations: list[Operation], decision: Decision) -> dict[int, Answers]:
-    """Split a decision into the replies to each session."""
-    replies: dict[int, tuple[list[Any], list[int | None]]] = {session: ([], []) for session in decision.reply_clocks}
-    for (_, value, _, before, session, _), answer in zip(operations, decision.answers, strict=True):
-        gets, seen = replies[session]
-        seen.append(before if isinstance(answer, Missing) else answer.timestamp)
-        if value is None:
-            gets.append(answer_to_get(answer))
-    return {
-        session: (msgpack.packb(gets), msgpack.packb((seen, decision.reply_clocks[session].to_wire())))
-        for session, (gets, seen) in replies.items()
-    }
 
 
 class ServerBatch:
@@ -90,8 +68,8 @@ class ServerBatch:
         """Session -> its operations, in order of arrival."""
         self.closed = False
         """Whether the batch has been prepared or aborted. A closed batch accepts no more sub-batches."""
-        self.answers: dict[int, Answers] = {}
-        """Session -> its reply. Empty unless the batch has been prepared."""
+        self.replies: dict[int, bytes] = {}
+        """Session -> its packed reply. Empty unless the batch has been prepared."""
         self._members = members
 
     def add(self, session: int, operations: list[Operation]) -> bool:
@@ -147,21 +125,19 @@ class SubBatch:
     """One session's share of a batch."""
 
     def __init__(self, session: Session, keys: bytes, payload: bytes) -> None:
-        """Add what the session has seen to the columns from the master. Only the keys are unpacked."""
+        """Add the session's clock to the columns from the master. Only the keys are unpacked."""
         self._session = session
         self._keys: list[bytes] = msgpack.unpackb(keys)
-        self._seen, self._clock = session.seen(self._keys), session.clock
-        self.columns = Columns(keys, payload, msgpack.packb(self._seen), msgpack.packb(self._clock.to_wire()))
+        self._versions, self._clock = session.versions(self._keys), session.clock
+        self.columns = Columns(keys, payload, msgpack.packb(self._clock.to_wire()))
 
-    def commit(self, seen: bytes) -> None:
-        """Update the session from the second part of the server's reply."""
-        timestamps, clock = msgpack.unpackb(seen)
-        self._session.remember(self._keys, timestamps)
-        self._session.clock = self._clock.merge(NodeClock.from_wire(clock))
+    def receive(self, reply: bytes) -> list[GetAnswer]:
+        """Update the session from the server's packed reply, and return the answers to the gets."""
+        return self._session.receive(self._keys, Reply.unpack(reply))
 
     def undo(self) -> None:
         """Restore the session to its state before the batch."""
-        self._session.remember(self._keys, self._seen)
+        self._session.restore(self._keys, self._versions)
         self._session.clock = self._clock
 
 
@@ -171,7 +147,7 @@ class SubBatch:
 class MemberAnswer(NamedTuple):
     """A client's reply to the master for its sub-batch."""
 
-    answers: list[Any] | None
+    answers: list[GetAnswer] | None
     """The answers to its gets, or None if the server aborted the batch or failed."""
     server_loss: str | None
     """How the server failed, if it did: "died", "silent" (timed out) or an error message."""
@@ -183,7 +159,7 @@ class Route(NamedTuple):
     server: int
     """Its first running server."""
     can_miss: bool
-    """Whether an ERR_DEP from that server is a miss rather than the answer."""
+    """Whether a rejected answer of that server is a miss rather than ERR_DEP."""
     expects_miss: bool = False
     """Whether its next get is likely to miss, and had better run alone."""
 
@@ -191,7 +167,7 @@ class Route(NamedTuple):
 class Committed(NamedTuple):
     """A batch has taken effect on all its servers."""
 
-    answers: dict[int, list[Any]]
+    answers: dict[int, list[GetAnswer]]
     """Client -> the answers to its gets."""
 
 
@@ -326,7 +302,7 @@ class Batch:
             "failover" if misses else "failure" if losses or None in replies.values() else "aborted", misses
         )
 
-    def _misses(self, answers: Mapping[int, list[Any]]) -> list[int]:
+    def _misses(self, answers: Mapping[int, list[GetAnswer]]) -> list[int]:
         """Return the positions of the gets that missed, in ascending order."""
         misses: list[int] = []
         for client, gets in answers.items():

@@ -53,7 +53,7 @@ from formats import validation
 from formats.delta import Delta, pack_delta, unpack_delta
 from formats.messages import Operation
 from model import Decision, Model, Pull, PullAnswer, PullRequest
-from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, pack_answers
+from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches
 from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry
@@ -239,7 +239,7 @@ class Peer:
     # -- batches -------------------------------------------------------------------------------------------
 
     def prepare_batch(self, batch: ServerBatch) -> Decision | None:
-        """Decide and log a complete batch from `batches.open`, without applying it, and fill in its answers.
+        """Decide and log a complete batch from `batches.open`, without applying it, and fill in its replies.
 
         The batch is aborted if its answers would be too large, which returns None, or if this raises as `execute` does.
         """
@@ -248,7 +248,7 @@ class Peer:
         if self.model.answer_bytes(operations) > self._batch_limit:
             return None
         decision = self.batches.prepared = self._decide_and_log(operations, batch.batch_id)
-        batch.answers = pack_answers(operations, decision)
+        batch.replies = {session: reply.pack() for session, reply in decision.replies.items()}
         return decision
 
     def commit_batch(self, batch_id: int, now: float) -> None:

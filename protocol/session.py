@@ -1,16 +1,22 @@
-"""A client's session: its connections, fail-over between them, its vector clock, and the timestamps that it has seen.
+"""A client's session: its connections, fail-over between them, its vector clock, and the versions that it has seen.
 
-Every put and get starts at the first connection. It fails over to the next one if the server is down, or cannot answer
-without violating a session guarantee (see model.py). A restarted server keeps its position in the order.
+A server may be out of date, but a session must never read a value older than one that it has written (*Read Your
+Writes*) or read (*Monotonic Reads*). The session therefore remembers, for each key, the version of the last write that
+it made or read. Every answer comes with its version, and the session rejects one that is older. Keys are independent.
+
+Every put and get starts at the first connection. It fails over to the next one if the server is down or its answer is
+rejected. If all answers are rejected, the result is ERR_DEP. A restarted server keeps its position in the order.
 
 This module does no I/O: client.py passes in the function that calls a server.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from formats.messages import (
+    Answer,
+    GetAnswer,
     Missing,
     Operation,
     OperationOutcome,
@@ -20,10 +26,9 @@ from formats.messages import (
     UncertainPut,
     Unsatisfied,
     Unusable,
-    Value,
     outcome_of,
 )
-from vector_clock import NodeClock
+from vector_clock import NodeClock, Version, is_older
 
 
 class RefusedError(Exception):
@@ -53,7 +58,7 @@ class Session:
 
     def __init__(self) -> None:
         self._servers: dict[int, bool] = {}  # id -> whether it is up, in connection order
-        self._seen: dict[bytes, int | None] = {}  # key -> the largest timestamp read or written
+        self._versions: dict[bytes, Version] = {}  # key -> the last version written or read
         self.clock = NodeClock()
         """The client's vector clock: the merge of the clocks of all replies."""
 
@@ -82,19 +87,41 @@ class Session:
         if server in self._servers:
             self._servers[server] = up
 
-    # -- timestamps seen -----------------------------------------------------------------------------------
+    # -- session guarantees --------------------------------------------------------------------------------
 
-    def seen(self, keys: Iterable[bytes]) -> list[int | None]:
-        """Return the largest timestamp that the session has read or written of each key, if any."""
-        return list(map(self._seen.get, keys))
+    def receive(self, keys: Iterable[bytes], reply: Reply) -> list[GetAnswer]:
+        """Process the reply to one or more operations on these keys, and return what their gets print."""
+        self.clock = self.clock.merge(reply.clock)
+        gets: list[GetAnswer] = []
+        for key, answer in zip(keys, reply.answers, strict=True):
+            if self._is_stale(key, answer):
+                gets.append(Missing.DEPENDENCY.value)
+            elif answer is None:
+                gets.append(Missing.KEY.value)
+            else:
+                self._versions[key] = answer.version
+                if answer.value is not None:
+                    gets.append((answer.value, answer.version.timestamp))
+        return gets
 
-    def seen_by_key(self, keys: Iterable[bytes] | None) -> list[tuple[bytes, int]]:
-        """Return each of these keys, or of all keys, with its largest timestamp. Omit unseen keys."""
-        return [(key, seen) for key in (self._seen if keys is None else keys) if (seen := self._seen.get(key))]
+    def _is_stale(self, key: bytes, answer: Answer | None) -> bool:
+        """Return whether a get has found something older than the session has seen. No value is older than any."""
+        seen = self._versions.get(key)
+        if seen is None:
+            return False
+        return answer is None or (answer.value is not None and is_older(answer.version, seen))
 
-    def remember(self, keys: Iterable[bytes], timestamps: Iterable[int | None]) -> None:
-        """Set the largest timestamps of these keys."""
-        self._seen.update(zip(keys, timestamps, strict=True))
+    def versions(self, keys: Iterable[bytes] | None = None) -> dict[bytes, Version]:
+        """Return the remembered versions of these keys, or of all keys. Unseen keys are left out."""
+        if keys is None:
+            return dict(self._versions)
+        return {key: self._versions[key] for key in keys if key in self._versions}
+
+    def restore(self, keys: Iterable[bytes], versions: Mapping[bytes, Version]) -> None:
+        """Reset these keys to an earlier result of `versions`."""
+        for key in keys:
+            self._versions.pop(key, None)
+        self._versions.update(versions)
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
@@ -103,11 +130,11 @@ class Session:
 
         A put that fails over keeps its timestamp, because it is still the same write.
         """
-        operation = Operation(key, value, timestamp, self._seen.get(key), clock=None if value is None else self.clock)
+        operation = Operation(key, value, timestamp, clock=None if value is None else self.clock)
         may_have_executed = unsatisfied = False
         for server in self.usable:
             try:
-                answer, clock = ask(server, operation)
+                reply = ask(server, operation)
             except RefusedError as refusal:
                 if may_have_executed and value is not None:  # a server that failed earlier may have stored it
                     return UncertainPut(timestamp)
@@ -116,12 +143,11 @@ class Session:
                 self.mark(server, False)
                 may_have_executed = may_have_executed or loss.may_have_executed
             else:
-                self.clock = self.clock.merge(clock)
-                if answer != Missing.DEPENDENCY.value:
-                    outcome = Stored(server, timestamp) if value is not None else outcome_of(answer, server)
-                    if isinstance(outcome, Stored | Value):
-                        self._seen[key] = outcome.timestamp
-                    return outcome
+                gets = self.receive([key], reply)
+                if value is not None:
+                    return Stored(server, timestamp)
+                if gets[0] != Missing.DEPENDENCY.value:
+                    return outcome_of(gets[0], server)
                 unsatisfied = True
         if unsatisfied:
             return Unsatisfied()

@@ -40,9 +40,9 @@ process. The details are a map:
 |          |         | which both ends record                                                                     |
 | unlinked | server  | neighbour                                                                                  |
 | executed | server  | parts: [[client or nil, packed operations, packed answers], …]. An operation is [key,      |
-|          |         | value or nil for a get, timestamp, timestamp seen by the session or nil]. A put's answer   |
-|          |         | is [*dot, past], where past is nil if it equals that of the part's previous put. A get's   |
-|          |         | is [value, timestamp, dot], "ERR_KEY" or "ERR_DEP". clock: the vector clock afterwards     |
+|          |         | value or nil for a get, timestamp]. A put's answer is [*dot, past], where past is nil if   |
+|          |         | it equals that of the part's previous put. A get's is the winner, [value, timestamp, dot], |
+|          |         | or "ERR_KEY"; the client may reject either. clock: the vector clock afterwards             |
 | learnt   | server  | an answer brought writes or changed the clock. neighbour: its sender; delta; context: the  |
 |          |         | [vector, cloud] that this server had sent; carried: the sender's clock; clock: afterwards  |
 | operated | client  | operations: packed [[key, value or nil for a get, timestamp], …]; outcomes: a packed list  |
@@ -65,6 +65,8 @@ Vector clocks of writes, servers and clients have the form of `VectorClock.to_wi
 
 Servers and clients record a batch when they prepare it, so only the master's `discarded` shows that it had no effect.
 
+In releases up to 0.4.0, servers kept no siblings and checked the session guarantees: an operation has a fourth field,
+what the session had seen, and the answer to a get may be "ERR_DEP".
 Releases up to 0.3.0 store line numbers and causes only inside texts; control/trace_events.py reads both forms. They
 record no `clock`, and only the dot of a put; tools/report/executed.py rebuilds the clocks that their writes had.
 In older formats, a client records `undone` when its share of a batch is rolled back, and both ends record every link,
@@ -87,7 +89,7 @@ from typing import Any, NamedTuple
 
 import msgpack
 
-from formats.messages import Missing, Operation, Write
+from formats.messages import Missing, Operation, Reply
 
 on = False
 """Whether this run is traced."""
@@ -190,25 +192,21 @@ def event(name: str, /, **details: Any) -> None:
             _write(name, details)
 
 
-def operations(requested: list[Operation], answers: list[Write | Missing], session: int | None = None) -> list[Any]:
-    """Encode operations and answers for the event `executed`, optionally for one *session* only."""
-    encoded: list[Any] = []
-    encoded_answers: list[Any] = []
+def operations(requested: list[Operation], reply: Reply, session: int | None = None) -> list[Any]:
+    """Encode the operations of one *session* and their answers, for the event `executed`."""
+    answers: list[Any] = []
     past = None
-    for operation, answer in zip(requested, answers, strict=True):
-        if session is not None and operation.session != session:
+    for answer in reply.answers:
+        if answer is None:
+            answers.append(Missing.KEY.value)
             continue
-        encoded.append(operation[:4])
-        if isinstance(answer, Missing):
-            encoded_answers.append(answer.value)
-            continue
-        dot = [answer.server, answer.incarnation, answer.counter]
-        if operation.value is None:
-            encoded_answers.append([answer.value, answer.timestamp, dot])
+        value, (timestamp, *dot, its_past) = answer
+        if value is not None:
+            answers.append([value, timestamp, dot])
         else:
-            encoded_answers.append([*dot, None if answer.past == past else msgpack.unpackb(answer.past)])
-            past = answer.past
-    return [session, msgpack.packb(encoded), msgpack.packb(encoded_answers)]
+            answers.append([*dot, None if its_past == past else msgpack.unpackb(its_past)])
+            past = its_past
+    return [session, msgpack.packb([operation[:3] for operation in requested]), msgpack.packb(answers)]
 
 
 def _write(name: str, details: dict[str, Any]) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgpack
 import pytest
+from support.columns import pack_columns
 from support.lone_server import GET, Host, served, used
 
 import client
@@ -20,11 +21,11 @@ import server
 import watchdog
 from control import grammar
 from control.hosts import load_roles
-from formats.messages import Operation, pack_columns
+from formats.messages import Operation
 from rpc import spawner, transport
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 
-COLUMNS = tuple(pack_columns([Operation(b"k", b"v", 5, None)]))
+COLUMNS = tuple(pack_columns([Operation(b"k", b"v", 5)]))
 
 ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "state": [(), ("1",), (-1.0,), (float("nan"),), (float("inf"),), (1e300,), (None,), (1.0, 2.0)],
@@ -53,7 +54,7 @@ ARGUMENTS: dict[str, list[tuple[Any, ...]]] = {
     "execute": [(), ("text",), (5,), (None,), ((),), ((GET,),), (GET, 1)],
     "execute_group": [
         *((), (1, 1, 1), ("1", 1, 1, COLUMNS), (1, -1, 1, COLUMNS), (1, 1, True, COLUMNS), (1, 1, 1, *COLUMNS)),
-        *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:3], (*COLUMNS, b"\x90"), (*COLUMNS[:3], None))),
+        *((1, 1, 1, junk) for junk in ("x", b"\x90", COLUMNS[:2], (*COLUMNS, b"\x90"), (*COLUMNS[:2], None))),
     ],
     "pull": [(), ("text",), (5,), (b"", b"")],
 }
@@ -74,7 +75,7 @@ VECTOR = msgpack.packb([0, 1, 1])
 
 CLOCK = [VECTOR, 2]
 
-GOOD = [b"new", b"value", 5, None, CLOCK]
+GOOD = [b"new", b"value", 5, CLOCK]
 
 
 def mixed(*values: object) -> tuple[object, ...]:
@@ -88,8 +89,8 @@ def with_item(position: int, item: Any) -> list[Any]:
 
 def in_columns(*rows: list[Any]) -> tuple[bytes, ...]:
     """Pack arbitrary rows in the layout of `pack_columns`, with the clock of the last."""
-    keys, values, timestamps, seen, clocks = map(list, zip(*rows, strict=True))
-    return tuple(map(msgpack.packb, (keys, [values, timestamps], seen, clocks[-1])))
+    keys, values, timestamps, clocks = map(list, zip(*rows, strict=True))
+    return tuple(map(msgpack.packb, (keys, [values, timestamps], clocks[-1])))
 
 
 BAD_VECTORS = [
@@ -109,9 +110,7 @@ ROWS = [
     *(with_item(0, key) for key in mixed(5, None, "text", [], b"k" * (grammar.MAX_KEY + 1))),
     *(with_item(1, value) for value in mixed(5, "text", [], {}, True, b"v" * (grammar.MAX_VALUE + 1))),
     *(with_item(2, stamp) for stamp in mixed(-1, 1 << 63, (1 << 64) - 1, 1.5, None, "5", b"5", True, [])),
-    *(with_item(3, seen) for seen in mixed(-1, 1 << 63, 1.5, True, "text", b"bytes", [5], {b"k": b"v"})),
-    *([b"new", value, 5, seen, CLOCK] for value in (b"v", None) for seen in mixed(False, 0.0, "", b"", [], {})),
-    *(with_item(4, clock) for clock in BAD_CLOCKS),
+    *(with_item(3, clock) for clock in BAD_CLOCKS),
 ]
 """Operations with exactly one invalid field."""
 
@@ -125,20 +124,12 @@ BAD_COLUMNS = [
 
 PUT = in_columns(GOOD)
 
-SEEN_5 = msgpack.packb([5])
-"""The one bad column that is valid as the third."""
-
 MALFORMED = [
     *map(in_columns, ROWS),
     *(in_columns(GOOD, row) for row in ROWS),
-    *(
-        (*PUT[:number], blob, *PUT[number + 1 :])
-        for number in range(4)
-        for blob in BAD_COLUMNS
-        if (number, blob) != (2, SEEN_5)
-    ),
-    *((*PUT[:number], column, *PUT[number + 1 :]) for number, column in enumerate(in_columns(GOOD, GOOD)[:3])),
-    tuple(map(msgpack.packb, ([], [[], []], [], CLOCK))),
+    *((*PUT[:number], blob, *PUT[number + 1 :]) for number in range(3) for blob in BAD_COLUMNS),
+    *((*PUT[:number], column, *PUT[number + 1 :]) for number, column in enumerate(in_columns(GOOD, GOOD)[:2])),
+    tuple(map(msgpack.packb, ([], [[], []], CLOCK))),
 ]
 
 
@@ -149,7 +140,7 @@ def test_malformed_operations(host: Host, method: str) -> None:
     before = host.contents()
     log = (Path(host.path).parent / "store" / "log.0").read_bytes()
     if method == "execute":
-        calls = [(blob,) for blob in (*map(msgpack.packb, (*ROWS, GOOD[:4], [*GOOD, 0])), *BAD_COLUMNS)]
+        calls = [(blob,) for blob in (*map(msgpack.packb, (*ROWS, GOOD[:3], [*GOOD, 0])), *BAD_COLUMNS)]
     else:
         calls = [(batch_id, 5, 1, columns) for batch_id, columns in enumerate(MALFORMED, 1)]
     with host.caller() as caller:
@@ -164,7 +155,7 @@ def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
     with host.caller() as one, host.caller() as other:
         waiting = one.send("execute_group", 1, 5, 2, COLUMNS)
         with pytest.raises(transport.RemoteError):
-            other.call("execute_group", 1, 6, 2, (*COLUMNS[:3], b"\xc1"))
+            other.call("execute_group", 1, 6, 2, (*COLUMNS[:2], b"\xc1"))
         assert other.call("discard_group", 1) is None
         assert waiting.wait() is None
         waiting = one.send("execute_group", 2, 5, 2, COLUMNS)
@@ -323,7 +314,7 @@ def test_bit_flips_never_corrupt_store(host: Host) -> None:
     with host.caller() as caller:
         for batch_id in range(1, 3001):
             now = largest + 1  # a server refuses a put that is older than one that it knows of
-            good = in_columns([b"first", b"1", now, None, CLOCK], [b"k", b"v", now + 1, 1, CLOCK])
+            good = in_columns([b"first", b"1", now, CLOCK], [b"k", b"v", now + 1, CLOCK])
             columns = list(map(bytearray, good))
             for _ in range(rng.randrange(1, 4)):
                 (column,) = rng.choices(columns, map(len, columns))

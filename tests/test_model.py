@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Iterator
-from itertools import islice, pairwise
+from itertools import islice, pairwise, permutations
 from typing import Any
 
 import msgpack
@@ -15,13 +15,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-from support.versions import version_of
+from support.columns import pack_columns
+from support.versions import History, causal_writes, version_of
 
 import model
-from formats.delta import pack_delta, unpack_delta
-from formats.messages import Missing, Operation, Write, pack_columns
+from formats.delta import Delta, pack_delta, unpack_delta
+from formats.messages import Answer, Operation, Write
 from model import Model, Pull
-from vector_clock import Context, Dot, LatePutError, NodeClock, Replica, VectorClock, Version, clock_of
+from vector_clock import Context, Dot, LatePutError, NodeClock, Replica, VectorClock, clock_of
 
 KEYS = [b"a", b"", b"c", b"d"]
 
@@ -68,7 +69,7 @@ def store(of: Model) -> dict[bytes, bytes]:
 
 
 def state(of: Model) -> tuple[object, ...]:
-    return of.writes(), of.context.to_wire(), of.largest_timestamp, of.live_bytes
+    return of.writes(), sorted(of.siblings()), of.context.to_wire(), of.largest_timestamp, of.live_bytes
 
 
 def write_of(key: bytes, value: bytes, timestamp: int, dot: Dot) -> Write:
@@ -87,7 +88,7 @@ def small_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_put_then_get() -> None:
     m = replica(0)
     write = m.put(b"k", b"v", 1)
-    assert m.get(b"k") == write
+    assert m.winner(b"k") == write
     assert (write.key, write.value, write.timestamp) == (b"k", b"v", 1)
 
 
@@ -127,52 +128,6 @@ def test_put_version() -> None:
     assert clock_of(second.version) == VectorClock({Replica(1, 1): 3, Replica(4, 7): 2})
 
 
-# -- what a session may read -------------------------------------------------------------------------------
-
-OLD, MID, NEW = (version_of(timestamp, Dot(Replica(0, 1), timestamp)) for timestamp in (1, 2, 3))
-
-
-@pytest.mark.parametrize(
-    ("current", "seen", "answer"),
-    [
-        (None, None, Missing.KEY),
-        (None, OLD, Missing.DEPENDENCY),
-        (MID, None, MID),
-        (MID, OLD, MID),
-        (MID, MID, MID),
-        (MID, NEW, Missing.DEPENDENCY),
-    ],
-)
-def test_session_guarantees(current: Version | None, seen: Version | None, answer: object) -> None:
-    m = replica(9)
-    if current:
-        m.apply([Write(b"k", b"v", *current)])
-    timestamp = seen and seen.timestamp
-    got = m.get(b"k", timestamp)
-    assert got == answer if isinstance(answer, Missing) else isinstance(got, Write) and got.version == answer
-    assert m.decide([Operation(b"k", None, 99, timestamp)]).answers == [got]
-
-
-def test_guarantees_are_per_key() -> None:
-    m = replica(0)
-    m.put(b"k", b"v", 1)
-    assert m.get(b"other") is Missing.KEY
-    assert m.get(b"k", OLD.timestamp) is not Missing.DEPENDENCY
-
-
-def test_error_names() -> None:
-    assert Missing.KEY.value == "ERR_KEY"
-    assert Missing.DEPENDENCY.value == "ERR_DEP"
-
-
-def test_duplicate_put_satisfies_session() -> None:
-    taken_first = Dot(Replica(0, 1), 1)
-    m = replica(2)
-    write = write_of(b"k", b"v", 5, taken_first)
-    m.apply([write])
-    assert m.get(b"k", 5) == write
-
-
 # -- decide and commit -------------------------------------------------------------------------------------
 
 OPERATIONS = st.lists(
@@ -186,7 +141,7 @@ def test_decide_changes_nothing(operations: list[tuple[bytes, bytes | None, int]
     m.put(b"a", b"before", 10)
     before = state(m), m.clock.read()
     heard = NodeClock(VectorClock({Replica(1, 1): 3}), 1)
-    decision = m.decide([Operation(key, value, timestamp, None, clock=heard) for key, value, timestamp in operations])
+    decision = m.decide([Operation(key, value, timestamp, clock=heard) for key, value, timestamp in operations])
     assert (state(m), m.clock.read()) == before
     assert len(decision.writes) == sum(value is not None for _, value, _ in operations)
 
@@ -196,15 +151,15 @@ def test_batch_matches_single_operations(operations: list[tuple[bytes, bytes | N
     batch, single = replica(0), replica(0)
     for m in (batch, single):
         m.put(b"a", b"before", 10)
-    asked = [Operation(key, value, timestamp, None) for key, value, timestamp in operations]
+    asked = [Operation(key, value, timestamp) for key, value, timestamp in operations]
     decision = batch.decide(asked)
     batch.commit(decision)
     one_by_one = []
     for operation in asked:
         alone = single.decide([operation])
         single.commit(alone)
-        one_by_one += alone.answers
-    assert decision.answers == one_by_one
+        one_by_one += alone.replies[0].answers
+    assert [answer for reply in decision.replies.values() for answer in reply.answers] == one_by_one
     assert state(batch) == state(single)
 
 
@@ -216,17 +171,24 @@ def test_commit_matches_apply(
     origin, learner = replica(0), replica(0)
     for m in (origin, learner):
         m.put(b"a", b"before", 10)
-    decision = origin.decide([Operation(key, value, timestamp, None) for key, value, timestamp in operations])
-    assert list(decision.current.values()) == [write for write in decision.writes if write in decision.current.values()]
+    decision = origin.decide([Operation(key, value, timestamp) for key, value, timestamp in operations])
     origin.commit(decision)
     learner.apply(decision.writes)
     assert state(origin) == state(learner)
     assert pull(replica(1), origin) == pull(replica(1), learner)
 
 
-def test_put_answers_with_write() -> None:
-    decision = replica(0).decide([Operation(b"k", b"v", 1, None), Operation(b"k", None, 2, None)])
-    assert decision.answers == [decision.writes[0], decision.writes[0]]
+def test_answers_have_the_version() -> None:
+    decision = replica(0).decide([Operation(b"k", b"v", 1), Operation(b"k", None, 2)])
+    assert decision.replies[0].answers == [Answer(value, decision.writes[0].version) for value in (None, b"v")]
+
+
+def test_size_of_answers_counts_each_distinct_clock_per_session() -> None:
+    m = replica(0)
+    long = [NodeClock(VectorClock({Replica(server, 1): counter for server in range(1, 50)})) for counter in (1, 2)]
+    a, _, c = (m.put(key, b"v", 1, heard) for key, heard in ((b"a", long[0]), (b"b", long[0]), (b"c", long[1])))
+    gets = [Operation(key, None, 2, session) for key, session in ((b"a", 5), (b"b", 5), (b"c", 5), (b"a", 6))]
+    assert m.answer_bytes(gets) == 4 + 2 * len(a.past) + len(c.past)
 
 
 def test_clocks_in_a_batch() -> None:
@@ -234,25 +196,24 @@ def test_clocks_in_a_batch() -> None:
     own, other = Replica(0, 1), Replica(7, 1)
     decision = replica(0).decide(
         [
-            Operation(b"k", b"v", 2, None, session=1),
-            Operation(b"k", None, 3, None, session=2),
-            Operation(b"j", b"w", 4, None, session=3, clock=NodeClock(VectorClock({other: 3}), 1)),
-            Operation(b"k", b"x", 5, None, session=1),
+            Operation(b"k", b"v", 2, session=1),
+            Operation(b"k", None, 3, session=2),
+            Operation(b"j", b"w", 4, session=3, clock=NodeClock(VectorClock({other: 3}), 1)),
+            Operation(b"k", b"x", 5, session=1),
         ]
     )
     v, w, x = (clock_of(write.version) for write in decision.writes)
     assert (v, w, x) == (VectorClock({own: 1}), VectorClock({own: 2, other: 3}), VectorClock({own: 3, other: 3}))
-    assert decision.reply_clocks == {1: (x, 5), 2: (v, 2), 3: (w, 4)}
+    assert {session: reply.clock for session, reply in decision.replies.items()} == {1: (x, 5), 2: (v, 2), 3: (w, 4)}
 
 
 def test_pull_without_writes_merges_the_clock() -> None:
-    loser, winner = replica(0), replica(1)
-    loser.put(b"k", b"old", 1)
-    winner.put(b"k", b"new", 2)
-    pull(loser, winner)
-    assert winner.clock.read().vector == VectorClock({winner.replica: 1}), "a request carries no clock"
-    assert pull(winner, loser) == []
-    assert winner.clock.read() == (VectorClock({loser.replica: 1, winner.replica: 1}), 2)
+    a, b, heard = replica(0), replica(1), NodeClock(VectorClock({Replica(7, 1): 1}), 2)
+    b.apply([], None, heard)
+    pull(b, a)
+    assert a.clock.read() == NodeClock(), "a request carries no clock"
+    assert pull(a, b) == []
+    assert a.clock.read() == heard
 
 
 def test_every_chunk_carries_the_clock(small_chunks: None) -> None:
@@ -278,20 +239,20 @@ def test_chunks_count_long_clocks() -> None:
 def test_refused_dots_are_reused() -> None:
     """Otherwise there would be a gap, above which all later dots would stay in clouds forever."""
     m = replica(0)
-    (refused,) = m.decide([Operation(b"k", b"v", 1, None)]).writes
+    (refused,) = m.decide([Operation(b"k", b"v", 1)]).writes
     assert not m.context.covers(refused.dot)
     assert m.put(b"k", b"v", 2).dot == refused.dot
 
 
 def test_refusal_keeps_context_small() -> None:
     m = replica(0)
-    m.decide([Operation(b"k", b"v", 1, None)])  # the disk refuses, so it is never committed
+    m.decide([Operation(b"k", b"v", 1)])  # the disk refuses, so it is never committed
     for timestamp in range(2, 1000):
         m.put(b"k", b"v", timestamp)
     assert len(msgpack.packb(m.context.to_wire())) < 100
 
 
-# -- one total order ---------------------------------------------------------------------------------------
+# -- the merge ---------------------------------------------------------------------------------------------
 
 
 @st.composite
@@ -315,8 +276,6 @@ def test_apply_is_commutative(writes: list[Write], data: st.DataObject) -> None:
     for write in data.draw(st.permutations(writes + writes[::2])):
         other.apply([write])
     assert state(one) == state(other)
-    for key in {write.key for write in writes}:
-        assert one.get(key) == max((w for w in writes if w.key == key), key=lambda write: write.version)
 
 
 @given(some_writes())
@@ -330,22 +289,92 @@ def test_apply_is_idempotent(writes: list[Write]) -> None:
     assert state(m) == before
 
 
-def test_larger_dot_breaks_tie() -> None:
-    first, again, observer = replica(0), replica(1), replica(2)
-    for m in (first, again):
-        m.put(b"k", b"v", 7)
-    for receiver, sender in ((observer, again), (observer, first), (first, observer), (again, first)):
-        pull(receiver, sender)
-    kept = {m.writes()[0].dot for m in (first, again, observer)}
-    assert kept == {Dot(Replica(1, 1), 1)}
+def test_concurrent_writes_are_kept() -> None:
+    a, b = replica(0), replica(1)
+    milk, eggs = a.put(b"cart", b"milk", 1), b.put(b"cart", b"eggs", 2)
+    exchange(a, b)
+    assert a.siblings() == b.siblings() == [eggs, milk]
+    assert a.writes() == [eggs]
 
 
-def test_live_bytes() -> None:
+def test_put_replaces_all_siblings() -> None:
+    a, b = replica(0), replica(1)
+    a.put(b"cart", b"milk", 1)
+    b.put(b"cart", b"eggs", 2)
+    exchange(a, b)
+    both = a.put(b"cart", b"eggs, milk", 3)
+    pull(b, a)
+    assert a.siblings() == b.siblings() == [both]
+
+
+def test_put_replaces_what_only_its_client_has_seen() -> None:
+    a, b = replica(0), replica(1)
+    a.put(b"k", b"old", 1)
+    new = b.put(b"k", b"new", 2, a.clock.read())
+    exchange(b, a)
+    assert a.siblings() == b.siblings() == [new]
+
+
+@given(causal_writes(), st.data())
+def test_clocks_alone_decide_what_is_obsolete(history: History, data: st.DataObject) -> None:
+    """The timestamps are arbitrary, as with skewed clocks."""
+    writes, pasts = history
+    one, other = replica(8), replica(9)
+    one.apply(writes)
+    shuffled = data.draw(st.permutations(writes + writes[::2]))
+    while shuffled:
+        size = data.draw(st.integers(1, 4))
+        other.apply(shuffled[:size])
+        del shuffled[:size]
+    assert state(one) == state(other)
+    assert set(one.siblings()) == {write for write in writes if not any(write in past for past in pasts.values())}
+    assert one.winner(b"k").timestamp == max(write.timestamp for write in one.siblings())
+
+
+def test_put_stored_twice_keeps_both_dots() -> None:
+    """If the smaller dot were dropped, whether `old` survives would depend on the order of arrival."""
+    first, again = replica(0), replica(1)
+    old = first.put(b"k", b"old", 1)
+    dots = [again.put(b"k", b"v", 7), first.put(b"k", b"v", 7)]
+    for writes in permutations([old, *dots]):
+        m = replica(2)
+        for write in writes:
+            m.apply([write])
+        assert m.siblings() == dots
+
+
+def test_live_bytes_count_siblings() -> None:
     m = replica(0)
     for timestamp, length in enumerate((10, 500, 0, 3), 1):
         m.put(b"k", b"x" * length, timestamp)
-        m.put(b"other", b"y", timestamp)
-        assert m.live_bytes == sum(write.size for write in m.writes())
+        m.apply([replica(timestamp).put(b"other", b"y", timestamp)])
+        assert m.live_bytes == sum(write.size for write in m.siblings())
+    assert len(m.siblings()) == 5
+
+
+def format_1(*rows: tuple[bytes, int, int, int]) -> Delta:
+    """Return a stored delta of format 1, given each write's value, timestamp, server and counter."""
+    packed = [
+        (b"k", value, timestamp, server, 1, counter, (server, 1, counter)) for value, timestamp, server, counter in rows
+    ]
+    return unpack_delta(msgpack.packb((packed, None)), from_disk=True)
+
+
+def test_format_1_is_replayed_by_timestamp() -> None:
+    """Release 0.2.0 gave a late put the next dot, and its clocks missed most causality."""
+    m = replica(0, 2)
+    m.recover(
+        [format_1((b"other", 3, 1, 1)), format_1((b"acknowledged", 9, 0, 1)), format_1((b"late", 5, 0, 2))], False
+    )
+    assert [write.value for write in m.siblings()] == [b"acknowledged"]
+
+
+def test_format_1_clock_does_not_make_its_own_write_obsolete() -> None:
+    a, b = replica(0, 2), replica(1, 2)
+    a.recover([format_1((b"earlier", 1, 0, 1))], False)
+    b.recover([format_1((b"later", 2, 1, 1))], False)
+    exchange(a, b)
+    assert [write.value for write in a.siblings()] == [b"later", b"earlier"]
 
 
 # -- packing -----------------------------------------------------------------------------------------------
@@ -360,7 +389,6 @@ OPERATION = st.builds(
     st.binary(max_size=4),
     st.none() | st.binary(max_size=4),
     st.integers(0, 2**60),
-    st.none() | st.integers(0, 2**60),
     clock=st.none(),
 )
 
@@ -369,7 +397,7 @@ OPERATION = st.builds(
 def test_columns_round_trip(operations: list[Operation], session: int) -> None:
     clock = NodeClock(VectorClock({Replica(1, 2): 3}), 4)
     unpacked = pack_columns([operation._replace(clock=clock) for operation in operations]).operations(session)
-    assert [operation[:5] for operation in unpacked] == [(*operation[:4], session) for operation in operations]
+    assert [operation[:4] for operation in unpacked] == [(*operation[:3], session) for operation in operations]
     assert [operation.clock for operation in unpacked if operation.value is not None][:1] in ([], [clock])
 
 
@@ -398,14 +426,14 @@ def test_snapshot_ignores_later_writes(writes: list[Write], later: list[Write]) 
     m, back = replica(9), replica(10)
     m.apply(writes)
     before, deltas = state(m), m.snapshot()
-    m.apply(write._replace(incarnation=2) for write in later)  # dots must be unique
+    m.apply([write._replace(incarnation=2) for write in later])  # dots must be unique
     for delta in deltas:
         back.apply(*unpack_delta(delta))
-    assert state(back)[:2] == before[:2]
+    assert state(back)[:3] == before[:3]
 
 
 def test_snapshot_has_the_clock_in_every_record(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The clock counts a put that no current write has heard of. Any one record restores it after corruption."""
+    """The clock counts a put that no other write has heard of. Any one record restores it after corruption."""
     monkeypatch.setattr(model, "SNAPSHOT_CHUNK_BYTES", 1)
     m, loser = replica(0), replica(1)
     loser.put(b"1", b"old", 1)
@@ -439,7 +467,7 @@ def test_pull_from_equal_replica() -> None:
     assert list(answers(a, b)) == [[]]
 
 
-def test_superseded_writes_are_not_sent() -> None:
+def test_obsolete_writes_are_not_sent() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 1001):
         b.put(b"k", b"v", timestamp)
@@ -459,7 +487,7 @@ def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject
             b.apply([write])
             if data.draw(st.booleans()):
                 pull(replica(10), b)  # somebody else reads in between
-        missing = [write for write in b.writes() if write not in known]
+        missing = [write for write in b.siblings() if write not in known]
         assert pull(a, b) == sorted(missing, key=lambda write: write.dot)
     assert a.writes() == b.writes()
     assert a.context == b.context
@@ -469,7 +497,7 @@ def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject
 def test_writes_are_sent_in_dot_order(new: int) -> None:
     a, b, author = replica(0), replica(1), replica(2)
     writes = [author.put(b"%d" % timestamp, b"v", timestamp) for timestamp in range(1, 2 * model.MANY_WRITES)]
-    b.apply(reversed(writes))
+    b.apply(writes[::-1])
     a.apply(writes[:-new])
     assert pull(a, b) == writes[-new:]
 
@@ -512,6 +540,18 @@ def test_interrupted_pull_resumes(small_chunks: None) -> None:
     assert a.context == b.context
 
 
+def test_loser_never_arrives_before_its_winner(small_chunks: None) -> None:
+    """The losers have the smaller dots, so they would come first."""
+    a, b, losers = replica(5), replica(1), replica(0)
+    for number in range(10):
+        losers.put(b"%d" % number, b"loses", number + 1)
+        b.put(b"%d" % number, b"wins", number + 20)
+    pull(b, losers)
+    for _ in answers(a, b):
+        assert set(store(a).values()) == {b"wins"}
+    assert state(a) == state(b)
+
+
 def test_context_is_merged_last(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 41):
@@ -547,7 +587,7 @@ def test_write_during_pull(small_chunks: None, server: int) -> None:
 def test_lasting_cloud_is_not_sent_again(keys: range) -> None:
     """A corrupt record leaves one gap. An interrupted transfer of overwritten keys leaves many."""
     a, b = replica(0), replica(1)
-    b.apply(write_of(b"%d" % counter, b"v", counter, Dot(Replica(7, 1), counter)) for counter in keys)
+    b.apply([write_of(b"%d" % counter, b"v", counter, Dot(Replica(7, 1), counter)) for counter in keys])
     exchange(a, b)
     b.put(b"x", b"y", 2000)
     assert len(b.answer(Pull(a).request()).delta) < 100
@@ -621,7 +661,7 @@ class ReplicaMachine(RuleBasedStateMachine):
     @rule(server=st.sampled_from(SERVERS))
     def refuse(self, server: int) -> None:
         """Attempt a put that the disk refuses."""
-        self.models[server].decide([Operation(KEYS[0], b"refused", self.time, None)])
+        self.models[server].decide([Operation(KEYS[0], b"refused", self.time)])
 
     @rule(
         receiver=st.sampled_from(SERVERS),
@@ -668,22 +708,20 @@ class ReplicaMachine(RuleBasedStateMachine):
     @rule(one=st.sampled_from(SERVERS), other=st.sampled_from(SERVERS))
     def exchange_fully(self, one: int, other: int) -> None:
         exchange(self.models[one], self.models[other])
-        assert self.models[one].writes() == self.models[other].writes()
+        assert sorted(self.models[one].siblings()) == sorted(self.models[other].siblings())
         assert self.models[one].context.to_wire() == self.models[other].context.to_wire()
 
     @invariant()
-    def covered_writes_are_held_or_superseded(self) -> None:
+    def covered_writes_are_held_or_obsolete(self) -> None:
         for m in self.models.values():
             for dot, write in self.made.items():
                 if m.context.covers(dot):
-                    held = m.get(write.key)
-                    assert isinstance(held, Write)
-                    assert held.version >= write.version
+                    assert any(clock_of(write) <= clock_of(held) for held in m.siblings([write.key]))
 
     @invariant()
     def held_writes_are_covered(self) -> None:
         for m in self.models.values():
-            for write in m.writes():
+            for write in m.siblings():
                 assert self.made[write.dot] == write
                 assert m.context.covers(write.dot)
                 assert m.largest_timestamp >= write.timestamp
@@ -693,7 +731,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         for m in self.models.values():
             newcomer = replica(99)
             pull(newcomer, m)
-            assert newcomer.writes() == m.writes()
+            assert sorted(newcomer.siblings()) == sorted(m.siblings())
             assert newcomer.context == m.context
 
 
@@ -707,7 +745,7 @@ def covers_all(m: Model, writes: Iterable[Write]) -> bool:
 
 @given(some_writes(), some_writes(), st.integers(0, 12))
 def test_pull_merges_any_two_stores(mine: list[Write], theirs: list[Write], cut: int) -> None:
-    theirs = [w._replace(server=7, incarnation=7, counter=i) for i, w in enumerate(theirs, 1)]
+    theirs = [write._replace(incarnation=7) for write in theirs]
     a, b, both = replica(8), replica(9), replica(10)
     a.apply(mine)
     b.apply(theirs)

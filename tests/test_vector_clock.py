@@ -1,4 +1,4 @@
-"""Vector clocks form a lattice, versions extend happened-before to a total order, and timestamps increase.
+"""Vector clocks form a lattice, they alone decide which writes are siblings, and timestamps increase.
 
 Clocks are checked against plain dicts of counters, and contexts against plain sets.
 """
@@ -6,14 +6,14 @@ Clocks are checked against plain dicts of counters, and contexts against plain s
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import pairwise, permutations
+from itertools import product
 
 import msgpack
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-from support.versions import version_of
+from support.versions import History, causal_writes, version_of
 
 from vector_clock import (
     RESERVE_AHEAD,
@@ -27,9 +27,10 @@ from vector_clock import (
     Replica,
     ReplicaClock,
     VectorClock,
-    Version,
     clock_of,
-    supersedes,
+    happened_before,
+    is_older,
+    siblings_among,
 )
 
 # Few replicas and small counters, so that clocks often are equal or one above the other.
@@ -37,7 +38,6 @@ REPLICAS = st.builds(Replica, st.integers(0, 2), st.integers(1, 2))
 COUNTERS = st.dictionaries(REPLICAS, st.integers(1, 3), max_size=4)
 CLOCKS = COUNTERS.map(VectorClock)
 DOTS = st.builds(Dot, REPLICAS, st.integers(1, 4))
-VERSIONS = st.builds(version_of, st.integers(1, 3), DOTS, st.lists(DOTS, max_size=3))
 
 
 def naive_le(one: dict[Replica, int], other: dict[Replica, int]) -> bool:
@@ -255,39 +255,33 @@ def test_clocks_are_never_pruned() -> None:
 # -- the order of writes -----------------------------------------------------------------------------------
 
 
-@st.composite
-def histories(draw: st.DrawFn) -> list[Version]:
-    """Draw versions as replicas issue them, with increasing timestamps and some merges in between."""
-    clocks = [ReplicaClock(Replica(server, 1)) for server in range(3)]
-    versions = []
-    for timestamp in range(1, draw(st.integers(2, 8)) + 1):
-        clock, other = draw(st.sampled_from(clocks)), draw(st.sampled_from(clocks))
-        clock.merge(other.read())
-        versions.append(clock.stamp(timestamp))
-    return versions
+@given(causal_writes())
+def test_happened_before(history: History) -> None:
+    writes, pasts = history
+    for one, other in product(writes, repeat=2):
+        assert happened_before(one, other) == (one in pasts[other])
 
 
-@given(histories())
-def test_order_extends_happened_before(versions: list[Version]) -> None:
-    for one, other in permutations(versions, 2):
-        if clock_of(one).compare(clock_of(other)) is Causality.BEFORE:
-            assert supersedes(other, one)
+@given(causal_writes(), st.data())
+def test_siblings_agree_with_happened_before(history: History, data: st.DataObject) -> None:
+    writes = data.draw(st.lists(st.sampled_from(history[0]), min_size=1, unique=True))
+    expected = [one for one in writes if not any(happened_before(one, other) for other in writes)]
+    assert siblings_among(writes) == sorted(expected, key=lambda write: write.version, reverse=True)
 
 
-@given(VERSIONS, VERSIONS, VERSIONS)
-def test_order_of_writes_is_total(a: Version, b: Version, c: Version) -> None:
-    assert [supersedes(a, b), a[:4] == b[:4], supersedes(b, a)].count(True) == 1
-    assert not (supersedes(a, b) and supersedes(b, c)) or supersedes(a, c)
+def test_siblings_read_each_distinct_clock_once() -> None:
+    shared = [Dot(Replica(server, 1), 1) for server in range(50)]
+    versions = [version_of(server + 1, Dot(Replica(server, 1), 2), shared) for server in range(50)]
+    VectorClock.unpack.cache_clear()
+    assert siblings_among(versions) == versions[::-1]
+    assert VectorClock.unpack.cache_info()[:2] == (0, 1)
 
 
-def test_timestamp_decides_first() -> None:
-    assert supersedes(version_of(2, Dot(Replica(0, 1), 1)), version_of(1, Dot(Replica(9, 9), 9)))
-
-
-def test_dot_breaks_ties() -> None:
-    dots = [Dot(Replica(0, 1), 2), Dot(Replica(0, 2), 1), Dot(Replica(1, 1), 1), Dot(Replica(1, 1), 2)]
-    versions = [version_of(5, dot, past) for dot, past in zip(dots, ([Dot(Replica(9, 9), 9)], [], [], []), strict=True)]
-    assert all(supersedes(later, earlier) for earlier, later in pairwise(versions))
+@given(causal_writes())
+def test_older_agrees_with_the_timestamps_of_one_master(history: History) -> None:
+    writes = [write._replace(timestamp=timestamp) for timestamp, write in enumerate(history[0])]
+    for one, other in product(writes, repeat=2):
+        assert is_older(one, other) == (one.timestamp < other.timestamp)
 
 
 # -- contexts: each is compared with a plain set -----------------------------------------------------------

@@ -107,7 +107,7 @@ class _Replay:
         def ask(server: int, operation: Operation) -> Reply:
             if isinstance(step, Get):
                 self._exchange_until(next(asked).time)
-            return self._cluster.peers[server].execute([operation], 0.0).single_reply()
+            return self._cluster.peers[server].execute([operation], 0.0).replies[operation.session]
 
         value = step.value if isinstance(step, Put) else None
         outcome = self._sessions[step.client].execute(step.key, value, self._number(), ask)

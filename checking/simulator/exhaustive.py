@@ -97,7 +97,7 @@ class InstantCluster(SimulatedCluster):
         """Write a new key on a server."""
         self.script.append(f"a put on server {server}")
         timestamp = len(self.script)
-        self.peers[server].execute([Operation(b"%d" % timestamp, b"value", timestamp, None)], self.now)
+        self.peers[server].execute([Operation(b"%d" % timestamp, b"value", timestamp)], self.now)
 
     def ask(self, server: int, exchange: Exchange) -> None:
         if not self.is_stalled(server, exchange.neighbour):

@@ -9,8 +9,6 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import NamedTuple
 
-import msgpack
-
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL
 from checking.simulator.ghost_state import InvariantError
@@ -172,14 +170,10 @@ class SimulatedBatchCalls:
             return MemberAnswer(None, "died")
         if server.id in self._frozen:
             return MemberAnswer(None, "silent")
-        answers = batch.answers.get(client.id) if batch is not None else None
-        if server.freeze == AFTER_ONE_REPLY and answers is not None:
+        reply = batch.replies.get(client.id) if batch is not None else None
+        if server.freeze == AFTER_ONE_REPLY and reply is not None:
             self._freeze(server)  # no other client gets a reply
-        if answers is None:
-            return MemberAnswer(None, None)
-        gets, seen = answers
-        self._sub_batches[client.id].commit(seen)
-        return MemberAnswer(msgpack.unpackb(gets), None)
+        return MemberAnswer(None if reply is None else self._sub_batches[client.id].receive(reply), None)
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         self.stores = {server: self._world.servers[server].store() for server in servers}

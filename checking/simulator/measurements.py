@@ -93,7 +93,7 @@ class TimedCluster(SimulatedCluster):
     def put(self, server: int, writes: int) -> Context:
         """Execute this many puts on one server, and return a context that covers them."""
         peer = self.peers[server]
-        peer.execute([Operation(b"%d" % n, b"." * 16, n + 1, None) for n in range(writes)], self.now)
+        peer.execute([Operation(b"%d" % n, b"." * 16, n + 1) for n in range(writes)], self.now)
         return peer.model.context.copy()
 
     def run(self, until: Callable[[], bool] = lambda: False) -> None:

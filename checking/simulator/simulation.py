@@ -176,7 +176,7 @@ class Simulation(World):
 
     def _step_stray(self, server: int, key: int) -> None:
         value = self._new_value(key)
-        self._server(server).stray_put = Operation(KEYS[key % len(KEYS)], value, self._issue(value), None)
+        self._server(server).stray_put = Operation(KEYS[key % len(KEYS)], value, self._issue(value))
 
     def _step_outage(self, number: int, _: int) -> None:
         server = self._server(number)
@@ -315,7 +315,7 @@ class Simulation(World):
         finally:  # a server that crashes may have logged the put
             for write in list(self.ghost.writes.values())[known:]:
                 self.causality.put(client, server.id, write)
-        return Reply.unpack(decision.single_reply().pack())
+        return Reply.unpack(decision.replies[operation.session].pack())
 
     # -- batches -------------------------------------------------------------------------------------------
 
@@ -332,7 +332,7 @@ class Simulation(World):
         commands = self._batch_commands([self.clients[client] for client in routes], key, 2 + count % 6)
         for command in commands:
             batch.add(command.ids[0], command.key, command.value or None)
-        sessions = {client: self.clients[client].session.seen_by_key(None) for client in routes}
+        sessions = {client: self.clients[client].session.versions() for client in routes}
         server_of = {client: route.server for client, route in routes.items()}
         calls = SimulatedBatchCalls(self, Interleaving(self, key, count), server_of, commands)
         first = self._issue_all(commands)
@@ -348,7 +348,7 @@ class Simulation(World):
         else:
             for client_id, versions in sessions.items():
                 client = self.clients[client_id]
-                if client not in calls.lost and client.session.seen_by_key(None) != versions:
+                if client not in calls.lost and client.session.versions() != versions:
                     raise InvariantError(f"a discarded batch has changed the session of {client_id}")
         if paused := [server for server, peer in self.peers.items() if peer.batches.exchanges_paused]:
             raise InvariantError(f"servers {paused} are still prepared after the batch")

@@ -137,7 +137,7 @@ class World(SimulatedCluster):
         self.start(peer, server.disk)
         self._clock.observe(peer.model.largest_timestamp)
         self.invariants.check_recovery(server)
-        self.causality.check_recovery(server.id, peer.model.clock.read().vector, peer.model.writes())
+        self.causality.check_recovery(server.id, peer.model.clock.read().vector, peer.model.siblings())
         self.touched.add(server)
         for client in self.clients.values():
             client.session.mark(server.id, True)

@@ -428,7 +428,7 @@ def test_unsent_put_is_not_uncertain(tmp_path: Path) -> None:
     client = _Client(5, 0)
     client.exposed_connect(0, transport.new_address(str(tmp_path), "nobody"), 1.0)
     with pytest.raises(ServerLostError) as lost:
-        client._ask(0, Operation(b"k", b"v", 1, None))
+        client._ask(0, Operation(b"k", b"v", 1))
     assert not lost.value.may_have_executed
 
 

@@ -9,20 +9,24 @@ import pytest
 
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import (
+    Answer,
     Columns,
     NoValue,
     Operation,
     OperationOutcome,
     Refusal,
+    Reply,
     Stored,
     UncertainPut,
     Unsatisfied,
     Unusable,
     Value,
+    Write,
     outcome_from_wire,
     outcome_to_wire,
+    shown_once,
 )
-from vector_clock import NodeClock, VectorClock
+from vector_clock import NodeClock, VectorClock, Version
 
 OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
     (Stored(3, 7), ["stored", 3, 7]),
@@ -48,23 +52,21 @@ def test_outcome_round_trip(outcome: OperationOutcome, wire: list[object]) -> No
     assert (type(back), back) == (type(outcome), outcome)
 
 
-KEYS, VALUES, TIMESTAMPS, SEEN = [b"k", b"l"], [b"v", None], [7, 8], [None, 1]
+KEYS, VALUES, TIMESTAMPS = [b"k", b"l"], [b"v", None], [7, 8]
 CLOCK = NodeClock(VectorClock.from_wire([2, 3, 4]), 5)
 WIRE_CLOCK = CLOCK.to_wire()
 
 
-def columns(
-    keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS, seen: Any = SEEN, clock: Any = WIRE_CLOCK
-) -> Columns:
-    return Columns(*map(msgpack.packb, (keys, [values, timestamps], seen, clock)))
+def columns(keys: Any = KEYS, values: Any = VALUES, timestamps: Any = TIMESTAMPS, clock: Any = WIRE_CLOCK) -> Columns:
+    return Columns(*map(msgpack.packb, (keys, [values, timestamps], clock)))
 
 
 def test_columns_to_operations() -> None:
-    assert columns().operations(session=5) == [Operation(b"k", b"v", 7, None, 5, CLOCK), Operation(b"l", None, 8, 1, 5)]
+    assert columns().operations(session=5) == [Operation(b"k", b"v", 7, 5, CLOCK), Operation(b"l", None, 8, 5)]
 
 
 def test_clock_goes_with_the_first_put() -> None:
-    operations = columns([b"k"] * 3, [None, b"", b"v"], [7, 8, 9], [None] * 3).operations()
+    operations = columns([b"k"] * 3, [None, b"", b"v"], [7, 8, 9]).operations()
     assert [operation.clock for operation in operations] == [None, CLOCK, None]
 
 
@@ -74,7 +76,6 @@ def test_invalid_numbers(number: Any) -> None:
     vectors = [msgpack.packb([*[1] * place, number, *[1] * (2 - place)]) for place in range(3)]
     for wrong in (
         columns(timestamps=[7, number]),
-        columns(seen=[1, [] if number is None else number]),
         columns(clock=[CLOCK.vector.pack(), number]),
         *(columns(clock=[vector, 5]) for vector in vectors),
     ):
@@ -103,11 +104,6 @@ def test_invalid_numbers(number: Any) -> None:
         {"timestamps": [7]},
         {"timestamps": b"78"},
         {"timestamps": {7: 1, 8: 2}},
-        {"seen": [None]},
-        {"seen": [None, False]},
-        {"seen": [None, []]},
-        {"seen": [None, b""]},
-        {"seen": {1: 1, 2: 2}},
         {"clock": None},
         {"clock": WIRE_CLOCK[:1]},
         {"clock": [*WIRE_CLOCK, 5]},
@@ -123,7 +119,7 @@ def test_invalid_columns(wrong: dict[str, Any]) -> None:
         columns(**wrong).operations()
 
 
-@pytest.mark.parametrize("place", range(4))
+@pytest.mark.parametrize("place", range(3))
 @pytest.mark.parametrize(
     "junk", [b"", b"\xc1", b"\x92", msgpack.packb([]) + b"\x00", msgpack.packb(5), msgpack.packb([[]])]
 )
@@ -131,3 +127,44 @@ def test_undecodable_columns(place: int, junk: bytes) -> None:
     packed = columns()
     with pytest.raises((ValueError, TypeError)):
         Columns(*packed[:place], junk, *packed[place + 1 :]).operations()
+
+
+PAST = VectorClock.from_wire([number for server in range(50) for number in (server, 1 << 50, 1)]).pack()
+
+
+def test_reply_round_trip() -> None:
+    reply = Reply([Answer(None, Version(7, 0, 1, 2, PAST)), None, Answer(b"", Version(3, 4, 5, 6, b"\x90"))], CLOCK)
+    assert Reply.unpack(reply.pack()) == reply
+
+
+def test_answers_share_a_clock() -> None:
+    """A reply has each distinct clock once, and equal clocks of different replies become one object."""
+    packed = Reply([Answer(b"v", Version(number, 0, 1, number, PAST)) for number in range(1, 100)], CLOCK).pack()
+    assert packed.count(PAST) == 1
+    assert Reply.unpack(packed).answers[0].version.past is Reply.unpack(packed).answers[0].version.past
+
+
+@pytest.mark.parametrize(
+    ("rows", "pasts"),
+    [
+        (["ERR_DEP"], []),
+        ([0], []),
+        ([[]], []),
+        (b"", []),
+        ([["v", 1, 1, 1, 1, 0]], [PAST]),
+        ([[b"v", -1, 1, 1, 1, 0]], [PAST]),
+        ([[b"v", 1, 1, 1, 0, 0]], [PAST]),
+        ([[b"v", 1, 1, 1, 1, 1]], [PAST]),
+        ([[b"v", 1, 1, 1, 1]], [PAST]),
+        ([[b"v", 1, 1, 1, 1, 0]], [[1, 1, 1]]),
+    ],
+)
+def test_invalid_reply(rows: Any, pasts: Any) -> None:
+    with pytest.raises((ValueError, TypeError)):
+        Reply.unpack(msgpack.packb((rows, pasts, WIRE_CLOCK)))
+
+
+def test_put_stored_twice_is_shown_once() -> None:
+    """Two copies of a data directory may give different puts one timestamp, so the values must be equal too."""
+    first, again, other = (Write(b"k", value, 7, server, 1, 1, PAST) for server, value in enumerate((b"v", b"v", b"w")))
+    assert shown_once([first, other, again]) == [first, other]

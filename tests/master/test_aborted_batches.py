@@ -23,10 +23,11 @@ from threading import Event
 from typing import NamedTuple, TypeVar
 
 import pytest
+from support.columns import pack_columns
 from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling, slept
 
 from checking.history.verdict import check
-from formats.messages import Operation, pack_columns
+from formats.messages import Operation
 from rpc.tracing import count_aborted_batches
 from server import Server, ServerOptions
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, state, wait_until
@@ -205,7 +206,7 @@ def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
     """The other clients have been told that the batch was aborted, so the master will discard it."""
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
-    get, put = Operation(b"k", None, 1, None), Operation(b"k", b"new", 2, None)
+    get, put = Operation(b"k", None, 1), Operation(b"k", b"new", 2)
     assert server.prepare_batch(1, 5, 2, pack_columns([get])) is None
     assert server.prepare_batch(1, 6, 2, pack_columns([put])) is None
     assert server.writes() == []
@@ -215,9 +216,9 @@ def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
 def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: bool) -> None:
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 60.0, False))
     server.recover()
-    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1, None)])) is not None
+    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
     with ThreadPoolExecutor(1) as pool:
-        stray = pool.submit(server.execute, Operation(b"stray", b"v", 2, None))
+        stray = pool.submit(server.execute, Operation(b"stray", b"v", 2))
         assert not wait([stray], timeout=0.2).done
         server.commit_batch(1) if commits else server.discard_batch(1)
         assert isinstance(stray.result(), bytes)
@@ -228,8 +229,8 @@ def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: b
 def test_stray_put_times_out_without_committing_the_batch(tmp_path: Path) -> None:
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
-    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1, None)])) is not None
-    assert server.execute(Operation(b"stray", b"v", 2, None)) == "busy with a batch"
+    assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
+    assert server.execute(Operation(b"stray", b"v", 2)) == "busy with a batch"
     assert server.writes() == []
 
 
@@ -246,7 +247,7 @@ def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.Monkey
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     monkeypatch.setattr(os, "fsync", fsync)
-    put = Operation(b"k", b"prepared", 1, None)
+    put = Operation(b"k", b"prepared", 1)
     assert server.prepare_batch(1, 5, 1, pack_columns([put])) is not None
     assert failed.wait(LIMIT_SECONDS)
     log = tmp_path / "server-0" / "log.0"

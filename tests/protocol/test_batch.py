@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
-import msgpack
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.versions import version_of
 
 from checking.simulator.cluster import MemoryLog
 from formats.messages import NoValue, Operation, Stored, Unsatisfied, Value
@@ -16,7 +16,7 @@ from model import Decision
 from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch
 from protocol.peer import ExchangesPausedError, Peer
 from protocol.session import Session
-from vector_clock import Replica
+from vector_clock import Dot, Replica
 
 SERVER_OF = {10: 0, 11: 0, 12: 1}
 """Client -> its server."""
@@ -45,13 +45,13 @@ class LocalCalls:
         self.sessions = {client: Session() for client in SERVER_OF}
         self._sub_batches: dict[int, SubBatch] = {}
         for client, key in ahead:
-            self.sessions[client].remember([key], [99])
+            self.sessions[client].restore([key], {key: version_of(99, Dot(Replica(9, 1), 1))})
 
     def state(self) -> list[Any]:
         """Return everything that a batch can change."""
         return [
             [(peer.model.writes(), peer.model.context.to_wire(), [*log.deltas]) for peer, log in self.servers.values()],
-            [(session.seen_by_key(None), session.clock) for session in self.sessions.values()],
+            [(session.versions(), session.clock) for session in self.sessions.values()],
         ]
 
     def send(self, client: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
@@ -64,12 +64,8 @@ class LocalCalls:
 
     def wait(self, client: int) -> MemberAnswer | None:
         peer, _ = self.servers[SERVER_OF[client]]
-        answers = peer.batches.latest.answers.get(client)
-        if answers is None:
-            return MemberAnswer(None, None)
-        gets, seen = answers
-        self._sub_batches[client].commit(seen)
-        return MemberAnswer(msgpack.unpackb(gets), None)
+        reply = peer.batches.latest.replies.get(client)
+        return MemberAnswer(None if reply is None else self._sub_batches[client].receive(reply), None)
 
     def commit(self, servers: Collection[int], batch_id: int) -> None:
         for server in servers:
@@ -192,7 +188,7 @@ def test_size_and_bytes() -> None:
 def prepare_put(peer: Peer, batch_id: int) -> Decision:
     batch = peer.batches.open(batch_id, 1)
     assert batch is not None
-    assert batch.add(10, [Operation(b"k", b"v", batch_id, None, 10)])
+    assert batch.add(10, [Operation(b"k", b"v", batch_id, 10)])
     decision = peer.prepare_batch(batch)
     assert decision is not None
     return decision
@@ -218,7 +214,7 @@ def test_only_its_own_commit_or_discard_ends_a_batch() -> None:
     peer, log = started_peer()
     prepare_put(peer, 5)
     with pytest.raises(ExchangesPausedError):
-        peer.execute([Operation(b"stray", b"v", 4, None)], 0.0)
+        peer.execute([Operation(b"stray", b"v", 4)], 0.0)
     assert peer.batches.open(6, 1) is None
     for other in (4, 6):
         peer.discard_batch(other)
@@ -231,7 +227,7 @@ def test_repeated_discard_removes_nothing_else() -> None:
     peer, log = started_peer()
     prepare_put(peer, 5)
     peer.discard_batch(5)
-    peer.execute([Operation(b"k", b"w", 6, None)], 0.0)
+    peer.execute([Operation(b"k", b"w", 6)], 0.0)
     peer.discard_batch(5)
     assert len(log.deltas) == 1
 

@@ -208,7 +208,7 @@ def test_long_answer_is_fetched_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Nine servers offer the same 100 chunks to a tenth at the same time."""
     monkeypatch.setattr("model.CHUNK_BYTES", 1000)
     cluster = TimedCluster(topology("mesh", 10))
-    cluster.peers[0].execute([Operation(b"%d" % n, b"." * 1000, n + 1, None) for n in range(100)], 0.0)
+    cluster.peers[0].execute([Operation(b"%d" % n, b"." * 1000, n + 1) for n in range(100)], 0.0)
     cluster.pull({server: [0] for server in range(1, 9)})
     cluster.bytes = 0
     cluster.run()

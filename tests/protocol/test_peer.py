@@ -92,7 +92,7 @@ def test_log_renewal_waits_for_commit() -> None:
     assert server.renew_log()
     batch = server.batches.open(1, 1)
     assert batch is not None
-    batch.add(5, [Operation(b"k", b"v", 1, None)])
+    batch.add(5, [Operation(b"k", b"v", 1)])
     server.prepare_batch(batch)
     assert not server.renew_log()
     server.commit_batch(1, 0.0)
@@ -103,9 +103,9 @@ def test_log_renewal_waits_for_commit() -> None:
 def test_late_put_is_not_logged() -> None:
     server, log = Peer(Replica(0, 1), gossip_interval=1.0), MemoryLog()
     server.start(log)
-    later = server.execute([Operation(b"k", b"v", 30, None)], 0.0).writes[0]
+    later = server.execute([Operation(b"k", b"v", 30)], 0.0).writes[0]
     with pytest.raises(LatePutError):
-        server.execute([Operation(b"other", b"v", 10, None)], 0.0)
+        server.execute([Operation(b"other", b"v", 10)], 0.0)
     assert server.model.writes() == [later]
     assert len(log.deltas) == 1
 
@@ -117,7 +117,7 @@ def test_any_bytes_survive_gossip_and_recovery(store: dict[bytes, bytes]) -> Non
     log = MemoryLog()
     receiver.start(log)
     for timestamp, (key, value) in enumerate(store.items(), 1):
-        sender.execute([unpack_operation(pack_operation(Operation(key, value, timestamp, None)))], 0.0)
+        sender.execute([unpack_operation(pack_operation(Operation(key, value, timestamp)))], 0.0)
     gossip_until_idle([sender, receiver])
     for deltas in (log.deltas, receiver.model.snapshot()):
         restarted, _ = peer(1, incarnation=2)
@@ -218,12 +218,12 @@ def complete(exchange: Exchange, neighbour: Peer, now: float) -> list[bytes]:
 def test_unknown_sender_is_introduced() -> None:
     old, new = linked(2, [(0, 1)])
     assert old.router.neighbours == set()
-    new.execute([Operation(b"k", b"v", 1, None)], 0.0)
+    new.execute([Operation(b"k", b"v", 1)], 0.0)
     assert len(complete(new.exchange(0, is_gossip=True), old, 5.0)) == 2
     assert old.router.neighbours == {1}
     assert old.gossip.partners(5.0) == [1], "it has seen that the other one knows more"
     assert len(complete(old.exchange(1), new, 5.0)) == 1
-    assert old.model.get(b"k") == new.model.get(b"k")
+    assert old.model.winner(b"k") == new.model.winner(b"k")
 
 
 def test_introduction_is_sent_once() -> None:
@@ -239,7 +239,7 @@ def test_introduction_is_sent_once() -> None:
 def test_request_from_old_incarnation() -> None:
     """Its context would be mistaken for that of the new incarnation, which may have lost its disk."""
     (one, other), links = mesh(2)
-    one.execute([Operation(b"k", b"v", 1, None)], 0.0)
+    one.execute([Operation(b"k", b"v", 1)], 0.0)
     complete(other.exchange(0), one, 0.0)
     stale = other.exchange(0, is_gossip=True).request()
     links.kill(1)
@@ -248,12 +248,12 @@ def test_request_from_old_incarnation() -> None:
     send_membership(links, one, again)
     assert one.answer_pull(stale, 5.0) is None
     gossip_until_idle([one, again])
-    assert again.model.get(b"k") == one.model.get(b"k")
+    assert again.model.winner(b"k") == one.model.winner(b"k")
 
 
 def test_nothing_crosses_cut_link() -> None:
     (one, other), links = mesh(2)
-    one.execute([Operation(b"k", b"v", 1, None)], 0.0)
+    one.execute([Operation(b"k", b"v", 1)], 0.0)
     exchange = other.exchange(0)
     request = exchange.request()
     answer = GossipAnswer.from_bytes(msgpack.packb(one.answer_pull(request, 0.0)))

@@ -3,18 +3,45 @@
 from __future__ import annotations
 
 import msgpack
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule
+from support.versions import version_of
 
 from formats.delta import unpack_delta
-from formats.messages import Missing, Operation, Refusal, Reply, UncertainPut, Unusable, Write
-from model import Decision, Model, Pull
-from protocol.batch import SubBatch, pack_answers
+from formats.messages import (
+    Answer,
+    GetAnswer,
+    Missing,
+    NoValue,
+    Operation,
+    Refusal,
+    Reply,
+    UncertainPut,
+    Unusable,
+    Value,
+)
+from model import Model, Pull
+from protocol.batch import SubBatch
 from protocol.session import RefusedError, ServerLostError, Session
-from vector_clock import NodeClock, Replica, VectorClock
+from vector_clock import Dot, NodeClock, Replica, VectorClock, Version
 
 KEYS = [b"a", b"b"]
+OLD, MID, NEW = (version_of(10 * counter, Dot(Replica(0, 1), counter)) for counter in (1, 2, 3))
+RIVAL = version_of(25, Dot(Replica(1, 1), 1))
+
+
+def read(session: Session, key: bytes, found: Version | None) -> GetAnswer:
+    """Give a session the reply to a get that has found this version."""
+    (answer,) = session.receive([key], Reply([found and Answer(b"v", found)], NodeClock()))
+    return answer
+
+
+def having_read(version: Version | None) -> Session:
+    session = Session()
+    read(session, b"k", version)
+    return session
 
 
 # -- connections -------------------------------------------------------------------------------------------
@@ -81,14 +108,13 @@ def test_disconnect_while_down() -> None:
 
 
 def test_undo_sub_batch() -> None:
-    session = Session()
-    session.remember([b"k"], [1])
+    session = having_read(MID)
     clock = NodeClock(VectorClock({Replica(1, 1): 3}), 3)
     sub_batch = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
-    sub_batch.commit(msgpack.packb([(2, 3, 2), clock.to_wire()]))
-    assert (session.seen([b"k", b"new"]), session.clock) == ([2, 3], clock)
+    gets = sub_batch.receive(Reply([Answer(None, NEW), Answer(None, RIVAL), Answer(b"v", NEW)], clock).pack())
+    assert (gets, session.versions(), session.clock) == ([(b"v", NEW.timestamp)], {b"k": NEW, b"new": RIVAL}, clock)
     sub_batch.undo()
-    assert (session.seen([b"k", b"new"]), session.clock) == ([1, None], NodeClock())
+    assert (session.versions(), session.clock) == ({b"k": MID}, NodeClock())
 
 
 class ConnectionMachine(RuleBasedStateMachine):
@@ -138,30 +164,55 @@ TestConnectionMachine.settings = settings(max_examples=40, stateful_step_count=2
 
 
 def test_new_session_is_empty() -> None:
-    assert Session().seen([b"k"]) == [None]
+    assert Session().versions() == {}
+
+
+@pytest.mark.parametrize(
+    ("found", "seen", "error"),
+    [
+        (None, None, "ERR_KEY"),
+        (None, OLD, "ERR_DEP"),
+        (MID, None, None),
+        (MID, OLD, None),
+        (MID, MID, None),
+        (MID, NEW, "ERR_DEP"),
+        pytest.param(RIVAL, MID, None, id="concurrent and later"),
+        pytest.param(RIVAL, NEW, "ERR_DEP", id="concurrent and earlier"),
+        pytest.param(MID._replace(timestamp=99), NEW, "ERR_DEP", id="before, with a later timestamp"),
+        pytest.param(NEW._replace(timestamp=1), MID, None, id="after, with an earlier timestamp"),
+        pytest.param(MID, version_of(MID.timestamp, RIVAL.dot, [MID.dot]), None, id="one put under two dots"),
+    ],
+)
+def test_session_guarantees(found: Version | None, seen: Version | None, error: str | None) -> None:
+    session = having_read(seen)
+    assert read(session, b"k", found) == (error or (b"v", found.timestamp))
+    assert session.versions().get(b"k") == (seen if error else found)
 
 
 def test_keys_are_independent() -> None:
-    session = Session()
-    session.remember([b"k"], [1])
-    assert session.seen([b"other"]) == [None]
+    session = having_read(NEW)
+    assert read(session, b"other", None) == "ERR_KEY"
+    assert read(session, b"other", OLD) == (b"v", OLD.timestamp)
+    assert session.versions([b"k", b"unseen"]) == {b"k": NEW}
 
 
-def test_disconnect_keeps_timestamps() -> None:
-    session = Session()
+def test_disconnect_keeps_versions() -> None:
+    session = having_read(MID)
     session.connect(1)
-    session.remember([b"k"], [1])
     session.disconnect(1)
-    assert session.seen([b"k"]) == [1]
+    assert session.versions() == {b"k": MID}
 
 
 def test_every_reply_is_merged() -> None:
     """That includes the reply of a server that is behind. Only a put carries the result."""
-    session, sent = Session(), []
+    session, sent = having_read(MID), []
 
     def ask(server: int, operation: Operation) -> Reply:
         sent.append(operation.clock)
-        return Reply("ERR_KEY" if server else "ERR_DEP", NodeClock(VectorClock({Replica(server, 1): 1}), 5 - server))
+        return Reply(
+            [Answer(None if operation.value else b"v", NEW if server else OLD)],
+            NodeClock(VectorClock({Replica(server, 1): 1}), 5 - server),
+        )
 
     session.connect(0)
     session.connect(1)
@@ -184,18 +235,18 @@ class TimestampOracle:
         self.made[timestamp] = (key, value)
         self.floor[client, key] = timestamp
 
-    def read(self, client: int, key: bytes, answer: Write | Missing, held: int) -> None:
+    def read(self, client: int, key: bytes, answer: GetAnswer, held: int) -> None:
         """Check a get. *held* is the timestamp of the answering server's value, or 0 if it has none."""
         floor = self.floor.get((client, key), 0)
-        if isinstance(answer, Write):
-            timestamp = answer.timestamp
-            assert self.made[timestamp] == (key, answer.value), "a value that was put, under its key"
+        if isinstance(answer, tuple):
+            value, timestamp = answer
+            assert self.made[timestamp] == (key, value), "a value that was put, under its key"
             assert timestamp >= floor, "never older than what was written or read"
             self.floor[client, key] = timestamp
-        elif answer is Missing.KEY:
+        elif answer == Missing.KEY.value:
             assert floor == held == 0, "a missing value is older than any"
         else:
-            assert held < floor, "refused only where the server is behind"
+            assert held < floor, "rejected only if the server is behind"
 
 
 class SessionMachine(RuleBasedStateMachine):
@@ -212,47 +263,42 @@ class SessionMachine(RuleBasedStateMachine):
         self.time = 0
 
     def run(self, client: int, server: int, operations: list[tuple[bytes, bytes | None]]) -> None:
-        """Run one batch as a client sends it, with the tokens from before the batch."""
+        """Run one batch as a client sends it, and check every answer."""
         first, self.time = self.time + 1, self.time + len(operations)
         timestamps = list(range(first, self.time + 1))
         keys, values = [key for key, _ in operations], [value for _, value in operations]
         sub_batch = SubBatch(self.sessions[client], msgpack.packb(keys), msgpack.packb([values, timestamps]))
-        asked = sub_batch.columns.operations()
-        decision = self.execute(client, server, asked)
-        if asked:
-            _, seen = pack_answers(asked, decision)[0]
-            sub_batch.commit(seen)
+        held = {key: self.held(server, key) for key in KEYS}
+        gets = iter(sub_batch.receive(self.execute(server, sub_batch.columns.operations()).pack()))
+        for key, value, timestamp in zip(keys, values, timestamps, strict=True):
+            if value is None:
+                self.oracle.read(client, key, next(gets), held[key])
+            else:
+                self.oracle.put(client, key, value, timestamp)
+                held[key] = timestamp
 
     def run_alone(self, client: int, server: int, key: bytes, value: bytes | None) -> None:
-        """Run a single put or get."""
-
-        def ask(server: int, operation: Operation) -> Reply:
-            return self.execute(client, server, [operation]).single_reply()
-
+        """Run and check a single put or get."""
         self.time += 1
         self.sessions[client].connect(server)
-        self.sessions[client].execute(key, value, self.time, ask)
+        outcome = self.sessions[client].execute(key, value, self.time, lambda at, asked: self.execute(at, [asked]))
         self.sessions[client].disconnect(server)
+        if value is not None:
+            self.oracle.put(client, key, value, self.time)
+        elif isinstance(outcome, Value):
+            self.oracle.read(client, key, (outcome.value, outcome.timestamp), self.held(server, key))
+        else:
+            error = Missing.KEY if isinstance(outcome, NoValue) else Missing.DEPENDENCY
+            self.oracle.read(client, key, error.value, self.held(server, key))
 
-    def execute(self, client: int, server: int, asked: list[Operation]) -> Decision:
-        """Execute operations on a server, and check every answer."""
-        m = self.models[server]
-        held = {key: self.held(m, key) for key in KEYS}
-        decision = m.decide(asked)
-        for operation, answer in zip(asked, decision.answers, strict=True):
-            if operation.value is not None:
-                assert isinstance(answer, Write)
-                self.oracle.put(client, operation.key, operation.value, operation.timestamp)
-                held[operation.key] = operation.timestamp
-            else:
-                self.oracle.read(client, operation.key, answer, held[operation.key])
-        m.commit(decision)
-        return decision
+    def execute(self, server: int, asked: list[Operation]) -> Reply:
+        decision = self.models[server].decide(asked)
+        self.models[server].commit(decision)
+        return decision.replies[0]
 
-    @staticmethod
-    def held(m: Model, key: bytes) -> int:
-        current = m.get(key)
-        return current.timestamp if isinstance(current, Write) else 0
+    def held(self, server: int, key: bytes) -> int:
+        winner = self.models[server].winner(key)
+        return winner.timestamp if winner else 0
 
     @rule(client=st.sampled_from(CLIENTS), server=st.sampled_from(SERVERS), key=st.sampled_from(KEYS))
     def put(self, client: int, server: int, key: bytes) -> None:
@@ -295,14 +341,6 @@ class SessionMachine(RuleBasedStateMachine):
 
 TestSessionMachine = SessionMachine.TestCase
 TestSessionMachine.settings = settings(max_examples=100, stateful_step_count=40)
-
-
-def test_stale_server_refuses_until_updated() -> None:
-    ahead, behind, session = Model(Replica(0, 1)), Model(Replica(1, 1)), Session()
-    session.remember([b"k"], [ahead.put(b"k", b"v", 1).timestamp])
-    assert behind.get(b"k", *session.seen([b"k"])) is Missing.DEPENDENCY
-    behind.apply(ahead.writes())
-    assert behind.get(b"k", *session.seen([b"k"])) == ahead.get(b"k")
 
 
 def test_put_cut_short_is_uncertain() -> None:

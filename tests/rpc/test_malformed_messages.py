@@ -253,7 +253,7 @@ def test_stalled_sender_is_dropped(tmp_path: Path, part: bytes) -> None:
 def test_stalled_reader_is_dropped(tmp_path: Path) -> None:
     with hosted(tmp_path, stall_seconds=0.2) as host:
         host.put(b"k", b"x" * MIB, 2)
-        ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3, None)))))
+        ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3)))))
         with closing(connect(host.path)) as peer:
             send_all(peer, ask * 50)
             host.wait_until_at_rest()
@@ -349,7 +349,7 @@ def test_pipelined_calls(host: Host) -> None:
     with host.caller() as caller:
         sent = []
         for number in range(count):
-            sent.append(caller.send("execute", pack_operation(Operation(b"k%d" % number, b"v", 2 + number, None))))
+            sent.append(caller.send("execute", pack_operation(Operation(b"k%d" % number, b"v", 2 + number))))
         clocks = [Reply.unpack(pending.wait()).clock for pending in reversed(sent)]
     assert [clock.latest for clock in clocks] == list(reversed(range(2, 2 + count)))
 

@@ -359,7 +359,7 @@ def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, mon
     deadline = time.monotonic() + LIMIT_SECONDS
     while ("snapshot.2.part", False) not in syncs:
         assert time.monotonic() < deadline, f"no second snapshot was synced in the background: {syncs}"
-        answers = server.execute(Operation(b"hot", b"v" * 100, next(TIME), None))
+        answers = server.execute(Operation(b"hot", b"v" * 100, next(TIME)))
         assert not isinstance(answers, str), "the reason of a refusal"
         assert ("snapshot.1.part", True) not in syncs
     server._log.storage.close()  # let the snapshot finish before its folder is removed

@@ -24,7 +24,7 @@ BATCH = 7
 def prepare(replica: Incarnation) -> None:
     """Store one put, and log a batch after it without applying that."""
     replica.put((b"k", b"kept"))
-    writes = Model(Replica(1, 1)).decide([Operation(b"discarded", b"v" * 100, 1, None)]).writes
+    writes = Model(Replica(1, 1)).decide([Operation(b"discarded", b"v" * 100, 1)]).writes
     replica.storage.append(pack_delta(writes), replica.model, BATCH)
 
 

@@ -121,7 +121,7 @@ def compacted(folder: Path) -> bool:
 def assert_held(replica: Incarnation, state: State) -> None:
     """Check that each write of *state* is present or superseded."""
     for write in state[0]:
-        held = replica.model.get(write.key)
+        held = replica.model.winner(write.key)
         assert isinstance(held, Write)
         assert held.version >= write.version
 

@@ -40,7 +40,7 @@ def test_start_upgrades_all_files(old: Path, folders: Folders) -> None:
 def test_new_write_follows_all_old_ones(old: Path, folders: Folders) -> None:
     folders.start(old).close()
     model = folders.start(old, 2).model
-    (new,) = model.decide([Operation(b"new", b"v", model.largest_timestamp + 1, None)]).writes
+    (new,) = model.decide([Operation(b"new", b"v", model.largest_timestamp + 1)]).writes
     assert {clock_of(write.version).compare(clock_of(new.version)) for write in model.writes()} == {Causality.BEFORE}
 
 

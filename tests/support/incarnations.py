@@ -63,7 +63,7 @@ class Incarnation:
 
     def put(self, *pairs: tuple[bytes, bytes], batch: int | None = None) -> list[Write]:
         """Execute puts with one append, and return their writes."""
-        operations = [Operation(key, value, next(TIME), None) for key, value in pairs]
+        operations = [Operation(key, value, next(TIME)) for key, value in pairs]
         decision = self.model.decide(operations)
         self.storage.append(pack_delta(decision.writes), self.model, batch)
         self.model.commit(decision)
@@ -80,7 +80,7 @@ class Incarnation:
                 self.model.apply(*unpacked)
 
     def state(self) -> State:
-        return self.model.writes(), (self.model.context.to_wire(), self.model.clock.read())
+        return sorted(self.model.siblings()), (self.model.context.to_wire(), self.model.clock.read())
 
     def store(self) -> dict[bytes, bytes]:
         return {write.key: write.value for write in self.model.writes()}
@@ -143,7 +143,7 @@ def flip(path: Path, offset: int, bits: int = 0xFF) -> None:
 def peer_of(replica: Incarnation) -> Model:
     """Create a peer with the same writes and context."""
     peer = Model(Replica(9, 1))
-    peer.apply(replica.model.writes(), replica.model.context, replica.model.clock.read())
+    peer.apply(replica.model.siblings(), replica.model.context, replica.model.clock.read())
     return peer
 
 
@@ -193,10 +193,10 @@ def between_generations(folders: Folders) -> tuple[Incarnation, list[Write]]:
 
 def assert_safe(recovered: Incarnation, written: list[Write]) -> None:
     """Check that the replica holds only real writes, and holds or supersedes each one that its context covers."""
-    assert set(recovered.model.writes()) <= set(written)
+    assert set(recovered.model.siblings()) <= set(written)
     for write in written:
         if recovered.model.context.covers(write.dot):
-            held = recovered.model.get(write.key)
+            held = recovered.model.winner(write.key)
             assert isinstance(held, Write)
             assert held.version >= write.version
 

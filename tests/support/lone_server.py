@@ -24,7 +24,7 @@ from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 MIB = 1 << 20
 
 
-GET = pack_operation(Operation(b"first", None, 3, None))
+GET = pack_operation(Operation(b"first", None, 3))
 
 
 def used(pid: int) -> tuple[int, int]:
@@ -106,9 +106,9 @@ class Host:
         self.call(name, *args, msgpack.packb(self.links.since(0)))
 
     def put(self, key: bytes, value: bytes, timestamp: int) -> None:
-        reply = self.call("execute", pack_operation(Operation(key, value, timestamp, None)))
-        answer, clock = Reply.unpack(reply)
-        assert (answer, clock.latest) == (None, timestamp)
+        reply = self.call("execute", pack_operation(Operation(key, value, timestamp)))
+        (answer,), clock = Reply.unpack(reply)
+        assert (answer.value, answer.version.timestamp, clock.latest) == (None, timestamp, timestamp)
 
     def contents(self) -> tuple[bytes, bytes]:
         return self.call("print_store"), self.call("context", b"")

@@ -209,7 +209,7 @@ def disk() -> list[Row]:
             for number in range(100):
                 timestamp += 1
                 key = b"key%d" % ((batch * 100 + number) % 1000)
-                operations.append(Operation(key, b"value%011d" % timestamp, timestamp, None))
+                operations.append(Operation(key, b"value%011d" % timestamp, timestamp))
             decision = model.decide(operations)
             start = time.perf_counter()
             storage.append(pack_delta(decision.writes), model)
@@ -260,7 +260,7 @@ def slow_disk() -> list[Row]:
             storage.start(model)
             while len(snapshots) < 2:
                 timestamp += 1
-                operation = Operation(b"key%d" % (timestamp % 2000), b"v" * 64000, timestamp, None)
+                operation = Operation(b"key%d" % (timestamp % 2000), b"v" * 64000, timestamp)
                 decision = model.decide([operation])
                 start = time.perf_counter()
                 storage.append(pack_delta(decision.writes), model)

@@ -70,7 +70,7 @@ def test_missing_schedule(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
 @pytest.mark.long
 def test_failure_is_shrunk(monkeypatch: pytest.MonkeyPatch) -> None:
     def forgets(simulation: Simulation, client: int, key: int) -> None:
-        if simulation.clients[101].session.seen_by_key([b"b"]):
+        if simulation.clients[101].session.versions([b"b"]):
             raise InvariantError("an injected failure")
 
     monkeypatch.setattr(Simulation, "_step_disconnect", forgets)

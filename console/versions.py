@@ -1,0 +1,85 @@
+"""The command `versions`: the vector clock of a server or client, and the versions that it holds or remembers."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Any
+
+from control.cluster import Cluster
+from control.explain import format_key, format_value
+from formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
+from formats.text import to_text
+from vector_clock import VectorClock, Version, clock_of
+
+
+def versions_to_json(cluster: Cluster, node_id: int, key: bytes | None) -> dict[str, Any]:
+    """Return the fields `clock` and `versions`, for one key or for all. Raises CommandError."""
+    found = cluster.versions(node_id, key)
+    if isinstance(found, SessionState):
+        versions = [version_to_json(*item) for item in sorted(found.versions.items())]
+    else:
+        versions = [version_to_json(one.key, one.version) | {"value": to_text(one.value)} for one in _siblings(found)]
+    return {"clock": clock_to_json(found.clock), "versions": versions}
+
+
+def version_to_json(key: bytes, version: Version) -> dict[str, Any]:
+    """Return the key, the timestamp and the vector clock of a write."""
+    return {"key": to_text(key), "timestamp": version.timestamp, "clock": clock_to_json(clock_of(version))}
+
+
+def clock_to_json(clock: VectorClock) -> list[list[int]]:
+    """Return [server, incarnation, counter] for each entry of a clock."""
+    return [[*replica, counter] for replica, counter in clock.entries]
+
+
+def _siblings(found: ServerChanges) -> list[BriefWrite]:
+    """Return a server's siblings sorted by key, each key's winner first."""
+    return sorted(shown_once(found.siblings), key=lambda write: write.key)
+
+
+# -- text --------------------------------------------------------------------------------------------------
+
+
+def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> list[str]:
+    """Return the lines for the prompt, for one key or for all. Raises CommandError."""
+    found = cluster.versions(node_id, key)
+    notation = _Notation(found.clock)
+    of_key = "" if key is None else f" for {format_key(key)}"
+    if isinstance(found, SessionState):
+        lines = [f"{format_key(one)}: {notation.version(version)}" for one, version in sorted(found.versions.items())]
+        kind, nothing = "client", f"(it remembers no version{of_key})"
+    else:
+        lines = list(_server_lines(found, notation))
+        kind, nothing = "server", f"(it holds no value{of_key})"
+    return [f"{kind} {node_id} has the clock {notation.clock(found.clock)}", *(lines or [nothing])]
+
+
+def _server_lines(found: ServerChanges, notation: _Notation) -> Iterator[str]:
+    for key, group in groupby(_siblings(found), lambda write: write.key):
+        winner, *losers = (f"{format_value(write.value)}  {notation.version(write.version)}" for write in group)
+        if losers:
+            yield f"{format_key(key)}: a conflict of {len(losers) + 1} siblings"
+            yield f"  wins   {winner}"
+            yield from (f"  loses  {loser}" for loser in losers)
+        else:
+            yield f"{format_key(key)}: {winner}"
+
+
+class _Notation:
+    """Writes clocks as {SERVER: COUNTER, …}. A server with several entries is written as SERVER/INCARNATION."""
+
+    def __init__(self, widest: VectorClock) -> None:
+        """Prepare for clocks whose entries all occur in *widest*."""
+        self._entries = Counter(dot.replica.server for dot in widest.entries)
+
+    def clock(self, clock: VectorClock) -> str:
+        entries = [
+            f"{server}/{incarnation}: {counter}" if self._entries[server] > 1 else f"{server}: {counter}"
+            for (server, incarnation), counter in clock.entries
+        ]
+        return "{" + ", ".join(entries) + "}"
+
+    def version(self, version: Version) -> str:
+        return f"{self.clock(clock_of(version))}  timestamp {version.timestamp}"
