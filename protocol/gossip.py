@@ -105,6 +105,13 @@ class Gossip:
             self._timer.clear()
             self.first_contacts = set()
 
+    def resumed(self, now: float) -> None:
+        """Start the pending round's timer and all retries afresh, so that their times don't depend on a pause."""
+        if self._timer.due() is not None:
+            self._timer.clear()
+            self._timer.record_update(now)
+        self._pull_at = dict.fromkeys(self._pull_at, now + self._interval)
+
     @property
     def due(self) -> float | None:
         """The time at which to call `partners` again, possibly in the past; None if the server is idle."""

@@ -265,7 +265,9 @@ class Exchanges:
         self.end_waits()
 
     def resume_gossip(self) -> None:
-        """Start exchanges again, including retries of the cancelled ones. The caller holds the lock."""
+        """Start exchanges again after an interval, including the cancelled ones. The caller holds the lock."""
+        if self._is_gossip_paused:
+            self._peer.gossip.resumed(time.monotonic())
         self._is_gossip_paused = False
         self._wake.notify()
 
