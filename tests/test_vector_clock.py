@@ -6,7 +6,7 @@ Clocks are checked against plain dicts of counters, and contexts against plain s
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import product
+from itertools import pairwise, permutations, product
 
 import msgpack
 import pytest
