@@ -93,7 +93,7 @@ from typing import NamedTuple, Protocol
 
 import msgpack
 
-from formats.delta import unpack_delta
+from formats.delta import largest_timestamp_in
 from formats.files import Lock, check_owner, has_free_space, make_folder, remove, sync_folder, sync_path
 from formats.wal import (
     BLOCK_BYTES,
@@ -684,12 +684,6 @@ def _largest_timestamp_of(path: Path) -> tuple[int, bool]:
             index, timestamp = found or (0, 0)
             return max([timestamp, *map(largest_timestamp_in, scan.deltas(index))]), found is not None
         tail *= 8
-
-
-def largest_timestamp_in(packed: bytes) -> int:
-    """Return the largest timestamp in a delta from disk. Raises ValueError or TypeError."""
-    writes, _, clock = unpack_delta(packed, from_disk=True)
-    return max([clock.latest if clock else 0, *(write.timestamp for write in writes)])
 
 
 def folder_of(stores: Path, server_id: int) -> Path:

@@ -615,6 +615,15 @@ def test_restart_exceeds_bound() -> None:
     assert HybridClock(wall, reserved, disk).next() > reserved
 
 
+def test_release() -> None:
+    disk = BoundFile()
+    clock = HybridClock(WallClock(), 0, disk)
+    last = clock.next()
+    clock.release()
+    assert disk.bound == last
+    assert clock.next() < disk.bound
+
+
 def test_failed_reservation() -> None:
     wall, disk = WallClock(), BoundFile()
     clock = HybridClock(wall, 0, disk)

@@ -226,6 +226,55 @@ def test_file_from_wrong_generation(eager: None, folders: Folders) -> None:
     assert_heals(recovered, replica, written)
 
 
+@pytest.mark.parametrize("is_copy", [True, False])
+@pytest.mark.parametrize("names", ["log.20260131", "snapshot.20260131", "log.20260131 snapshot.20260131", "log.9"])
+def test_stray_files(eager: None, folders: Folders, names: str, is_copy: bool) -> None:
+    """They are reported by name and kept, and don't change the store or its generations."""
+    replica = folders.start()
+    small_history(replica, compacted=True)
+    folder = folders.copy(replica.folder)
+    strays = {name: data_file(replica.folder, name.partition(".")[0]).read_bytes() for name in names.split()}
+    for name, content in strays.items():
+        strays[name] = content if is_copy else b"notes"
+        (folder / name).write_bytes(strays[name])
+    recovered = folders.start(folder, 2)
+    assert sorted(recovered.corruptions) == [
+        f"{folder / name}: not one of this store's files, although it is named like one" for name in strays
+    ]
+    assert recovered.model.writes() == replica.model.writes()
+    assert {name: (folder / f"{name}.damaged-2").read_bytes() for name in strays} == strays
+    assert data_file(folder, "log").name == "log.2"
+
+
+def test_numbered_copies_are_not_overwritten(folders: Folders) -> None:
+    replica = folders.start()
+    replica.put((b"k", b"v"))
+    folder = folders.copy(replica.folder)
+    for name in ("log.1", "log.2"):
+        shutil.copy(folder / "log.0", folder / name)
+    content = (folder / "log.0").read_bytes()
+    folders.start(folder, 2).put((b"next", b"v"))
+    assert [(folder / f"log.{number}.damaged-2").read_bytes() for number in (1, 2)] == [content] * 2
+    assert folders.recovered(folder, 3).store() == {b"k": b"v", b"next": b"v"}
+
+
+def test_stray_snapshot_does_not_replace_a_running_store(eager: None, folders: Folders) -> None:
+    replica = folders.start()
+    small_history(replica, compacted=True)
+    shutil.copy(replica.folder / "snapshot.1", replica.folder / "snapshot.20260131")
+    for _ in range(30):
+        replica.put((b"hot", b"v" * 100))
+    assert not (replica.folder / "snapshot.1").exists()
+    assert folders.recovered(replica.folder).model.writes() == replica.model.writes()
+
+
+def test_wide_gap_is_one_message(folders: Folders) -> None:
+    replica = folders.start()
+    folder = folders.copy(replica.folder)
+    wal.create_file(folder / "log.1000", wal.file_header("log", 1000, 1)).close()
+    assert folders.start(folder, 2).corruptions == [f"{folder}: log.1 to log.999 are missing"]
+
+
 def test_fifo_does_not_block_recovery(folders: Folders) -> None:
     folder = folders.new()
     folder.mkdir()

@@ -19,7 +19,7 @@ from control.data_directory import DataDirectory
 from formats.messages import Write
 from formats.wal import StorageError
 from model import Model
-from storage import cut_batch
+from storage import cut_batch, sync_logs
 from vector_clock import Replica
 
 pytestmark = pytest.mark.long
@@ -268,6 +268,20 @@ def test_interval_keeps_synced_writes(eager: None, folders: Folders, seed: int, 
         assert restarted.corruptions == [], time
         assert_held(restarted, replica.states[replica.certain(time)])
         assert_safe(restarted, replica.written)
+
+
+def test_interval_keeps_all_after_the_last_sync(eager: None, folders: Folders) -> None:
+    """The watchdog syncs the log of its dead server."""
+    disk, folder = watched(folders)
+    with disk:
+        replica = RecordedIncarnation(disk, folder, fsync="interval")
+        run_workload(replica, Random(1), 30)
+        replica.close()
+        sync_logs(folder)
+    for _ in disk.cuts():
+        pass
+    disk.image(image := folders.new(), None)
+    assert recover(image).state() == replica.state()
 
 
 def test_never_is_safe(eager: None, folders: Folders) -> None:

@@ -7,12 +7,12 @@ from random import Random
 
 import msgpack
 import pytest
-from support.incarnations import Folders, Incarnation, files
+from support.incarnations import Folders, Incarnation, data_file, files
 from support.power_loss import PowerLossDisk
 
 from formats.delta import unpack_delta
 from formats.messages import Operation
-from formats.wal import FORMAT, Scan, StorageError, create_file
+from formats.wal import FORMAT, MAGIC, Scan, StorageError, create_file
 from storage import Storage
 from tools.dev.driver import ROOT
 from vector_clock import Causality, clock_of
@@ -44,8 +44,11 @@ def test_new_write_follows_all_old_ones(old: Path, folders: Folders) -> None:
     assert {clock_of(write.version).compare(clock_of(new.version)) for write in model.writes()} == {Causality.BEFORE}
 
 
-def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders) -> None:
+@pytest.mark.parametrize("torn", [b"", MAGIC], ids=["whole", "torn"])
+def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders, torn: bytes) -> None:
     """A power loss may also keep every change, which is what a kill leaves."""
+    with data_file(old, "log").open("ab") as log:
+        log.write(torn)
     expected = folders.recovered(old).state()
     with PowerLossDisk(old) as disk:
         Incarnation(old, fsync="always", persistent=True).close()
@@ -60,6 +63,20 @@ def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders) -> None
     assert len(disk.events) > 5
 
 
+def test_two_kills_during_the_upgrade(old: Path, folders: Folders) -> None:
+    """The first leaves an empty log after a torn one. The next start gives it a header, but can't compact."""
+    log = data_file(old, "log")
+    log.write_bytes(log.read_bytes() + MAGIC)
+    expected, generation = folders.recovered(old).state(), int(log.suffix[1:])
+    (old / f"log.{generation + 1}").touch()
+    obstacle = old / f"snapshot.{generation + 2}.part"
+    obstacle.mkdir()
+    folders.start(old).close()
+    obstacle.rmdir()
+    restarted = folders.start(old, 2)
+    assert (restarted.corruptions, restarted.state()) == ([], expected)
+
+
 def test_old_log_is_never_continued(old: Path, folders: Folders) -> None:
     """If the upgrade fails, the server serves what it has, and refuses appends until the upgrade succeeds."""
     before, expected = files(old), folders.recovered(old).state()
@@ -68,7 +85,7 @@ def test_old_log_is_never_continued(old: Path, folders: Folders) -> None:
         obstacle.mkdir()
     replica = folders.start(old)
     assert replica.state() == expected
-    with pytest.raises(StorageError):
+    with pytest.raises(StorageError, match="has the format of an earlier release, and its upgrade needs space"):
         replica.storage.append(b"never written", replica.model)
     for obstacle in obstacles:
         obstacle.rmdir()
