@@ -1,4 +1,4 @@
-"""An oracle for vector clocks: the explicit set of puts that each server, client and write has heard of.
+"""An oracle for vector clocks and siblings: the explicit set of puts that each server, client and write has heard of.
 
 The sets follow the messages that the simulator delivers. They are never derived from a clock, except where a corrupt
 disk leaves open how much a server remembers.
@@ -7,11 +7,11 @@ disk leaves open how much a server remembers.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from checking.simulator.ghost_state import InvariantError
 from formats.messages import Write
-from vector_clock import Causality, Dot, VectorClock, clock_of
+from vector_clock import Causality, Context, Dot, VectorClock, clock_of
 
 Puts = frozenset[Dot]
 
@@ -70,6 +70,24 @@ class CausalHistory:
             left = [dot for dot in self._heard[server] if clock.covers(dot)] + [write.dot for write in writes]
             self._heard[server] = frozenset().union(*(self._pasts[dot] for dot in left))
         self.check(server, clock)
+
+    def check_siblings(self, server: int, received: Collection[Dot], context: Context, siblings: list[Write]) -> None:
+        """Check that a server holds exactly those of the writes it has *received* that no other has made obsolete.
+
+        Every write that its context covers must be among them, or be obsolete.
+        """
+        replaced = {
+            earlier
+            for dot in received
+            for earlier in self._pasts[dot] - {dot}
+            if self._writes[earlier].key == self._writes[dot].key
+        }
+        expected = sorted(self._writes[dot] for dot in received if dot not in replaced)
+        if sorted(siblings) != expected:
+            raise InvariantError(f"server {server} has the siblings {sorted(siblings)}, not {expected}")
+        for dot in self._writes.keys() - replaced - set(received):
+            if context.covers(dot):
+                raise InvariantError(f"the context of server {server} covers {self._writes[dot]}, which it is missing")
 
     def check(self, node: int, clock: VectorClock) -> None:
         """Check the clock of a server or client."""

@@ -20,6 +20,8 @@ class GhostState:
         self.writes: dict[Dot, Write] = {}
         self.held: dict[int, dict[bytes, Version]] = {}
         """Server -> key -> the largest version logged by any of its incarnations since it last lost its disk."""
+        self.received: dict[int, set[Dot]] = {}
+        """Server -> all writes that it has logged, or found in its files after it lost part of its disk."""
         self.acknowledged: dict[int, dict[bytes, int]] = {}
         """Server -> key -> the timestamp of the last put that it has acknowledged since its disk was lost."""
         self.seen: dict[tuple[int, bytes], int] = {}
@@ -43,6 +45,7 @@ class GhostState:
                 raise InvariantError(f"{dot} names both {known} and {write}")
             if known is write:
                 self._check_new(replica, write)
+            self.received.setdefault(replica.server, set()).add(dot)
             held[write.key] = max(held.get(write.key, write.version), write.version)
 
     def _check_new(self, replica: Replica, write: Write) -> None:
@@ -74,6 +77,7 @@ class GhostState:
     def forget_disk(self, server: int) -> None:
         """Waive durability for a server that has lost all or part of its disk."""
         self.held.pop(server, None)
+        self.received.pop(server, None)
         self.acknowledged.pop(server, None)
 
     def forget_session(self, client: int) -> None:

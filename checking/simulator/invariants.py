@@ -29,26 +29,30 @@ class Invariants:
 
     def __init__(self, ghost: GhostState) -> None:
         self._ghost = ghost
+        self._shown: dict[tuple[bytes, bytes], int] = {}  # (delta, key) -> the timestamp of its sender's winner
 
     # -- stores --------------------------------------------------------------------------------------------
 
     def check_state(self, server: SimulatedServer) -> None:
         """Check that a store holds only real writes, never regresses, and matches its context."""
         store, context = server.store(), server.peer.model.context
-        for key, write in store.items():
+        for write in server.peer.model.siblings():
             if self._ghost.writes.get(write.dot) != write:
                 raise InvariantError(f"server {server.id} serves {write}, which nobody has written")
             if not context.covers(write.dot):
                 raise InvariantError(f"server {server.id} holds {write}, but its context does not cover it")
-            if write.version < self._ghost.held.get(server.id, {}).get(key, write.version):
+        for key, write in store.items():
+            if write.timestamp < self._ghost.held.get(server.id, {}).get(key, write).timestamp:
                 raise InvariantError(f"server {server.id} has gone back to {write}")
         for dot, write in self._ghost.writes.items():
-            if context.covers(dot) and (write.key not in store or store[write.key].version < write.version):
+            if context.covers(dot) and (write.key not in store or store[write.key].timestamp < write.timestamp):
                 raise InvariantError(f"the context of server {server.id} covers {dot}, but it is missing {write}")
 
     def check_files(self, server: SimulatedServer, deltas: list[bytes]) -> None:
         """Check that a server's files hold only real writes, and so nothing of a discarded batch."""
-        for write in (write for delta in deltas for write in unpack_delta(delta).writes):
+        writes = [write for delta in deltas for write in unpack_delta(delta).writes]
+        self._ghost.received.setdefault(server.id, {write.dot for write in writes})
+        for write in writes:
             if self._ghost.writes.get(write.dot) != write:
                 raise InvariantError(f"server {server.id} has come back with {write}, which nobody has written")
 
@@ -56,7 +60,7 @@ class Invariants:
         """Check that a restarted server has exactly what it had logged, unless its disk was lost or corrupted."""
         store = server.store()
         for key, version in self._ghost.held.get(server.id, {}).items():
-            if key not in store or store[key].version != version:
+            if key not in store or store[key].timestamp != version.timestamp:
                 raise InvariantError(f"server {server.id} has come back with {store.get(key)} instead of {version}")
         self._ghost.held[server.id] = {key: write.version for key, write in store.items()}
         self.check_acknowledged(server)
@@ -69,21 +73,34 @@ class Invariants:
                 raise InvariantError(f"server {server.id} had acknowledged a put of {key!r} at {timestamp}; it is lost")
 
     def check_convergence(self, partition: list[SimulatedServer], before: dict[int, dict[bytes, Version]]) -> None:
-        """Check that a partition's stores are equal, and hold the largest versions that any of them held *before*."""
+        """Check that a partition's siblings are equal, and include the largest versions that it held *before*."""
         first = min(partition, key=lambda server: server.id)
-        store = first.store()
+        store, siblings = first.store(), sorted(first.peer.model.siblings())
         for server in partition:
-            if server.store() != store:
+            if (own := sorted(server.peer.model.siblings())) != siblings or server.store() != store:
                 raise InvariantError(
-                    f"servers {first.id} and {server.id} know of the same writes, but hold {store} and {server.store()}"
+                    f"servers {first.id} and {server.id} know of the same writes, but hold {siblings} and {own}"
                 )
             for key, version in before.get(server.id, {}).items():
-                if key not in store or store[key].version < version:
+                if key not in store or store[key].timestamp < version.timestamp:
                     raise InvariantError(f"server {server.id} held {version} of {key!r}; now all hold {store.get(key)}")
                 last = self._ghost.issued[self._ghost.writes[version.dot].value]
                 if self._ghost.issued[store[key].value] < last:
                     raise InvariantError(f"{store[key]} has won over a later put, which server {server.id} held")
             self.check_acknowledged(server)
+
+    def delta_sent(self, server: SimulatedServer, delta: bytes) -> None:
+        """Record what a server shows for the keys in its answer to a pull. Another may have sent an equal one."""
+        store = server.store()
+        for key in {write.key for write in unpack_delta(delta).writes}:
+            self._shown[delta, key] = min(store[key].timestamp, self._shown.get((delta, key), store[key].timestamp))
+
+    def check_delta_received(self, server: SimulatedServer, delta: bytes) -> None:
+        """Check that a delta has not made a server show a sibling that had lost at its sender."""
+        store = server.store()
+        for key in {write.key for write in unpack_delta(delta).writes}:
+            if key not in store or store[key].timestamp < self._shown[delta, key]:
+                raise InvariantError(f"server {server.id} shows {store.get(key)}, but was sent a loser of {key!r}")
 
     # -- answers -------------------------------------------------------------------------------------------
 

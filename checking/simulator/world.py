@@ -293,8 +293,7 @@ class World(SimulatedCluster):
         answer = server.peer.answer_pull(GossipRequest.from_bytes(message.body), self.now)
         if answer is not None and not self.links.are_linked(message.sender.router.server, server.id):
             raise InvariantError(f"server {server.id} has answered a server that it has no link to")
-        if answer is not None and answer.pull is not None:
-            self.causality.answer_sent(server.id, answer.pull.delta)
+        self._sent(server.id, answer)
         link = message.sender.link(server.id)
         channel = link.channels.answers if link is not None and link.channels is not None else None
         self._send(server.peer, message.sender, message.number, False, answer, channel)
@@ -319,14 +318,19 @@ class World(SimulatedCluster):
         exchange = self.peers[server].exchange(neighbour)
         while not exchange.done:
             answer = self.answer(exchange)
-            if answer is not None and answer.pull is not None:
-                self.causality.answer_sent(neighbour, answer.pull.delta)
+            self._sent(neighbour, answer)
             exchange.receive(answer, self.now)
             self._received(server, answer)
+
+    def _sent(self, server: int, answer: GossipAnswer | WireAnswer | None) -> None:
+        if answer is not None and answer.pull is not None:
+            self.causality.answer_sent(server, answer.pull.delta)
+            self.invariants.delta_sent(self.servers[server], answer.pull.delta)
 
     def _received(self, server: int, answer: GossipAnswer | None) -> None:
         if answer is not None and answer.pull is not None:
             self.causality.answer_received(server, answer.pull.delta)
+            self.invariants.check_delta_received(self.servers[server], answer.pull.delta)
 
     # -- stores --------------------------------------------------------------------------------------------
 
@@ -342,7 +346,11 @@ class World(SimulatedCluster):
         for server in self.touched:
             if server.running:
                 self.invariants.check_state(server)
-                self.causality.check(server.id, server.peer.model.clock.read().vector)
+                model = server.peer.model
+                self.causality.check(server.id, model.clock.read().vector)
+                self.causality.check_siblings(
+                    server.id, self.ghost.received[server.id], model.context, model.siblings()
+                )
         for client in self.clients.values():
             self.causality.check(client.id, client.session.clock.vector)
         self.touched.clear()

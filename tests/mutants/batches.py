@@ -8,8 +8,8 @@ MUTANTS = [
     Mutant(
         "a batched get misses an earlier put",
         "model.py",
-        "current = winners.get(key) or self._store.get(key)",
-        "current = self._store.get(key)",
+        "last_puts.get(key) or self.winner(key)",
+        "self.winner(key)",
     ),
     Mutant(
         "batch output is ordered by client",
@@ -28,8 +28,8 @@ MUTANTS = [
     Mutant(
         "batch tokens go to the wrong keys",
         "protocol/batch.py",
-        "self._session.remember(self._keys, timestamps)",
-        "self._session.remember(self._keys[::-1], timestamps)",
+        "self._session.receive(self._keys,",
+        "self._session.receive(self._keys[::-1],",
     ),
     Mutant(
         "batch timestamps are counted per client",
@@ -59,8 +59,8 @@ MUTANTS = [
     Mutant(
         "a prepared batch is applied at once",
         "protocol/peer.py",
-        "        batch.answers = pack_answers(",
-        "        self.model.commit(decision)\n        batch.answers = pack_answers(",
+        "        batch.replies = {",
+        "        self.model.commit(decision)\n        batch.replies = {",
         differential=aborted_batches("both_ways", 2),
     ),
     Mutant(

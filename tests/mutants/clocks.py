@@ -12,7 +12,7 @@ MUTANTS = [
     Mutant(
         "a client ignores the clocks of replies",
         "protocol/session.py",
-        "                self.clock = self.clock.merge(clock)\n",
+        "        self.clock = self.clock.merge(reply.clock)\n",
         "",
     ),
     Mutant(
@@ -24,19 +24,19 @@ MUTANTS = [
     Mutant(
         "a partial answer has no clock",
         "model.py",
-        "PullAnswer(pack_delta(chunk, None, clock)",
-        "PullAnswer(pack_delta(chunk)",
+        "PullAnswer(pack_delta(chunk, None, clock), (",
+        "PullAnswer(pack_delta(chunk), (",
     ),
     Mutant(
         "a refused put ticks the clock",
         "model.py",
-        "clock = copy(self.clock)",
-        "clock = self.clock",
+        "copy(self.clock)",
+        "self.clock",
     ),
     Mutant(
         "a late put is accepted",
         "vector_clock.py",
-        "if is_older(timestamp, self._latest):",
+        "if timestamp < self._latest:",
         "if False:",
     ),
     Mutant(
@@ -55,7 +55,8 @@ MUTANTS = [
         "a batch reply has the final clock",
         "model.py",
         "    return decision\n\n    def commit",
-        "    return decision._replace(reply_clocks=dict.fromkeys(last_of, clock.read()))\n\n    def commit",
+        "    return decision._replace(replies={at: Reply(answers[at], clock.read()) for at in answers})\n\n"
+        "    def commit",
     ),
     Mutant(
         "recovery ignores the clocks of puts",
@@ -92,7 +93,7 @@ MUTANTS = [
     Mutant(
         "the first copy of a put makes the second late",
         "vector_clock.py",
-        "if is_older(timestamp, self._latest):",
+        "if timestamp < self._latest:",
         "if timestamp <= self._latest:",
         pytest_run("tests/test_vector_clock.py", "-k", "late_put"),
     ),

@@ -5,9 +5,9 @@ from mutants.mutant import Mutant, pytest_run
 MUTANTS = [
     Mutant(
         "versions are compared by counter",
-        "model.py",
-        "if current is None or supersedes(write, current):\n                self._replace(",
-        "if current is None or current.counter < write.counter:\n                self._replace(",
+        "vector_clock.py",
+        'rank = attrgetter("timestamp", "server", "incarnation", "counter")',
+        'rank = attrgetter("counter", "server", "incarnation")',
     ),
     Mutant(
         "concurrent clocks compare as before",
@@ -19,20 +19,20 @@ MUTANTS = [
     Mutant(
         "the last write to arrive wins",
         "model.py",
-        "if current is None or supersedes(write, current):\n                self._replace(",
-        "if True:\n                self._replace(",
+        "= prune(candidates)",
+        "= candidates[-1:]",
     ),
     Mutant(
         "the context is sent with a partial answer",
         "model.py",
-        "PullAnswer(pack_delta(chunk, None, clock),",
-        "PullAnswer(pack_delta(chunk, self.context, clock),",
+        "PullAnswer(pack_delta(chunk, None, clock), (",
+        "PullAnswer(pack_delta(chunk, self.context, clock), (",
     ),
     Mutant(
         "a chunked pull skips its final pass",
         "model.py",
-        "is_complete = cursor is None",
-        "is_complete = True",
+        "PullAnswer(pack_delta(chunk, None, clock), None)",
+        "PullAnswer(pack_delta(chunk, self.context, clock), None)",
     ),
     Mutant(
         "context comparison ignores the cloud",
@@ -95,7 +95,7 @@ MUTANTS = [
         "fail-over drops the session token",
         "protocol/session.py",
         "                unsatisfied = True",
-        "                unsatisfied, operation = True, operation._replace(seen=None)",
+        "                unsatisfied = self._versions.pop(key)",
     ),
     Mutant(
         "a put does not fail over",
@@ -107,26 +107,26 @@ MUTANTS = [
     Mutant(
         "a session forgets its writes",
         "protocol/session.py",
-        "isinstance(outcome, Stored | Value)",
-        "isinstance(outcome, Value)",
+        "                self._versions[key] = answer.version\n                if answer.value is not None:\n",
+        "                if answer.value is not None:\n                    self._versions[key] = answer.version\n",
     ),
     Mutant(
         "a session forgets its reads",
         "protocol/session.py",
-        "isinstance(outcome, Stored | Value)",
-        "isinstance(outcome, Stored)",
+        "self._versions[key] = answer.version",
+        "if answer.value is None: self._versions[key] = answer.version",
     ),
     Mutant(
         "a missing value satisfies any session",
-        "model.py",
-        "return Missing.KEY if seen is None else Missing.DEPENDENCY",
-        "return Missing.KEY",
+        "protocol/session.py",
+        "return answer is None or (",
+        "return answer is not None and (",
     ),
     Mutant(
         "a session cannot read its own write",
-        "model.py",
-        "is_older(current.timestamp, seen)",
-        "current.timestamp <= seen",
+        "protocol/session.py",
+        "is_older(answer.version, seen)",
+        "not is_older(seen, answer.version)",
     ),
     Mutant(
         "a snapshot uses the live context",
@@ -198,11 +198,11 @@ MUTANTS = [
         pytest_run("tests/protocol/test_session.py", "-k", "cut_short"),
     ),
     Mutant(
-        "falsy tokens pass validation",
+        "falsy answers pass validation",
         "formats/messages.py",
-        "check_numbers([timestamp for timestamp in seen if timestamp is not None])",
-        "check_numbers(list(filter(None, seen)))",
-        pytest_run("tests/test_malformed_calls.py", "-k", "malformed_operations"),
+        "[row for row in rows if row is not None]",
+        "[row for row in rows if row]",
+        pytest_run("tests/formats/test_messages.py", "-k", "invalid_reply"),
     ),
     Mutant(
         "the dot index is never sorted",

@@ -15,7 +15,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from mutants import batches, checkers, clocks, explanations, gossip, grading, replication, runtime
+from mutants import batches, checkers, clocks, explanations, gossip, grading, replication, runtime, siblings
 from mutants.mutant import SIMULATOR, Mutant, pytest_run
 from support.sources import FOLDERS
 
@@ -30,6 +30,7 @@ MUTANTS = [
     *batches.MUTANTS,
     *gossip.MUTANTS,
     *clocks.MUTANTS,
+    *siblings.MUTANTS,
     *runtime.MUTANTS,
     *explanations.MUTANTS,
     *checkers.MUTANTS,
