@@ -45,6 +45,27 @@ def command(*options: str) -> list[str]:
     return [sys.executable, str(ROOT / "master.py"), *options]
 
 
+class Starter:
+    """Starts each master in a new interpreter, with pipes as its standard streams."""
+
+    def start(self, argv: list[str], environment: dict[str, str]) -> subprocess.Popen[bytes]:
+        """Start a master, and return at once."""
+        pipe = subprocess.PIPE
+        return subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, env=environment)
+
+    def run(
+        self, argv: list[str], environment: dict[str, str], script: bytes, cwd: Path | None, timeout: float
+    ) -> subprocess.CompletedProcess[bytes]:
+        """Run a master on a script. Raises TimeoutExpired."""
+        return subprocess.run(
+            argv, input=script, capture_output=True, cwd=cwd, timeout=timeout, check=False, env=environment
+        )
+
+
+starter = Starter()
+"""How `run` and `MasterProcess` start masters. tests/conftest.py forks them instead where start-up doesn't matter."""
+
+
 def run(
     script: str | bytes,
     *options: str,
@@ -59,15 +80,7 @@ def run(
     """
     data = script.encode() if isinstance(script, str) else script
     variables = {**os.environ, **(environment or {})}
-    done = subprocess.run(
-        [*prefix, *command(*options)],
-        input=data,
-        capture_output=True,
-        cwd=cwd,
-        timeout=timeout,
-        check=False,
-        env=variables,
-    )
+    done = starter.run([*prefix, *command(*options)], variables, data, cwd, timeout)
     return Result(done.stdout, done.stderr.decode("utf-8", "surrogateescape"), done.returncode)
 
 
@@ -93,13 +106,8 @@ class MasterProcess:
         begin: tuple[str, ...] = (),
     ) -> None:
         """Start a master. *prefix* is a wrapper that execs it; *begin* replaces `python master.py`."""
-        self.process = subprocess.Popen(
-            [*prefix, *((*begin, *options) if begin else command(*options))],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            env={**os.environ, **(environment or {})},
-        )
+        argv = [*prefix, *((*begin, *options) if begin else command(*options))]
+        self.process = starter.start(argv, {**os.environ, **(environment or {})})
         assert self.process.stderr is not None
         self._errors: queue.Queue[str | None] = queue.Queue()
         self._reader = threading.Thread(target=self._read_errors, daemon=True)
