@@ -42,6 +42,28 @@ stabilize
 """
 """Server 1 drops red, which green supersedes, so server 2 hears of red only through server 1's clock."""
 
+CARTS = """\
+joinServer 0
+joinServer 1
+joinClient 10 0
+joinClient 11 1
+put 10 cart tea
+stabilize
+put 10 cart milk
+stabilize
+put 10 cart jam
+put 11 cart egg
+stabilize
+get 10 cart
+killServer 1
+joinServer 1
+joinServer 2
+stabilize
+put 10 cart jam+egg
+stabilize
+"""
+"""An overwrite, a conflict that survives a restart and reaches a new server in one delta, and its resolution."""
+
 
 def traced(script: str, folder: Path, *options: str) -> tuple[RunTimeline, list[str], list[str]]:
     """Run a script with tracing, and return its timeline, output lines and error lines."""

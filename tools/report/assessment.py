@@ -6,14 +6,14 @@ import json
 from collections import defaultdict, deque
 from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 from checking.history.verdict import check
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import answers_text, heading
 from formats.text import clean, lines_of, read_file, shown
-from tools.report.timeline import RunTimeline, ScriptLine
+from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400
 """Outcomes are not listed for longer scripts: the search could be slow, and the list too long to be useful."""
@@ -30,7 +30,7 @@ def assess_history(timeline: RunTimeline, history: Path) -> dict[str, Any]:
     """Check a run's history and return the verdict for the report. Raises OSError or MismatchError."""
     verdict = check(history)
     entries = _entries(history)
-    issued = {operation.timestamp for operation in timeline.operations if operation.put}
+    issued = {operation.timestamp for operation in timeline.operations if operation.is_write}
     for entry in entries.values():
         if entry["f"] == "put" and entry["type"] == "ok" and entry.get("timestamp") not in issued:
             raise MismatchError(f"{history}: this is the history of another run")
@@ -82,14 +82,14 @@ def _match_lines(timeline: RunTimeline, entries: dict[int, dict[str, Any]]) -> d
 def _ids(entry: dict[str, Any]) -> tuple[int, ...]:
     """Return the ids in the command of a history entry."""
     value = entry["value"] if isinstance(entry["value"], list) else []
-    ids = [entry["process"]] if entry["f"] in ("put", "get") else value
+    ids = [entry["process"]] if entry["f"] in get_args(OperationName) else value
     return tuple(node_id for node_id in ids if isinstance(node_id, int))
 
 
 def _summarize(entry: dict[str, Any]) -> str:
     """Summarize a history entry for display."""
     text = " ".join(map(str, (entry["f"], *_ids(entry))))
-    if entry["f"] in ("put", "get"):
+    if entry["f"] in get_args(OperationName):
         text += "".join(f" {part}" for part in entry["value"] if part is not None)
     answer = entry.get("answer") or ("" if entry["type"] == "ok" else entry["type"])
     return shown(f"{text}{f' → {answer}' if answer else ''}".encode("utf-8", "surrogateescape"))

@@ -17,7 +17,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
-from typing import Any
+from typing import Any, assert_never
 
 import msgpack
 
@@ -25,7 +25,7 @@ import router
 from control import grammar
 from control.explain import format_key, format_value
 from control.trace_events import TracedCommand, read_batch, read_command, read_problem
-from formats.commands import Command
+from formats.commands import Command, data_field_names
 from formats.delta import unpack_delta
 from formats.messages import NoValue, OperationOutcome, Stored, Value, Write, outcome_from_wire
 from formats.text import shown
@@ -35,9 +35,12 @@ from tools.report.discards import hide_discarded
 from tools.report.executed import read_executed
 from tools.report.explanations import explain_operations
 from tools.report.narration import narrate
+from tools.report.siblings import Stores
 from tools.report.timeline import (
     MASTER,
     Arrival,
+    Conflict,
+    OperationName,
     Recovery,
     RunTimeline,
     ServerAnswer,
@@ -79,7 +82,27 @@ def _format_command(command: Command) -> str:
     if grammar.format_command(command) == command.line:
         return shown(command.line)
     text = f"{command.name} {command.ids[0]} {format_key(command.key)}"
-    return f"{text} {format_value(command.value)}" if command.name == "put" else text
+    return f"{text} {format_value(command.value)}" if "value" in data_field_names(command.name) else text
+
+
+def _operation_name(command: Command) -> OperationName:
+    """Return the kind of a command that was given a timestamp. Raises ValueError if it takes none."""
+    match command.name:
+        case "put" | "get":
+            return command.name
+        case (
+            "joinServer"
+            | "killServer"
+            | "joinClient"
+            | "breakConnection"
+            | "createConnection"
+            | "stabilize"
+            | "printStore"
+            | "shapeConnection"
+        ):
+            raise ValueError(f"{command.name} has a timestamp")
+        case _:
+            assert_never(command.name)
 
 
 class TimelineBuilder:
@@ -99,7 +122,7 @@ class TimelineBuilder:
         self._dots: dict[tuple[int, int, int], int] = {}
         self._written: dict[int, int] = {}  # timestamp -> write; after a fail-over, the last copy
         self._versions: list[Write] = []
-        self._stores: dict[int, dict[bytes, int]] = {}
+        self._stores = Stores(self.timeline, self._versions)
         self._clocks = ClockFollower(self.timeline)
         self._first_conflict: int | None = None  # the event in which two concurrent writes first met
         self._incarnations: dict[int, list[int]] = {}  # server -> its incarnations
@@ -222,12 +245,11 @@ class TimelineBuilder:
             command = asked.command
             if command is None or (client := self._process.get(f"client {command.ids[0]}")) is None:
                 continue  # the client left no trace
-            is_put = command.name == "put"
             record = TimelineOperation(
                 client=client,
-                put=is_put,
+                name=_operation_name(command),
                 key=self._key(command.key),
-                value=format_value(command.value) if is_put else "",
+                value=format_value(command.value) if "value" in data_field_names(command.name) else "",
                 where=asked.where,
                 line=asked.line,
                 timestamp=timestamp,
@@ -350,7 +372,7 @@ class TimelineBuilder:
             self.timeline.events[record.event].text = record.text
             self._mark_rejected(record, outcome, replied)
             if record.write is not None and isinstance(outcome, Stored | Value):
-                if not record.put:
+                if not record.is_write:
                     self.timeline.writes[record.write].reads.append(number)
                 if record.write != record.seen:
                     self._sessions[record.client, record.key] = (record.write, number)
@@ -386,29 +408,24 @@ class TimelineBuilder:
     # -- servers -------------------------------------------------------------------------------------------
 
     def _on_started(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
-        writes = unpack_delta(details["delta"], from_disk=True).writes
-        server = entry.process
-        entry.recovery = Recovery(server in self._incarnations, len(writes), len(details["damages"]))
+        server, event = entry.process, self._add(entry)
+        found = self._by_key(map(self._write_index, unpack_delta(details["delta"], from_disk=True).writes))
+        losers = 0
+        for key in dict.fromkeys([*self._stores.keys(server), *found]):
+            before = self._stores.siblings(server, key)
+            self._stores.hold(server, key, found.get(key, ()))
+            losers += len(self._record_changes(event, key, before)[1:])
+        entry.recovery = Recovery(server in self._incarnations, len(found), losers, len(details["damages"]))
         verb = "revived" if server in self._incarnations else "starts"
-        entry.text = f"{verb} with {len(writes)} write{'s' * (len(writes) > 1)}" if writes else f"{verb} empty"
+        entry.text = f"{verb} with {entry.recovery.contents}" if found else f"{verb} empty"
         if details["damages"]:
             entry.text += f", {len(details['damages'])} corrupt"
-        event = self._add(entry)
         self._incarnations.setdefault(server, []).append(details["incarnation"])
         if "clock" in details:
             self._clocks.start(event, server, VectorClock.from_wire(details["clock"]))
         self._unlink_all(server)
         self._running[server] = event
         self._joining.add(server)
-        found = {write.key: self._write_index(write) for write in sorted(writes, key=lambda write: write.version)}
-        store = self._stores.setdefault(server, {})
-        for key in [key for key in store if key not in found]:
-            del store[key]
-            self._change(event, server, key, None)
-        for key, write in found.items():
-            if store.get(key) != write:
-                store[key] = write
-                self._change(event, server, key, write)
 
     def _on_linked(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         neighbours = details.get("neighbours", [details.get("neighbour")])
@@ -438,7 +455,7 @@ class TimelineBuilder:
             record = self.timeline.operations[number] if number is not None else None
             key = self._key(raw_key)
             event = self._add_batched(entry, operation=number)
-            held = self._stores.setdefault(entry.process, {}).get(raw_key)
+            held = self._stores.siblings(entry.process, raw_key)
             written = None
             if isinstance(result, Write):
                 write = self._put(entry.process, event, result)
@@ -455,7 +472,7 @@ class TimelineBuilder:
                 kind = "value"
                 self.timeline.events[event].text = f"{key}: {format_value(result)}"
             if record is not None:
-                record.asked.append(ServerAnswer(entry.process, event, kind, held))
+                record.asked.append(ServerAnswer(entry.process, event, kind, held[0] if held else None, held[1:]))
             clocked.append((event, record.client if record else None, written))
         if "clock" in details:
             self._clocks.execute(entry.process, clocked)
@@ -467,7 +484,7 @@ class TimelineBuilder:
         if write.incarnation not in incarnations:  # in old traces, a put that fails over can start one
             incarnations.append(write.incarnation)
         number = self._write_index(write)
-        self._arrive(server, event, number, None, None)
+        self._arrive(event, write.key, [number], None, None)
         return number
 
     def _on_learnt(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
@@ -491,8 +508,8 @@ class TimelineBuilder:
         if message is not None:
             self.timeline.messages[message].writes += numbers
             self.timeline.messages[message].merged = True
-        for number in sorted(numbers, key=lambda number: self._versions[number].version, reverse=True):
-            self._arrive(entry.process, event, number, source, message)
+        for key, arrived in self._by_key(numbers).items():
+            self._arrive(event, key, arrived, source, message)
 
     def _write_index(self, write: Write) -> int:
         """Return the index of a write, adding it to the timeline if it is new."""
@@ -512,22 +529,41 @@ class TimelineBuilder:
             self.timeline.writes.append(record)
         return number
 
-    def _arrive(self, server: int, event: int, number: int, source: int | None, message: int | None) -> None:
-        write, record = self._versions[number], self.timeline.writes[number]
-        store = self._stores.setdefault(server, {})
-        held = store.get(write.key)
-        wins = held is None or write.version >= self._versions[held].version
-        record.arrivals.append(Arrival(server, event, source, message, wins))
-        if self._first_conflict is None and held is not None and record.is_concurrent_with(self.timeline.writes[held]):
-            self._first_conflict = event
-        if wins and held != number:
-            store[write.key] = number
-            self._change(event, server, write.key, number)
-            self._update_stale(write.key)
+    def _by_key(self, numbers: Iterable[int]) -> dict[bytes, list[int]]:
+        grouped: dict[bytes, list[int]] = {}
+        for number in numbers:
+            grouped.setdefault(self._versions[number].key, []).append(number)
+        return grouped
+
+    def _arrive(self, event: int, key: bytes, numbers: list[int], source: int | None, message: int | None) -> None:
+        """Merge the writes to one key that reach a server in one event."""
+        writes, server = self.timeline.writes, self.timeline.events[event].process
+        before = self._stores.siblings(server, key)
+        held = before[0] if before else None
+        self._stores.merge(server, key, numbers)
+        winner = self._record_changes(event, key, before)[0]
+        for number in numbers:
+            write = writes[number]
+            won = write.timestamp == writes[winner].timestamp
+            write.arrivals.append(Arrival(server, event, source, message, won, held))
+            if self._first_conflict is None and held is not None and write.is_concurrent_with(writes[held]):
+                self._first_conflict = event
+        if winner != held:
+            self._update_stale(key)
             self._note_staleness(event)
 
-    def _change(self, event: int, server: int, key: bytes, write: int | None) -> None:
-        self.timeline.changes.append(StoreChange(event, server, self._key(key), write))
+    def _record_changes(self, event: int, key: bytes, before: tuple[int, ...]) -> tuple[int, ...]:
+        """Record a new winner or new siblings of a key at the event's server, and return the siblings."""
+        entry, writes = self.timeline.events[event], self.timeline.writes
+        after = self._stores.siblings(entry.process, key)
+        if after[:1] != before[:1]:
+            self.timeline.changes.append(StoreChange(event, entry.process, self._key(key), after[0] if after else None))
+        if len(before) > 1 or len(after) > 1:
+            kept = {writes[number].timestamp for number in after}  # not dots, of which a put may have two
+            replaced = tuple(number for number in before if writes[number].timestamp not in kept)
+            if replaced or len(after) != len(before):
+                entry.conflicts += (Conflict(self._key(key), after, replaced, is_restart=entry.kind == "started"),)
+        return after
 
     # -- links and staleness -------------------------------------------------------------------------------
 
@@ -547,14 +583,15 @@ class TimelineBuilder:
         if partitions != self._partitions:
             self._partitions = partitions
             self.timeline.partitions.append((event, partitions))
-            for key in {key for server in self._running for key in self._stores.get(server, ())} | self._stale:
+            for key in {key for server in self._running for key in self._stores.keys(server)} | self._stale:
                 self._update_stale(key)
             self._note_staleness(event)
 
     def _update_stale(self, key: bytes) -> None:
-        """Record whether a key now differs between running servers, and whether it does within a partition."""
-        within = any(len({self._stores[server].get(key) for server in partition}) > 1 for partition in self._partitions)
-        across = within or len({self._stores[server].get(key) for server in self._running}) > 1
+        """Record whether a key's winner now differs between running servers, and whether it does within a partition."""
+        winners = {server: self._stores.winner(server, key) for server in self._running}
+        within = any(len({winners.get(server) for server in partition}) > 1 for partition in self._partitions)
+        across = within or len({*winners.values()}) > 1
         for keys, differs in ((self._stale, across), (self._stale_within, within)):
             if differs:
                 keys.add(key)

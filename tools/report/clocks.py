@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from functools import reduce
 
 from tools.report.timeline import ClockStep, ReceivedClock, RunTimeline, ServerAnswer, StepKind, TimelineWrite
-from vector_clock import Causality, Replica, VectorClock
+from vector_clock import Replica, VectorClock, happened_before, rank
 
 MAX_INLINE_ENTRIES = 6
 """The longest clock that is written as a vector, such as [1, 0, 2], beside an event."""
@@ -121,9 +121,9 @@ def relate_writes(writes: list[TimelineWrite]) -> None:
     are concurrent with a given write are a suffix of it, and the first of them describes them all.
     """
     chains: dict[str, list[list[int]]] = defaultdict(list)
-    for rank, number in enumerate(sorted(range(len(writes)), key=lambda number: writes[number].version)):
+    for position, number in enumerate(sorted(range(len(writes)), key=lambda number: rank(writes[number].version))):
         write = writes[number]
-        write.rank = rank
+        write.rank = position
         _add_to_chain(writes, number, chains[write.key])
 
 
@@ -131,16 +131,16 @@ def _add_to_chain(writes: list[TimelineWrite], number: int, chains: list[list[in
     """Find a write's rivals in the chains of its key, and append it to the first chain that it extends."""
     write = writes[number]
 
-    def relation(earlier: int) -> Causality:
-        return writes[earlier].clock.compare(write.clock)
+    def is_before(earlier: int) -> bool:
+        return happened_before(writes[earlier].version, write.version)
 
     write.chain = len(chains)
     for index, chain in enumerate(chains):
-        if relation(chain[-1]) is Causality.BEFORE:
+        if is_before(chain[-1]):
             write.chain = min(write.chain, index)
             continue
-        first = chain[bisect_left(chain, True, key=lambda earlier: relation(earlier) is not Causality.BEFORE)]
-        if relation(first) is Causality.CONCURRENT:
+        first = chain[bisect_left(chain, True, key=lambda earlier: not is_before(earlier))]
+        if not happened_before(write.version, writes[first].version):
             write.rivals.append(first)
     if write.chain == len(chains):
         chains.append([])

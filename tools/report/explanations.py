@@ -38,10 +38,14 @@ class _Explainer:
     def explain(self, operation: TimelineOperation) -> list[str]:
         if operation.outcome == "unusable" and not operation.asked:
             return [self._explain_no_server(operation)]
-        if operation.put:
-            return self._explain_put(operation)
-        sentences = list(explain(self._facts(operation)))
-        return sentences if operation.asked else [*sentences, "No server answered."]
+        match operation.name:
+            case "put":
+                return self._explain_put(operation)
+            case "get":
+                sentences = list(explain(self._facts(operation)))
+                return sentences if operation.asked else [*sentences, "No server answered."]
+            case _:
+                assert_never(operation.name)
 
     def _explain_no_server(self, operation: TimelineOperation) -> str:
         """Quote the master's error for a client without a usable server, and add why each server was down."""
@@ -73,7 +77,7 @@ class _Explainer:
         dependency = None
         if get.seen is not None and get.seen_by is not None:
             write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
-            dependency = Dependency(write.value, write.timestamp, source.put, source.where)
+            dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
         asked = [(self._id(answer.server), self._held_write(answer.held)) for answer in get.asked]
         facts = GetFacts(self._id(get.client), get.key, dependency, asked)
         if get.outcome == "ERR_DEP" and dependency and asked:

@@ -8,16 +8,16 @@ from typing import assert_never
 from control.explain import format_key, format_value, in_line
 from formats.commands import Command
 from formats.text import capital, listed, shown
-from tools.report.timeline import FAILURES, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
-
-MAX_LISTED_WRITES = 3
-"""The number of writes that one sentence lists."""
+from tools.report.siblings import describe_conflict, list_some, list_values
+from tools.report.timeline import FAILURES, Arrival, RunTimeline, ServerAnswer, TimelineEvent, TimelineOperation
 
 
 def narrate(timeline: RunTimeline) -> None:
-    """Fill in `narration` for every event other than calls and replies."""
+    """Fill in `narration` for every event other than calls and replies, and the `sentence` of every conflict."""
     narrator = _Narrator(timeline)
     for number, event in enumerate(timeline.events):
+        for conflict in event.conflicts:
+            conflict.sentence = describe_conflict(timeline, conflict)
         event.narration = narrator.describe(number, event)
 
 
@@ -36,7 +36,7 @@ class _Narrator:
     def describe(self, number: int, event: TimelineEvent) -> str:
         handler: Callable[[int, TimelineEvent], str] | None = getattr(self, f"_on_{event.kind}", None)
         sentence = handler(number, event) if handler is not None else ""
-        return " ".join([sentence, *self._describe_partitions(number)]).strip()
+        return " ".join([sentence, *self._describe_conflicts(event), *self._describe_partitions(number)]).strip()
 
     def _name(self, process: int) -> str:
         return self._timeline.processes[process]
@@ -51,6 +51,16 @@ class _Narrator:
 
     def _pair(self, write: int) -> str:
         return f"{self._timeline.writes[write].key} = {self._timeline.writes[write].value}"
+
+    def _describe_conflicts(self, event: TimelineEvent) -> Iterator[str]:
+        """Describe the one conflict of an event, or name the keys of several."""
+        if len(event.conflicts) == 1:
+            yield event.conflicts[0].sentence
+            return
+        if keys := [conflict.key for conflict in event.conflicts if conflict.is_open]:
+            yield f"It keeps concurrent writes to {list_some(keys)} as siblings."
+        if keys := [conflict.key for conflict in event.conflicts if conflict.is_resolved]:
+            yield f"This resolves the conflict{'s' * (len(keys) > 1)} on {list_some(keys)}."
 
     def _describe_partitions(self, number: int) -> Iterator[str]:
         """Describe the partitions, if this event changed them."""
@@ -143,7 +153,7 @@ class _Narrator:
                 return f"{client} gets ERR_DEP: {seen}, and none of its servers has that write or a later one."
         if operation.outcome == "unusable":
             return f"{client} gets no answer. {operation.why[-1]}"
-        what = f"{self._capital(event.process)}'s {'put' if operation.put else 'get'}"
+        what = f"{self._capital(event.process)}'s {operation.name}"
         if operation.outcome == "uncertain":
             return f"{what} is uncertain: its server failed before answering, and may have stored the value."
         return f"{what} is {FAILURES[operation.outcome]}."
@@ -153,7 +163,7 @@ class _Narrator:
         if operation.seen is None:
             return "it has seen a value"
         source = self._timeline.operations[operation.seen_by] if operation.seen_by is not None else None
-        verb = "wrote" if source and source.put else "read"
+        verb = "wrote" if source and source.is_write else "read"
         return f"it {verb} {self._pair(operation.seen)}{in_line(source.where) if source else ''}"
 
     def _on_undone(self, _: int, event: TimelineEvent) -> str:
@@ -163,8 +173,8 @@ class _Narrator:
 
     def _on_started(self, _: int, event: TimelineEvent) -> str:
         assert event.recovery is not None
-        is_revival, writes, corruptions = event.recovery
-        store = f"{writes} write{'s' * (writes > 1)}" if writes else "an empty store"
+        is_revival, corruptions = event.recovery.is_revival, event.recovery.corruptions
+        store = event.recovery.contents or "an empty store"
         damage = f", after skipping {corruptions} corrupt record{'s' * (corruptions > 1)}" if corruptions else ""
         return f"{self._capital(event.process)} {'is revived' if is_revival else 'starts'} with {store}{damage}."
 
@@ -190,7 +200,7 @@ class _Narrator:
         held = self._timeline.writes[asked.held].value if asked.held is not None else None
         match asked.answer:
             case "stored":
-                instead = "" if held is None else f", replacing {held}"
+                instead = "" if held is None or asked.losers else f", replacing {held}"  # else, a conflict says it
                 return f"stores {operation.key} = {operation.value}{instead}"
             case "ERR_KEY":
                 return f"has no value for {operation.key}, so it answers ERR_KEY"
@@ -202,7 +212,10 @@ class _Narrator:
                 )
                 client = self._name(operation.client)
                 return f"{has}. {capital(client)} has seen a later write, so the answer is ERR_DEP"
-        return f"answers that {operation.key} is {held if held is not None else operation.value}"
+        answer = f"answers that {operation.key} is {held if held is not None else operation.value}"
+        if losers := asked.losers:
+            answer += f", which wins over its sibling{'s' * (len(losers) > 1)} {list_values(self._timeline, losers)}"
+        return answer
 
     def _on_learnt(self, number: int, event: TimelineEvent) -> str:
         if not event.writes and self._timeline.steps:
@@ -214,11 +227,17 @@ class _Narrator:
         arrivals = self._timeline.writes[event.writes[0]].arrivals
         arrival = next((one for one in arrivals if one.event == number), None)
         origin = f" from {self._name(arrival.source)}" if arrival and arrival.source is not None else ""
-        pairs = [self._pair(write) for write in event.writes[:MAX_LISTED_WRITES]]
-        rest = len(event.writes) - len(pairs)
-        named = listed([*pairs, f"{rest} more"] if rest else pairs)
-        remark = ""
-        if len(event.writes) == 1 and arrival:
-            again = any(one.server == arrival.server and one.event < number for one in arrivals)
-            remark = ", which it already has" if again else "" if arrival.won else ", but already has a later write"
-        return f"{self._capital(event.process)} receives {named}{origin}{remark}."
+        named = list_some([self._pair(write) for write in event.writes])
+        remark = self._effect(event.writes[0], arrival) if arrival and len(event.writes) == 1 else ""
+        return f"{self._capital(event.process)} receives {named}{origin}{'' if event.conflicts else remark}."
+
+    def _effect(self, number: int, arrival: Arrival) -> str:
+        """Finish a sentence with what a write did at a server, given that it changed no siblings."""
+        write = self._timeline.writes[number]
+        held = self._timeline.writes[arrival.held] if arrival.held is not None else None
+        if held is None:
+            return ""
+        is_repeated = any(one.server == arrival.server and one.event < arrival.event for one in write.arrivals)
+        if held.timestamp == write.timestamp or (is_repeated and not arrival.won):
+            return ", which it already has"
+        return f", replacing {held.value}" if arrival.won else ", but already has a later write"

@@ -43,6 +43,7 @@ COLUMNS = {
         "writes": "lists",
         "printed": "texts",
         "new_clock": "texts",
+        "conflict_mark": "names",
         "narration": "texts",
     },
     "messages": {
@@ -63,7 +64,8 @@ COLUMNS = {
     },
     "operations": {
         "client": "numbers",
-        "put": "flags",
+        "name": "names",
+        "is_write": "flags",
         "key": "texts",
         "value": "texts",
         "where": "texts",
@@ -105,6 +107,7 @@ COLUMNS = {
         "message": "numbers",
         "won": "flags",
     },
+    "conflicts": {"owner": "numbers", "key": "texts", "siblings": "lists", "replaced": "lists", "sentence": "texts"},
     "steps": {"event": "numbers", "process": "numbers", "kind": "names", "before": "clocks", "after": "clocks"},
     "received": {"owner": "numbers", "sender": "numbers", "clock": "clocks"},
     "reasons": {"owner": "numbers", "text": "texts"},
@@ -116,6 +119,7 @@ COLUMNS = {
 NESTED = {
     "asked": ("operations", "asked"),
     "arrivals": ("writes", "arrivals"),
+    "conflicts": ("events", "conflicts"),
     "reasons": ("operations", "why"),
     "received": ("steps", "received"),
 }

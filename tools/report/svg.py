@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 
-from tools.report.timeline import FAILURES, MASTER, LostMessage, RunTimeline, TimelineEvent, TimelineMessage
+from tools.report.siblings import list_some
+from tools.report.timeline import FAILURES, MASTER, Conflict, LostMessage, RunTimeline, TimelineEvent, TimelineMessage
 
 ROW = 24
 """The distance between two marked events."""
@@ -28,10 +29,18 @@ TARGET_WIDTH = 1100
 """Columns shrink, down to their minimum, to keep the diagram within this width."""
 MAX_LABEL_LENGTH = 34
 """The maximum characters in a label. Each mark has its own row, so a label may overflow into the next columns."""
+NOTE = 15
+"""The height of a line about siblings, below a label."""
+MAX_NOTES = 3
+MAX_NOTE_WORD = 24
+"""The maximum characters of a key or value in such a line."""
+CHARACTER = 7
+"""An upper bound on the average width of a character."""
 BAND = 40
 EDGE = 5
 
 PAPER, INK, FAINT, BLUE, GREEN, RED, BROWN = "#fff", "#1d2430", "#5c6573", "#2563c9", "#15803d", "#c81e3a", "#a84d06"
+PURPLE = "#6d4fc2"
 PARTITIONS = (
     *("#4e79a7", "#f28e2b", "#e15759", "#76b7b2", "#59a14f"),
     *("#edc948", "#b07aa1", "#ff9da7", "#9c755f", "#bab0ab"),
@@ -41,6 +50,8 @@ CIRCLE = "m-4.5 0a4.5 4.5 0 1 0 9 0a4.5 4.5 0 1 0 -9 0z"
 SQUARE = "m-4 -4h8v8h-8z"
 DIAMOND = "m0 -6.5l4.5 6.5l-4.5 6.5l-4.5 -6.5z"
 TRIANGLE = "m0 -6l5.5 9.5h-11z"
+TWO_DIAMONDS = "m0 0l-4.5 -6.5l-4.5 6.5l4.5 6.5l9 -13l4.5 6.5l-4.5 6.5z"
+WYE = "m0 -2l4.5 -4.5l2 2l-5 5v6h-3v-6l-5 -5l2 -2z"
 
 MARKS = {
     # shape, fill, stroke
@@ -52,6 +63,8 @@ MARKS = {
     "ERR_DEP": (CIRCLE, RED, RED),
     "ERR_KEY": (CIRCLE, PAPER, BROWN),
     "learnt": (DIAMOND, GREEN, GREEN),
+    "conflict": (TWO_DIAMONDS, PURPLE, PURPLE),
+    "resolved": (WYE, PURPLE, PURPLE),
     "started": (TRIANGLE, GREEN, GREEN),
     "other": (CIRCLE, FAINT, FAINT),
 }
@@ -73,8 +86,8 @@ def draw(
 
     With *links*, marks show where links are made and broken; partitions are coloured either way. *order* lists all
     event indexes from top to bottom, if that is not their order in time. *instead* maps event indexes to replacement
-    labels, which are drawn in red; that diagram is about another program's answers, so it omits vector clocks. With
-    either, the axis shows script lines instead of times.
+    labels, which are drawn in red; that diagram is about another program's answers, so it omits vector clocks and
+    siblings. With either, the axis shows script lines instead of times.
     """
     drawing = _Drawing(timeline, SHOWN + LINKS if links else SHOWN, order or range(len(timeline.events)), instead)
     return drawing.svg(times=order is None and instead is None)
@@ -88,7 +101,8 @@ class _Drawing:
     ) -> None:
         self._timeline = timeline
         self._instead = instead or {}
-        self._clocks = instead is None
+        self._is_own_run = instead is None
+        self._notes = _sibling_notes(timeline) if self._is_own_run else {}
         self._shown = shown
         between = max(1, len(timeline.processes) - 2)
         narrowest, widest = COLUMNS
@@ -99,6 +113,9 @@ class _Drawing:
             self._x.append(x)
             x += MASTER_COLUMN if name == MASTER else column
         self._width = (self._x[-1] if self._x else 0.0) + LAST_COLUMN
+        for number, notes in self._notes.items():
+            end = self._x[timeline.events[number].process] + 20 + CHARACTER * max(map(len, notes))
+            self._width = max(self._width, end)
         self._order = order
         self._arrows = [message for message in timeline.messages if self._is_shown(message)]
         self._losses = [loss for loss in timeline.losses if loss.name in ("execute", "pull")]
@@ -112,7 +129,8 @@ class _Drawing:
             rows += (weight + before) / 2
             before = weight
             self._y[number] = HEAD + ROW / 2 + rows * ROW
-        self._height = max(self._y, default=HEAD) + ROW
+            rows += len(self._notes.get(number, ())) * NOTE / ROW
+        self._height = HEAD + ROW / 2 + rows * ROW + ROW
         self._arrows.sort(key=lambda message: self._y[message.received])
         self._losses.sort(key=lambda loss: self._y[loss.event])
 
@@ -241,6 +259,8 @@ class _Drawing:
         )
 
     def _style(self, number: int, event: TimelineEvent) -> str:
+        if self._is_own_run and event.conflict_mark:
+            return event.conflict_mark
         if event.kind in ("operated", "executed") and event.operation is not None:
             operation = self._timeline.operations[event.operation]
             answer = operation.outcome
@@ -248,7 +268,7 @@ class _Drawing:
                 answer = next((asked.verdict for asked in operation.asked if asked.event == number), "")
             if answer in ("ERR_DEP", "ERR_KEY"):
                 return answer
-            return "error" if answer in FAILURES else "put" if operation.put else "get"
+            return "error" if answer in FAILURES else operation.name
         return event.kind if event.kind in MARKS else "other"
 
     def _why(self, event: TimelineEvent) -> list[str]:
@@ -268,11 +288,48 @@ class _Drawing:
             style = self._style(number, event)
             red = style in ("ERR_DEP", "error") or event.kind == "killed" or number in self._instead
             colour = RED if red else FAINT if style == "other" else INK
-            clock = f'<tspan fill="{FAINT}">, now {event.new_clock}</tspan>' if self._clocks and event.new_clock else ""
-            yield (
-                f'<text x="{x + 11:.1f}" y="{y + 4:.1f}" fill="{colour}" stroke="{PAPER}" stroke-width="3" '
-                f'paint-order="stroke">{escape(_fit_label(self._instead.get(number, event.text)))}{clock}</text>'
-            )
+            has_clock = self._is_own_run and event.new_clock
+            clock = f'<tspan fill="{FAINT}">, now {event.new_clock}</tspan>' if has_clock else ""
+            x += 3 * (style == "conflict")  # its mark is wider
+            yield _label(x, y, colour, escape(_fit_label(self._instead.get(number, event.text))) + clock)
+            for row, note in enumerate(self._notes.get(number, ()), 1):
+                yield _label(x, y + row * NOTE, PURPLE, escape(note))
+
+
+def _sibling_notes(timeline: RunTimeline) -> dict[int, list[str]]:
+    """Return the lines that name the siblings below the label of a server's event."""
+
+    def values(writes: Sequence[int]) -> str:
+        return list_some([_fit_label(timeline.writes[write].value, MAX_NOTE_WORD) for write in writes])
+
+    def losing(writes: Sequence[int]) -> str:
+        return f"sibling{'s' * (len(writes) > 1)} {values(writes)}"
+
+    def describe(conflict: Conflict) -> str:
+        subject = f"conflict on {_fit_label(conflict.key, MAX_NOTE_WORD)}"
+        if conflict.is_resolved:
+            return f"resolves the {subject}: replaces {values(conflict.replaced)}"
+        return f"{subject}: {values(conflict.siblings[:1])} wins over {losing(conflict.siblings[1:])}"
+
+    notes = {
+        asked.event: [f"wins over {losing(asked.losers)}"]
+        for operation in timeline.operations
+        for asked in operation.asked
+        if asked.answer == "value" and asked.losers
+    }
+    for number, event in enumerate(timeline.events):
+        if conflicts := [conflict for conflict in event.conflicts if conflict.is_open or conflict.is_resolved]:
+            notes[number] = [describe(conflict) for conflict in conflicts[:MAX_NOTES]]
+            if len(conflicts) > MAX_NOTES:
+                notes[number][-1] = f"and {len(conflicts) - MAX_NOTES + 1} more keys"
+    return notes
+
+
+def _label(x: float, y: float, colour: str, markup: str) -> str:
+    return (
+        f'<text x="{x + 11:.1f}" y="{y + 4:.1f}" fill="{colour}" stroke="{PAPER}" stroke-width="3" '
+        f'paint-order="stroke">{markup}</text>'
+    )
 
 
 def _line(x1: float, y1: float, x2: float, y2: float, colour: str, attributes: str) -> str:
@@ -287,15 +344,15 @@ def _duration(microseconds: float) -> str:
     return f"{microseconds / 1e6:.4g} s" if microseconds >= 1e6 else f"{microseconds / 1e3:.4g} ms"
 
 
-def _fit_label(text: str) -> str:
-    """Shorten a label to one line, keeping an operation's outcome at its end."""
+def _fit_label(text: str, limit: int = MAX_LABEL_LENGTH) -> str:
+    """Shorten a label to one line of *limit* characters, keeping an operation's outcome at its end."""
     text = " ".join(_printable(text).split())
-    if len(text) <= MAX_LABEL_LENGTH:
+    if len(text) <= limit:
         return text
     begin, arrow, end = text.rpartition(" → ")
-    if arrow and len(end) < MAX_LABEL_LENGTH / 2:
-        return f"{begin[: MAX_LABEL_LENGTH - len(arrow + end) - 1]}…{arrow}{end}"
-    return f"{text[: MAX_LABEL_LENGTH - 1]}…"
+    if arrow and len(end) < limit / 2:
+        return f"{begin[: limit - len(arrow + end) - 1]}…{arrow}{end}"
+    return f"{text[: limit - 1]}…"
 
 
 def _printable(text: Iterable[str]) -> str:

@@ -9,11 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import chain, count
 from operator import itemgetter
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, assert_never
 
 from control.trace_events import TracedProblem
 from formats.commands import Command
-from vector_clock import Causality, Replica, VectorClock, Version
+from vector_clock import Replica, VectorClock, Version, happened_before
 
 MASTER = "master"
 
@@ -32,7 +32,40 @@ class Recovery(NamedTuple):
 
     is_revival: bool
     writes: int
+    """The number of keys, each with its winner."""
+    losers: int
+    """The number of their other siblings."""
     corruptions: int
+
+    @property
+    def contents(self) -> str:
+        """The recovered data for display, such as "2 writes and 1 sibling"."""
+        counts = ((self.writes, "write"), (self.losers, "sibling"))
+        return " and ".join(f"{number} {noun}{'s' * (number > 1)}" for number, noun in counts if number)
+
+
+@dataclass(slots=True)
+class Conflict:
+    """A change to the writes that a server holds for a key, of which there were several before or are several now."""
+
+    key: str
+    siblings: tuple[int, ...]
+    """The writes that the server holds afterwards, the winner first."""
+    replaced: tuple[int, ...]
+    """The writes that it held before and no longer holds."""
+    is_restart: bool
+    """Whether the server read the siblings from its disk. The replaced writes are then lost rather than obsolete."""
+    sentence: str = ""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the server has several siblings afterwards."""
+        return len(self.siblings) > 1
+
+    @property
+    def is_resolved(self) -> bool:
+        """Whether one write has replaced the siblings."""
+        return not self.is_open and not self.is_restart
 
 
 @dataclass(slots=True)
@@ -64,6 +97,8 @@ class TimelineEvent:
     """What the command printed."""
     new_clock: str = ""
     """The process's vector clock for display, if the event changed it and it is short."""
+    conflicts: tuple[Conflict, ...] = ()
+    """The keys whose siblings the event changed."""
     narration: str = ""
     """A sentence that describes the event. Empty for calls and replies, which are drawn as arrows."""
 
@@ -71,6 +106,13 @@ class TimelineEvent:
     def command_name(self) -> str:
         """The name of the command, or "" for other events."""
         return self.command.name if self.command else ""
+
+    @property
+    def conflict_mark(self) -> str:
+        """The style of a put or exchange that leaves siblings ("conflict") or replaces them ("resolved"), else ""."""
+        if not self.conflicts or self.kind == "started":
+            return ""
+        return "conflict" if any(conflict.is_open for conflict in self.conflicts) else "resolved"
 
 
 @dataclass(slots=True)
@@ -111,7 +153,9 @@ class Arrival:
     """The server that it came from; None if a client put it here."""
     message: int | None
     won: bool
-    """False if the server already held a write that supersedes it."""
+    """Whether the server answers gets with it afterwards. If not, it is a losing sibling or was dropped."""
+    held: int | None
+    """The server's winner for the key before."""
 
 
 @dataclass(slots=True)
@@ -138,7 +182,7 @@ class TimelineWrite:
         """Return whether *other* is a different write to the same key and neither happened before the other."""
         if self.key != other.key or self.timestamp == other.timestamp:  # a fail-over can store one put twice
             return False
-        return self.clock.compare(other.clock) is Causality.CONCURRENT
+        return not happened_before(self.version, other.version) and not happened_before(other.version, self.version)
 
 
 class ReceivedClock(NamedTuple):
@@ -172,6 +216,8 @@ class ServerAnswer:
     """One of "stored", "value" and "ERR_KEY". In releases up to 0.4.0, servers also answered "ERR_DEP"."""
     held: int | None
     """The winner among the writes that the server held for the key before the operation."""
+    losers: tuple[int, ...]
+    """The other siblings."""
     is_rejected: bool = False
     """Whether the client received the answer, and found it older than what its session had seen."""
 
@@ -181,12 +227,15 @@ class ServerAnswer:
         return "ERR_DEP" if self.is_rejected else self.answer
 
 
+OperationName = Literal["put", "get"]
+
+
 @dataclass(slots=True)
 class TimelineOperation:
     """A client's put or get."""
 
     client: int
-    put: bool
+    name: OperationName
     key: str
     value: str
     where: str
@@ -208,9 +257,20 @@ class TimelineOperation:
     why: list[str] = field(default_factory=list)
 
     @property
+    def is_write(self) -> bool:
+        """Whether the operation makes a write, rather than reading one."""
+        match self.name:
+            case "put":
+                return True
+            case "get":
+                return False
+            case _:
+                assert_never(self.name)
+
+    @property
     def text(self) -> str:
         """The operation and its outcome, which is omitted for a successful put."""
-        asked = f"put {self.key} {self.value}" if self.put else f"get {self.key}"
+        asked = f"{self.name} {self.key}{f' {self.value}' if self.is_write else ''}"
         if self.outcome == "stored":
             return asked
         return f"{asked} → {self.value if self.outcome == 'value' else FAILURES.get(self.outcome, self.outcome)}"
@@ -230,7 +290,7 @@ class Uptime:
 
 
 class StoreChange(NamedTuple):
-    """From *event* on, *server* holds *write* for *key*. None means that it restarted without the key."""
+    """From *event* on, *write* is the winner for *key* at *server*. None means that it restarted without the key."""
 
     event: int
     server: int
@@ -341,7 +401,7 @@ def _answer(timeline: RunTimeline, event: TimelineEvent) -> str:
     if event.operation is None:
         return event.printed
     operation = timeline.operations[event.operation]
-    if operation.put or operation.outcome not in ("value", "ERR_KEY", "ERR_DEP"):
+    if operation.is_write or operation.outcome not in ("value", "ERR_KEY", "ERR_DEP"):
         return ""
     return f"{operation.key}:{operation.value if operation.outcome == 'value' else operation.outcome}"
 

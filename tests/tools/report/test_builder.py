@@ -14,7 +14,7 @@ from support.timelines import operation_at, process_index, traced
 from formats.text import shown
 from rpc import tracing
 from rpc.tracing import read_run
-from tools.dev.driver import MasterProcess, run
+from tools.dev.driver import ROOT, MasterProcess, run
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.timeline import RunTimeline
@@ -162,8 +162,31 @@ def test_discarded_batch_is_shown_once(tmp_path: Path) -> None:
         (9, "get k → v", 2),
         (10, "get a → 1", 1),
     ]
-    assert [write.timestamp for write in timeline.writes] == [op.timestamp for op in timeline.operations if op.put]
+    assert [write.timestamp for write in timeline.writes] == [op.timestamp for op in timeline.operations if op.is_write]
     assert all(message.operations for message in timeline.messages if message.name in ("execute", "execute_group"))
+
+
+@pytest.mark.parametrize("options", [(), ("--delay", "1ms")], ids=["plain links", "shaped links"])
+def test_rejected_answers_come_from_the_trace_of_the_client(options: tuple[str, ...], tmp_path: Path) -> None:
+    script = (
+        "joinServer 0\njoinServer 1\njoinServer 2\njoinClient 6 1\nput 6 k old\njoinClient 5 2\nput 5 k new\n"
+        "breakConnection 5 2\ncreateConnection 5 0\ncreateConnection 5 1\nget 5 k\n"
+        "createConnection 5 2\nget 5 k\nget 5 other\n"
+    )
+    timeline, printed, _ = traced(script, tmp_path, *options)
+    assert printed == ["k:ERR_DEP", "k:new", "other:ERR_KEY"]
+    gets = [op for op in timeline.operations if op.name == "get"]
+    assert [[(asked.answer, asked.is_rejected) for asked in get.asked] for get in gets] == [
+        [("ERR_KEY", True), ("value", True)],
+        [("ERR_KEY", True), ("value", True), ("value", False)],
+        [("ERR_KEY", False)],
+    ]
+
+
+def test_old_server_answers_err_dep_itself() -> None:
+    timeline = build_timeline(read_run(ROOT / "tests/promises/stored/914c0bb/trace"))
+    answers = [asked for op in timeline.operations if op.outcome == "ERR_DEP" for asked in op.asked]
+    assert {(asked.answer, asked.is_rejected) for asked in answers} == {("ERR_DEP", False)}
 
 
 def test_external_kill(tmp_path: Path) -> None:

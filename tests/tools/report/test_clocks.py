@@ -41,7 +41,7 @@ def assert_follows_the_rules(timeline: RunTimeline) -> None:
         elif event.command and event.operation is not None:  # a batch must look like one operation at a time
             operation = timeline.operations[event.operation]
             for answer in operation.asked:
-                if operation.put:
+                if operation.is_write:
                     assert operation.write is not None
                     write = timeline.writes[operation.write]
                     assert [counts(one.clock) for one in shown[answer.event].received] == [clocks[operation.client]]

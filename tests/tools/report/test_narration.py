@@ -19,9 +19,8 @@ def test_marked_events_are_narrated(sessions: RunTimeline) -> None:
         "Line 7 breaks the connection between server 0 and server 1.",
         "Server 0 stores password = mellon, replacing swordfish.",
         "Line 10 connects client 10 and server 1.",
-        "Server 1 has only swordfish, which has an earlier timestamp. "
-        "Client 10 has seen a later write, so the answer is ERR_DEP.",
-        "Client 10 gets ERR_DEP: it wrote password = mellon in line 8, "
+        "Server 1 answers that password is swordfish. Client 10 has seen a later write, so it will reject this answer.",
+        "Client 10 rejects the answer of server 1, and gets ERR_DEP: it wrote password = mellon in line 8, "
         "and none of its servers has that write or a later one.",
         "Server 1 answers that password is swordfish.",
         "Server 1 has no value for shoesize, so it answers ERR_KEY.",

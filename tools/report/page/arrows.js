@@ -151,5 +151,5 @@ function isFollowed(diagram, message) {
   const { operation = null } = run.events[diagram.selected] ?? {};
   if (message.writes.some((write) => followed.has(write))) return true;
   if (operation !== null && message.operations.includes(operation)) return true;
-  return message.operations.some((one) => run.operations[one].put && followed.has(run.operations[one].write));
+  return message.operations.some((one) => run.operations[one].is_write && followed.has(run.operations[one].write));
 }

@@ -96,8 +96,8 @@ function sideBySide(bars) {
   close();
 }
 
-function describeOperation(run, { put, key, value, client, began, ended, asked, outcome }) {
-  const what = put ? `put ${key} ${value}` : `get ${key}`;
+function describeOperation(run, { name, is_write: isWrite, key, value, client, began, ended, asked, outcome }) {
+  const what = `${name} ${key}${isWrite ? ` ${value}` : ""}`;
   const servers = asked.map(
     ({ server, answer, verdict }) => `${run.processes[server]}: ${answer}${verdict === answer ? "" : ", rejected"}`,
   );

@@ -120,19 +120,16 @@ export class Charts {
     const completed = run.operations.filter(({ began, ended }) => ended > began);
     const [min, max] = d3.extent(completed, ({ began, ended }) => ended - began);
     const series = [
-      ["put", "var(--put)", ({ put }) => put],
-      ["get", "var(--learnt)", ({ put, outcome }) => !put && outcome !== "ERR_DEP"],
+      ["put", "var(--put)", ({ name }) => name === "put"],
+      ["get", "var(--learnt)", ({ name, outcome }) => name === "get" && outcome !== "ERR_DEP"],
       ["ERR_DEP", "var(--dependency)", ({ outcome }) => outcome === "ERR_DEP"],
     ];
     const near = (time, pointer, x, y) => {
       const [px, py] = d3.pointer(pointer, pointer.currentTarget);
       const closest = d3.least(completed, ({ began, ended }) => Math.hypot(x(ended) - px, y(ended - began) - py));
       if (!closest) return [duration(time)];
-      const { put, key, client, began, ended } = closest;
-      return [
-        `${put ? "put" : "get"} ${key}: ${duration(ended - began)}`,
-        `${run.processes[client]}, at ${duration(ended)}`,
-      ];
+      const { name, key, client, began, ended } = closest;
+      return [`${name} ${key}: ${duration(ended - began)}`, `${run.processes[client]}, at ${duration(ended)}`];
     };
     const scale = d3.scaleLog([(min ?? 1) / 1.3, (max ?? 10) * 1.3], [0, 1]);
     const { plot, x, y } = this.chart("latency", "Latency", series, scale, near);

@@ -2,6 +2,7 @@
 
 import { allClocks, clockSection, stepSection } from "./clocks.js";
 import { count, duration, element, joined, shorten } from "./elements.js";
+import { siblingSections } from "./siblings.js";
 import { describeMessage } from "./tooltip.js";
 
 const MAX_LEARNT = 100;
@@ -80,6 +81,7 @@ export class Details {
         .map((write) => element("li", {}, this.writeLink(run.writes[write])));
       if (learnt.length > 1) parts.push(element("ul", {}, learnt));
     }
+    parts.push(...siblingSections(run, event, (write, text) => this.writeLink(write, text)));
     if (event.step) parts.push(stepSection(run, event.step));
     for (const write of this.writesOf(event)) parts.push(...this.write(write));
     if (run.steps.length) parts.push(this.clocks(number));
@@ -115,16 +117,21 @@ export class Details {
   /** Describes a write: its replication path, its readers and its vector clock. */
   write(number) {
     const { run } = this;
-    const { key, value, arrivals, reads } = run.writes[number];
+    const { key, value, timestamp, arrivals, reads } = run.writes[number];
     // List only the first arrival at each server.
     const firsts = arrivals.filter((one) => arrivals.find(({ server }) => server === one.server) === one);
+    const effect = (server, event, won) => {
+      const isSibling = run.siblingsAt(server, key, event).some((one) => run.writes[one].timestamp === timestamp);
+      if (isSibling) return won ? " (wins a conflict)" : " (loses a conflict, kept as a sibling)";
+      return won ? "" : " (already had a later write)";
+    };
     const route = firsts.map(({ server, event, source, won }) =>
       element(
         "li",
         {},
         this.link(event, run.processes[server]),
         source === null ? ", from the client" : `, from ${run.processes[source]}`,
-        won ? "" : " (already had a later write)",
+        effect(server, event, won),
       ),
     );
     const facts = [];

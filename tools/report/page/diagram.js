@@ -25,11 +25,15 @@ const SHAPES = {
   killed: [d3.symbolTimes, 110],
   other: [d3.symbolCircle, 18],
 };
+const OUTLINES = {
+  conflict: "m0 0l-4.5 -6.5l-4.5 6.5l4.5 6.5l9 -13l4.5 6.5l-4.5 6.5z", // two diamonds
+  resolved: "m0 -2l4.5 -4.5l2 2l-5 5v6h-3v-6l-5 -5l2 -2z", // a Y: two branches join
+};
 
 /** Returns the outline of a mark. */
 export function shapeOf(markStyle) {
   const [shape, size] = SHAPES[markStyle] ?? [d3.symbolCircle, 78];
-  return d3.symbol(shape, size)();
+  return OUTLINES[markStyle] ?? d3.symbol(shape, size)();
 }
 
 export class Diagram {
@@ -367,7 +371,7 @@ export class Diagram {
     for (const number of layout.marksBetween(from, to)) {
       const event = run.events[number];
       if (!this.isRevealed(event) || !layout.x.has(event.process) || !isWanted(event)) continue;
-      const markStyle = run.styleOf(event);
+      const markStyle = event.conflict_mark || run.styleOf(event);
       const y = layout.y[number];
       const isSelected = number === this.selected;
       const isImportant = isSelected || ["dependency", "error", "warning", "killed"].includes(markStyle);

@@ -35,7 +35,8 @@ const context = document.createElement("canvas").getContext("2d");
 export const PLAIN = "12px system-ui, 'Helvetica Neue', Arial, sans-serif"; // as in diagram.css
 export const COMMAND = "11.5px ui-monospace, Menlo, Consolas, monospace";
 export const HEADING = `650 ${PLAIN}`;
-const OUTCOME = /(→ |: )?(ERR_DEP|ERR_KEY|rejected|refused|uncertain|no server|rolled back|no answer|lost)$/;
+const OUTCOME =
+  /(→ |: )?(ERR_DEP|ERR_KEY|rejected|conflict|resolved|refused|uncertain|no server|rolled back|no answer|lost)$/;
 
 /** Returns the width of a text in pixels. */
 export function pixels(text, font) {

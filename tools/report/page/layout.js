@@ -221,6 +221,7 @@ const LABEL_OFFSET = 12; // pixels from a mark to its label
 export const TIMES = 58; // pixels reserved for the time labels
 export const LINE = 13; // labels that are closer than this would touch
 const LABEL = 190; // maximum label width; a label may overflow into an empty neighbouring column
+const CONFLICT_LABELS = { conflict: " → conflict", resolved: " → resolved" };
 
 /** Places labels in order of importance, so that none covers a mark or another label. */
 export function placeLabels(layout, marks) {
@@ -233,7 +234,7 @@ export function placeLabels(layout, marks) {
     const maxWidth = Math.max(LABEL, layout.column(event.process)) + pixels(clock, PLAIN);
     const spaces = freeSpace(layout, marks, index, placed).map((space) => Math.min(maxWidth, space) - LABEL_OFFSET - 8);
     const isNumber = markStyle === "command" && !layout.showsCommands && event.line;
-    const text = isNumber ? String(event.line) : event.text;
+    const text = isNumber ? String(event.line) : event.text + (CONFLICT_LABELS[markStyle] ?? "");
     mark.font = markStyle === "command" ? COMMAND : PLAIN;
     const clocked = `${text}${clock}`;
     const whole = pixels(clocked, mark.font) <= Math.max(...spaces) ? clocked : text;

@@ -12,6 +12,8 @@ const MARKS = [
   ["dependency", "ERR_DEP, or an answer that is older than what the client has seen"],
   ["missing", "ERR_KEY: no value"],
   ["learnt", "a server receives writes from another, and merges its clock"],
+  ["conflict", "a conflict: a server keeps concurrent writes as siblings"],
+  ["resolved", "a write replaces all siblings, which resolves the conflict"],
   ["started", "a server starts, or is revived"],
   ["killed", "a server is dead"],
   ["other", "a link is made or cut, a batch is discarded, or stabilize is done"],

@@ -7,8 +7,8 @@ const MAX_QUESTIONS = 10;
 const MAX_VALUES = 5; // values offered as answers
 
 /** Returns whether an operation is a get that printed an answer. */
-export function isQuestion({ put, outcome, event, command }) {
-  return !put && event !== null && command !== null && ["value", "ERR_KEY", "ERR_DEP"].includes(outcome);
+export function isQuestion({ name, outcome, event, command }) {
+  return name === "get" && event !== null && command !== null && ["value", "ERR_KEY", "ERR_DEP"].includes(outcome);
 }
 
 /** Returns the operation indexes of the first gets whose answer is not obvious. */

@@ -29,6 +29,10 @@ export async function unpack(text) {
   gather(timeline.reasons, timeline.operations, "why", ({ text: reason }) => reason);
   gather(timeline.arrivals, timeline.writes, "arrivals");
   gather(timeline.received, timeline.steps, "received");
+  for (const event of timeline.events) event.conflicts = EMPTY;
+  for (const [number, conflicts] of d3.group(timeline.conflicts, ({ owner }) => owner)) {
+    timeline.events[number].conflicts = conflicts;
+  }
   for (const step of timeline.steps) timeline.events[step.event].step = step;
   return timeline;
 }
@@ -96,6 +100,11 @@ export class Run {
       .map(({ event }) => event)
       .sort(d3.ascending);
     this.pairExchanges();
+    this.conflictsOf = d3.group(
+      this.conflicts,
+      ({ owner }) => this.events[owner].process,
+      ({ key }) => key,
+    );
     this.stores = { position: 0, last: -1, held: new Map() };
     this.lines.forEach((line, number) => {
       line.number = number;
@@ -151,7 +160,7 @@ export class Run {
     return [...about.map((one) => this.operations[one].key), ...(writes ?? []).map((one) => this.writes[one].key)];
   }
 
-  /** Returns all stores after an event, as nested Maps: server -> key -> write. */
+  /** Returns all stores after an event, as nested Maps: server -> key -> the winning write. */
   storesAt(number) {
     const stores = this.stores;
     if (number < stores.last || stores.last < 0) {
@@ -167,6 +176,13 @@ export class Run {
     return stores.held;
   }
 
+  /** Returns the siblings of a key at a server after an event, the winner first. Without a conflict, it is empty. */
+  siblingsAt(server, key, number) {
+    const conflicts = this.conflictsOf.get(server)?.get(key) ?? EMPTY;
+    const { siblings = EMPTY } = conflicts[d3.bisector(({ owner }) => owner).right(conflicts, number) - 1] ?? {};
+    return siblings.length > 1 ? siblings : EMPTY;
+  }
+
   /** Returns the servers that are running after an event. */
   runningAt(number) {
     return new Set(
@@ -180,12 +196,13 @@ export class Run {
   styleOf(event) {
     const { kind, operation, number } = event;
     if (kind === "operated" || kind === "executed") {
-      const { put, outcome, asked } = this.operations[operation] ?? { put: event.writes.length > 0, asked: [] };
+      const untraced = { name: event.writes.length ? "put" : "get", asked: [] }; // if its client left no trace
+      const { name, outcome, asked } = this.operations[operation] ?? untraced;
       const answer = kind === "operated" ? outcome : asked.find((one) => one.event === number)?.verdict;
       if (answer === "ERR_DEP") return "dependency";
       if (answer === "ERR_KEY") return "missing";
       if (ERRORS.includes(outcome) && kind === "operated") return "error";
-      return put ? "put" : "get";
+      return name;
     }
     return OWN_STYLE.includes(kind) ? kind : "other";
   }

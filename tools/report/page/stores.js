@@ -4,6 +4,7 @@ import { areConcurrent } from "./clocks.js";
 import { count, element, shorten } from "./elements.js";
 
 const MAX_KEYS = 100; // in the table
+const MAX_LOSERS = 3; // siblings listed below a winner
 const FEW_KEYS = 3; // with more keys, only those of the selected event are shown until the table is expanded
 
 export class Stores {
@@ -44,7 +45,9 @@ export class Stores {
       const held = servers.map((server) => stores.get(server).get(key));
       const known = [...stores.values()].map((store) => store.get(key)).filter((write) => write !== undefined);
       const newest = d3.greatest(known, (write) => run.writes[write].rank);
-      const cells = held.map((write, index) => this.cell(write, newest, servers[index], running.has(servers[index])));
+      const cells = servers.map((server, index) =>
+        this.cell(held[index], run.siblingsAt(server, key, number).slice(1), newest, server, running.has(server)),
+      );
       return element("tr", {}, element("th", { scope: "row", title: key }, key), cells);
     });
     const toggle = () => {
@@ -75,20 +78,28 @@ export class Stores {
     return areConcurrent(this.run, held, winner) ? "concurrent" : "older";
   }
 
-  cell(write, newest, server, running) {
+  /** Returns the cell of a key at a server: the winning write, and below it the siblings that lose to it. */
+  cell(write, losers, newest, server, running) {
     const relation = write === undefined ? "none" : this.relation(write, newest);
-    const classes = [running ? "" : "dead", relation && "behind", relation, this.about.has(write) ? "about" : ""];
+    const isAbout = [write, ...losers].some((one) => this.about.has(one));
+    const classes = [running ? "" : "dead", relation && "behind", relation, isAbout ? "about" : ""];
     const attributes = { class: classes.join(" ").trim() || null };
     if (write === undefined) return element("td", attributes, "—");
+    const siblings = losers
+      .slice(0, MAX_LOSERS)
+      .map((loser) => element("div", { class: "sibling" }, this.entry(loser, server, "sibling")));
+    const rest = losers.length - siblings.length;
+    const more = rest ? element("div", { class: "sibling" }, count(rest, "more sibling")) : null;
+    return element("td", attributes, this.entry(write, server, relation), siblings, more);
+  }
+
+  /** Returns a write's value with a remark, as a button that selects its arrival if it arrived in this run. */
+  entry(write, server, remark) {
     const { value, arrivals } = this.run.writes[write];
     const origin = arrivals.find((arrival) => arrival.server === server) ?? arrivals[0];
     const text = element("span", { class: "value" }, shorten(value, 40));
-    const note = relation && element("span", { class: "relation" }, ` (${relation})`);
-    if (!origin) return element("td", { ...attributes, title: value }, text, note);
-    return element(
-      "td",
-      attributes,
-      element("button", { class: "cell", title: value, onclick: () => this.select(origin.event) }, text, note),
-    );
+    const note = remark && element("span", { class: "relation" }, ` (${remark})`);
+    if (!origin) return element("span", { title: value }, text, note);
+    return element("button", { class: "cell", title: value, onclick: () => this.select(origin.event) }, text, note);
   }
 }

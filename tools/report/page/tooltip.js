@@ -37,10 +37,11 @@ document.addEventListener(
 
 /** Describes an event as lines of text, the first of which is the heading. */
 export function describeEvent(run, number) {
-  const { text, kind, process, time, line, printed, new_clock: clock } = run.events[number];
+  const { text, kind, process, time, line, printed, new_clock: clock, conflicts } = run.events[number];
   const place = line ? `, line ${line}` : "";
   const lines = [text || kind, `${run.processes[process]}, at ${duration(time)}${place}`];
   if (clock) lines.push(`its vector clock is now ${clock}`);
+  if (conflicts.length === 1) lines.push(shorten(conflicts[0].sentence, 240));
   return printed ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
 }
 
@@ -54,8 +55,8 @@ export function describeMessage(run, message) {
   }
   if (message.writes.length > MAX_ITEMS) lines.push(`and ${count(message.writes.length - MAX_ITEMS, "more write")}`);
   for (const one of message.operations.slice(0, MAX_ITEMS)) {
-    const { put, key, value } = run.operations[one];
-    lines.push(put ? `put ${key} ${shorten(value, 60)}` : `get ${key}`);
+    const { name, is_write: isWrite, key, value } = run.operations[one];
+    lines.push(`${name} ${key}${isWrite ? ` ${shorten(value, 60)}` : ""}`);
   }
   if (message.operations.length > MAX_ITEMS)
     lines.push(`and ${count(message.operations.length - MAX_ITEMS, "more operation")}`);

@@ -95,7 +95,7 @@ export class View {
     const about =
       operation === null
         ? writes.slice(0, MAX_FOLLOWED)
-        : [operation.put ? operation.write : (seen ?? operation.write)];
+        : [operation.is_write ? operation.write : (seen ?? operation.write)];
     diagram.selected = number;
     this.stores.about = new Set(about.filter((write) => write !== null));
     diagram.followed = follow ? this.stores.about : new Set();

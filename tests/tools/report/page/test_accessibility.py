@@ -80,6 +80,25 @@ def test_keyboard_reaches_everything(page: Any) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_unselected_labels_stay_readable(scheme: str, lesson: Path, chromium: Any) -> None:
+    """axe does not measure the contrast of text in SVG."""
+    with opened(chromium, lesson, color_scheme=scheme) as page:
+        contrasts = page.evaluate("""() => {
+            const linear = (c) => (c <= 0.04045 ? c / 12.92 : ((c + 0.055) / 1.055) ** 2.4);
+            const luminance = ({r, g, b}) =>
+                0.2126 * linear(r / 255) + 0.7152 * linear(g / 255) + 0.0722 * linear(b / 255) + 0.05;
+            const paper = d3.rgb(getComputedStyle(document.body).backgroundColor);
+            return [...document.querySelectorAll("svg.following .label:not(.on)")].map((label) => {
+                const {fill, opacity} = getComputedStyle(label);
+                const ratio = luminance(d3.rgb(d3.interpolateRgb(paper, fill)(opacity))) / luminance(paper);
+                return Math.max(ratio, 1 / ratio);
+            });
+        }""")
+        assert min(contrasts) >= 4.5  # WCAG AA
+
+
+@pytest.mark.long
 def test_reduced_motion_is_respected(lesson: Path, chromium: Any) -> None:
     for motion, moves in (("no-preference", True), ("reduce", False)):
         with opened(chromium, lesson, reduced_motion=motion) as page:

@@ -60,9 +60,9 @@ def test_failed_gets_are_skipped(tmp_path: Path, chromium: Any) -> None:
         os.kill(master.pids()["server 0"], signal.SIGKILL)
         master.do("get 5 k")
     with opened(chromium, make_report(tmp_path, tmp_path / "trace"), "?quiz") as page:
-        assert page.evaluate("run.operations.map(({put, outcome}) => [put, outcome])") == [
-            [True, "stored"],
-            [False, "unusable"],
+        assert page.evaluate("run.operations.map(({name, outcome}) => [name, outcome])") == [
+            ["put", "stored"],
+            ["get", "unusable"],
         ]
         assert page.locator("#predict").is_disabled()
         assert page.locator("#details .big").inner_text() == "put k v"

@@ -1,0 +1,63 @@
+"""Browser tests for siblings in the report."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.pages import axe
+from support.reports import mark, reported, size
+from support.timelines import CARTS
+
+from tools.dev.browser import opened
+
+
+@pytest.fixture(scope="module")
+def carts(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return reported(CARTS, tmp_path_factory.mktemp("carts"), "--gossip-interval", "0")
+
+
+def texts(page: Any, selector: str) -> list[str]:
+    return [" ".join(text.split()) for text in page.locator(selector).all_inner_texts()]
+
+
+def test_siblings_from_conflict_to_resolution(carts: Path, chromium: Any) -> None:
+    siblings = ["egg, by client 11 in line 10 wins", "jam, by client 10 in line 9 loses"]
+    with opened(chromium, carts) as page:
+        overwrite = mark(page, "receives cart = milk")
+        overwrite.click()
+        shape = overwrite.get_attribute("d")
+        assert texts(page, ".siblings, .sibling") == []
+
+        conflict = mark(page, "receives cart = jam")
+        conflict.click()
+        assert conflict.get_attribute("d") != shape
+        assert texts(page, ".siblings li") == siblings
+        assert "server 1, from server 0 (loses a conflict, kept as a sibling)" in texts(page, ".route li")
+
+        page.locator("#lines button", has_text="get 10 cart").click()
+        assert texts(page, ".siblings li") == siblings
+        assert texts(page, "#table td") == ["egg jam (sibling)", "egg jam (sibling)", "—"]
+
+        page.locator("#lines button", has_text="jam+egg").click()
+        assert texts(page, ".siblings .dropped button") == ["egg", "jam"]
+        assert "resolves the conflict" in page.inner_text(".siblings p")
+        assert texts(page, "#table td") == ["jam+egg", "egg (older) jam (sibling)", "egg (older) jam (sibling)"]
+
+
+@pytest.mark.long
+def test_axe_finds_nothing(carts: Path, chromium: Any) -> None:
+    pytest.importorskip("axe_playwright_python")
+    with opened(chromium, carts, viewport=size("phone")) as page:
+        assert page.locator("#table .sibling").count()
+        assert axe(page) == []
+
+
+@pytest.mark.long
+def test_print_and_legend(carts: Path, chromium: Any) -> None:
+    with opened(chromium, carts, viewport=size("laptop")) as page:
+        page.emulate_media(media="print")
+        page.wait_for_selector("#paper .mark.resolved")
+        for selector in (".siblings", "#table .sibling", "#paper .mark.conflict", "#legend .mark.conflict"):
+            assert page.locator(selector).first.is_visible(), selector

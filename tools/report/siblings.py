@@ -1,0 +1,99 @@
+"""Track the writes that each server holds for each key, and describe conflicts.
+
+A server keeps concurrent writes to a key as *siblings*, and shows the one with the latest timestamp, the *winner*. In
+releases up to 0.4.0 it kept only the winner, so their traces have no conflicts to show.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from formats.messages import Write, shown_once
+from formats.text import listed
+from tools.report.timeline import Conflict, RunTimeline
+from vector_clock import rank, siblings_among
+
+FIRST_RELEASE_WITH_SIBLINGS = (0, 5)
+
+MAX_LISTED = 3
+"""The number of items that one sentence or label lists."""
+
+
+class Stores:
+    """The writes that each server holds. Servers and writes are indexes into the timeline's lists."""
+
+    def __init__(self, timeline: RunTimeline, writes: Sequence[Write]) -> None:
+        """Create empty stores. *writes* grows together with `timeline.writes`, and has the same order."""
+        self._timeline = timeline
+        self._writes = writes
+        self._held: dict[int, dict[bytes, tuple[int, ...]]] = {}  # server -> key -> siblings, the winner first
+
+    def keys(self, server: int) -> Iterable[bytes]:
+        """Return the keys that have a value at a server."""
+        return self._held.get(server, ())
+
+    def winner(self, server: int, key: bytes) -> int | None:
+        """Return the write with which a server answers a get."""
+        held = self._all(server, key)
+        return held[0] if held else None
+
+    def siblings(self, server: int, key: bytes) -> tuple[int, ...]:
+        """Return a key's siblings, the winner first. A put that two servers stored in a fail-over counts once."""
+        held = self._all(server, key)
+        if len(held) < 2:
+            return held
+        numbers = {self._writes[number]: number for number in held}
+        return tuple(numbers[write] for write in shown_once(numbers))
+
+    def hold(self, server: int, key: bytes, writes: Sequence[int]) -> None:
+        """Let a server hold those of *writes* that are not obsolete, and nothing else for the key."""
+        store = self._held.setdefault(server, {})
+        if not writes:
+            del store[key]
+        elif len(writes) == 1:
+            store[key] = tuple(writes)
+        else:
+            numbers = {self._writes[number]: number for number in writes}
+            kept = siblings_among(numbers) if keeps_siblings(self._timeline.version) else [max(numbers, key=rank)]
+            store[key] = tuple(numbers[write] for write in kept)
+
+    def merge(self, server: int, key: bytes, writes: Sequence[int]) -> None:
+        """Add writes that arrive together, in any order, and drop the obsolete ones."""
+        self.hold(server, key, [*self._all(server, key), *writes])
+
+    def _all(self, server: int, key: bytes) -> tuple[int, ...]:
+        return self._held[server].get(key, ()) if server in self._held else ()
+
+
+def keeps_siblings(version: str) -> bool:
+    """Return whether the servers of a release keep siblings. Without the master's trace, assume that they do."""
+    numbers = re.match(r"(\d+)\.(\d+)", version)
+    return numbers is None or (int(numbers[1]), int(numbers[2])) >= FIRST_RELEASE_WITH_SIBLINGS
+
+
+def list_some(items: Sequence[str]) -> str:
+    """List the first items and count the rest, as in "red, green, blue and 2 more"."""
+    return listed([*items[:MAX_LISTED], f"{len(items) - MAX_LISTED} more"] if len(items) > MAX_LISTED else items)
+
+
+def list_values(timeline: RunTimeline, writes: Sequence[int]) -> str:
+    """List the values of some writes."""
+    return list_some([timeline.writes[write].value for write in writes])
+
+
+def describe_conflict(timeline: RunTimeline, conflict: Conflict) -> str:
+    """Say why a server now has several siblings, or no longer has."""
+    key, replaced = conflict.key, list_values(timeline, conflict.replaced)
+    winner = list_values(timeline, conflict.siblings[:1])
+    if conflict.is_resolved:
+        return f"This resolves the conflict on {key}: {winner} happened after {replaced}, and is the only value left."
+    if not conflict.is_open:
+        return f"The server has restarted without {key} = {replaced}."
+    sentence = (
+        f"There is a conflict on {key}: {list_values(timeline, conflict.siblings)} are concurrent, so the server keeps "
+        f"them as siblings. A get returns {winner}, which has the latest timestamp."
+    )
+    if conflict.replaced and not conflict.is_restart:
+        sentence += f" The server drops {replaced}, which happened before a sibling."
+    return sentence
