@@ -23,9 +23,13 @@ environment.enter(__name__)
 
 import gc
 
+if __name__ == "__main__":
+    gc.disable()  # imports create no garbage; `run` enables it again
+
+from typing import TYPE_CHECKING
+
 from console import command_line, signals, streams
 from console.command_runner import CommandRunner, describe_internal_error
-from console.prompt import Prompt
 from console.script_runner import ScriptRunner
 from control.cluster import Cluster
 from control.hosts import EngineError
@@ -41,12 +45,14 @@ from control.settings import (
 from formats.wal import StorageError
 from rpc import tracing
 
+if TYPE_CHECKING:
+    from console.prompt import Prompt
+
 __version__ = "0.5.0"
 
 
 def main() -> int:
     """Run the master and return its exit status."""
-    gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
     signals.reset()
     streams.fill_closed_streams()
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
@@ -67,11 +73,13 @@ def run(arguments: Arguments) -> int:
     interactive = os.isatty(0) and not arguments.scripts and not arguments.json
     settings = make_settings(arguments, interactive)
     runner = CommandRunner(arguments)
-    prompt = Prompt(runner) if interactive else None
+    prompt = _new_prompt(runner) if interactive else None
 
     signals.block()  # signals are handled only while commands run, so that start-up and clean-up always finish
     signals.install(prompt.interrupt if prompt else signals.stop)
     runner.cluster = start_cluster(arguments, settings, runner)
+    gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
+    gc.enable()
     try:
         status = run_commands(arguments, runner, prompt)
         while prompt is not None and prompt.reset_requested:
@@ -87,6 +95,12 @@ def run(arguments: Arguments) -> int:
     if tracing.failure:
         runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
     return status
+
+
+def _new_prompt(runner: CommandRunner) -> Prompt:
+    from console.prompt import Prompt  # scripts start faster without it
+
+    return Prompt(runner)
 
 
 def start_cluster(arguments: Arguments, settings: Settings, runner: CommandRunner) -> Cluster:

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
-from console.help import SUMMARIES
 from console.streams import OutputClosedError, report_closed_output, say, write_all
 from control import grammar
 from control.examples import script_path
@@ -180,6 +179,8 @@ def _parser(version: str) -> argparse.ArgumentParser:
 
 def _help(parser: argparse.ArgumentParser) -> str:
     """Build the text of --help: the options, followed by the commands."""
+    from console.help import SUMMARIES  # scripts start faster without it
+
     commands = "\n".join(f"  {grammar.usage(name)}\n      {SUMMARIES[name]}" for name in grammar.COMMANDS)
     interactive = "\n".join(
         f"  {grammar.prompt_usage(name)}\n      {SUMMARIES[name]}" for name in grammar.INTERACTIVE_COMMANDS

@@ -5,21 +5,21 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from typing import Literal, assert_never
+from typing import TYPE_CHECKING, Literal, assert_never
 
 from console.complete_input import is_complete
-from console.json_output import JsonOutput
 from console.text_output import TextOutput
 from control import grammar, trace_events
 from control.advice import Advice
 from control.cluster import Cluster
-from control.explain import SessionTracker
-from control.history import History, begin_history
 from control.script_reader import ScriptStep, parse_step
 from control.settings import Arguments, begin_trace
 from formats.causes import OTHER, Cause
 from formats.messages import Command, CommandOutcome
 from rpc import tracing, transport
+
+if TYPE_CHECKING:
+    from control.history import History
 
 
 class CommandRunner:
@@ -43,10 +43,13 @@ class CommandRunner:
         """Open the output, the trace and the history, and write their headers. Raises StartupError.
 
         Call this after the cluster has started, so that its processes don't inherit the files, and so that a failed
-        start leaves an existing history untouched.
+        start leaves an existing history untouched. Modules that only an option needs are imported here, to save time.
         """
         arguments = self.arguments
         if arguments.json:
+            from console.json_output import JsonOutput
+            from control.explain import SessionTracker
+
             self.output = JsonOutput(SessionTracker(lambda: self.cluster))
         self._may_hold_gossip = not interactive and not arguments.is_given("gossip_interval")
         header = {"version": version}
@@ -54,6 +57,8 @@ class CommandRunner:
             begin_trace()
             header["trace"] = os.path.abspath(trace_folder)
         if arguments.history or arguments.record:
+            from control.history import begin_history
+
             path = arguments.history or self.cluster.record / "history"
             fields = {"version": version, "pipeline": arguments.batching}
             self.history = begin_history(path, arguments, fields, self.recording_failed)

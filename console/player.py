@@ -1,16 +1,16 @@
-"""Display a script while it runs: `--show`, and `run` and `step` at the prompt."""
+"""Display a script while it runs: `run` and `step` at the prompt."""
 
 from __future__ import annotations
 
 import os
 import select
 import stat
-from collections.abc import Callable
 from io import FileIO
 from typing import Literal, Protocol
 
 from console import terminal
 from console.status import wrapped
+from console.text_output import line_formatter
 from control.examples import script_path
 from control.script_reader import Script, ScriptStep
 
@@ -29,19 +29,6 @@ RESET_QUESTION = "Enter: reset first, k: keep them, Esc: cancel "
 
 STEP_QUESTION = "s: status, w: why, Enter runs it, Esc pauses "
 INSPECT_KEYS = {b"s": "status", b"w": "why"}
-
-
-def line_formatter(fd: int) -> Callable[[bytes], bytes]:
-    """Return a function that formats script lines for *fd*. Commands get a `> ` prefix, and colour on a terminal."""
-    dim, bold, plain = (b"\x1b[2m", b"\x1b[1m", b"\x1b[0m") if terminal.supports_colour(fd) else (b"", b"", b"")
-
-    def format_line(line: bytes) -> bytes:
-        text = line.strip(b" \t")
-        if text and not text.startswith(b"#"):
-            return dim + b"> " + plain + bold + text + plain + b"\n"
-        return dim + line + plain + b"\n" if text else b"\n"
-
-    return format_line
 
 
 class PlayerConsole(Protocol):
@@ -151,7 +138,7 @@ def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
 
     Ctrl-C, Ctrl-D and end of file count as Escape.
     """
-    with terminal.cbreak_mode(resumed=lambda: console.show(question)):
+    with terminal.cbreak_mode(resumed=lambda: console.show(f"\r{question}")):
         console.show(question)
         while (key := _read_key(console)) != ESCAPE and key not in keys:
             pass

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
+from console import terminal
 from console.streams import say, write_all
 from control.cluster import Cluster
-from control.explain import Explanations, SessionTracker
 from control.grammar import UncertainPutError
 from control.membership import Overview
 from control.script_reader import ScriptStep
@@ -15,6 +16,9 @@ from formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Valu
 from formats.output import printed
 from formats.text import visible
 from rpc import tracing
+
+if TYPE_CHECKING:
+    from control.explain import Explanations, SessionTracker
 
 COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
 RESET_COLOUR = "\x1b[0m"
@@ -24,6 +28,19 @@ def coloured(text: str) -> str:
     """Colour the "error:" or "warning:" at the start of a message."""
     kind, colon, rest = text.partition(":")
     return f"{COLOURS[kind]}{kind}{colon}{RESET_COLOUR}{rest}" if kind in COLOURS else text
+
+
+def line_formatter(fd: int) -> Callable[[bytes], bytes]:
+    """Return a function that formats script lines for *fd*. Commands get a `> ` prefix, and colour on a terminal."""
+    dim, bold, plain = (b"\x1b[2m", b"\x1b[1m", b"\x1b[0m") if terminal.supports_colour(fd) else (b"", b"", b"")
+
+    def format_line(line: bytes) -> bytes:
+        text = line.strip(b" \t")
+        if text and not text.startswith(b"#"):
+            return dim + b"> " + plain + bold + text + plain + b"\n"
+        return dim + line + plain + b"\n" if text else b"\n"
+
+    return format_line
 
 
 class TextOutput:

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from control.remote.host_list import read_hosts
 from formats.limits import HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
 from formats.output_paths import OutputError, check_outputs
 from protocol.batch import ANSWER_BYTES
@@ -112,6 +111,8 @@ def _make_engine(arguments: Arguments) -> Engine | None:
     """Build the engine settings, or return None for a local run. Raises StartupError if a file can't be read."""
     if arguments.engine is None and arguments.hosts is None:
         return None
+    from control.remote.host_list import read_hosts  # a local run starts faster without it
+
     tls_files = [path and absolute(path) for path in (arguments.tls_ca, arguments.tls_cert, arguments.tls_key)]
     check_files([str(path) for path in tls_files if path])
     authority, certificate, key = tls_files

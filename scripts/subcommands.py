@@ -11,6 +11,7 @@ from console import environment
 
 environment.enter(__name__, () if sys.argv[1:2] == ["cleanup"] else environment.PACKAGES)
 
+import gc
 from difflib import get_close_matches
 from importlib import import_module
 from typing import NoReturn
@@ -52,6 +53,7 @@ def main() -> int:
         return 2
     if sys.argv[1:2] == ["run"]:
         del sys.argv[1]
+    gc.disable()  # as master.py does when it is the program
     import master
 
     return master.main()
