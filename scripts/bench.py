@@ -7,7 +7,7 @@
     scripts/bench.py --profile          show the CPU time of a put in the master, clients and servers
     scripts/bench.py --against COMMAND  compare with another implementation of the nine commands
     scripts/bench.py --release FOLDER   compare CPU time and memory with a checkout of another release;
-                                        with --large, for 2,000 restarts and 1,000 servers
+                                        NAMEs select its workloads; with --large, for 2,000 restarts and 1,000 servers
     scripts/bench.py --plot FILE        chart the figures against cluster and store size (needs matplotlib)
 
 docs/performance.md describes the method.
@@ -35,12 +35,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from formats.output_paths import OutputError, check_outputs
 from scripts.shared import need, run_main
 from tools.dev.benchmarks import BENCHMARKS, profile
 from tools.dev.charts import plot
 from tools.dev.comparison import compare
 from tools.dev.measure import Row
-from tools.dev.release_comparison import compare_large_runs, compare_release
+from tools.dev.release_comparison import compare_large_runs, compare_release, comparison_names
 
 
 def main() -> int:
@@ -63,10 +64,15 @@ def main() -> int:
         return 0
     if arguments.plot:
         need("matplotlib", "requirements-plots.txt")
+        try:
+            check_outputs([arguments.plot])
+        except OutputError as error:
+            parser.error(str(error))
         plot(arguments.plot)
         return 0
-    if unknown := set(arguments.names) - BENCHMARKS.keys():
-        parser.error(f"no such benchmark: {', '.join(sorted(unknown))}")
+    known = comparison_names() if arguments.release else list(BENCHMARKS)
+    if unknown := set(arguments.names) - set(known):
+        parser.error(f"no such benchmark: {', '.join(sorted(unknown))}; choose from {', '.join(known)}")
     before = calibrate()
     print(f"before: {before}", file=sys.stderr)
     if arguments.against:
@@ -75,7 +81,7 @@ def main() -> int:
             print(comparison(), flush=True)
         rows: list[Row] = []
     elif arguments.release:
-        benchmark = compare_large_runs if arguments.large else compare_release
+        benchmark = compare_large_runs if arguments.large else partial(compare_release, names=arguments.names)
         rows = _run([partial(benchmark, arguments.release.resolve())], arguments.json)
     else:
         rows = _run([BENCHMARKS[name] for name in arguments.names or BENCHMARKS], arguments.json)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from scripts.bench import Calibration, calibrate, warning
-from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
+from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from tools.dev.comparison import compare
 from tools.dev.driver import ROOT
 from tools.dev.measure import cpu_seconds
@@ -38,6 +38,7 @@ def test_calibration_and_baselines() -> None:
     assert found.compute > 0
     assert found.wake > 0
     assert found.others >= 0
+    assert floor_seconds() > 0
     assert bare_put_seconds(16, 2000) > 0
     assert bare_cpu_seconds(b"put 5 key%d value", 20_000) > 0
 
@@ -78,6 +79,7 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
     [
         (["speed"], "no such benchmark: speed"),
         (["--release", str(PEERS)], "is not a checkout: it has no master.py"),
+        (["--release", str(ROOT), "puts-16"], "no such benchmark: puts-16; choose from puts, distinct-keys"),
         (["--large"], "--large needs --release"),
     ],
 )

@@ -5,9 +5,12 @@ from __future__ import annotations
 import os
 import socket
 import struct
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import cast
 
 import msgpack
@@ -81,6 +84,13 @@ def bare_put_seconds(size: int, puts: int = 5000) -> float:
             _send(sock, [(b"key%d" % (number % 1000), value)])
             _receive(sock)
         return (time.perf_counter() - start) / puts
+
+
+def floor_seconds() -> float:
+    """Time tools/dev/floor.py, which only starts and pings as many RPyC processes as 5 servers and 5 clients need."""
+    start = time.perf_counter()
+    subprocess.run([sys.executable, "-I", Path(__file__).with_name("floor.py")], check=True)
+    return time.perf_counter() - start
 
 
 def bare_cpu_seconds(line: bytes, count: int = 100_000) -> float:

@@ -16,7 +16,7 @@ import daadkvs
 from rpc import process_table
 from rpc.tracing import read_run
 from tools.dev import workload_benchmarks
-from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds
+from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from tools.dev.batch_benchmarks import batches
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
 from tools.dev.clock_benchmarks import clocks
@@ -141,6 +141,7 @@ def lock_step() -> list[Row]:
 def start_up() -> list[Row]:
     seconds, bare, ratio = alternate(lambda: run_script(put_script(40, 40, 16)), lambda: interpreters(16), 7)
     empty, two, _ = alternate(lambda: run_script(""), lambda: interpreters(2), 15)
+    short, floor, above_floor = alternate(lambda: run_script(put_script(20, 20, 16)), floor_seconds, 31)
     return [
         Row(
             "an empty script",
@@ -156,6 +157,14 @@ def start_up() -> list[Row]:
             ratio,
             "×",
             1.2,
+        ),
+        Row(
+            "start 5 servers, 5 clients, 20 puts, stabilize, print, exit",
+            f"{short * 1e3:,.0f} ms",
+            f"the floor, 16 forked RPyC processes: {floor * 1e3:,.0f} ms",
+            above_floor,
+            "×",
+            2.7,
         ),
     ]
 
@@ -423,7 +432,7 @@ def _rows() -> Iterator[Row]:
         options = ("--operations", str(OPERATIONS), "--servers", "6", "--clients", "8", *FAULTS)
         command = [sys.executable, str(ROOT / "scripts" / "generate.py"), *options]
         script = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-        run_script(script, "--trace", str(trace))
+        run_script(script, "--gossip-interval=1", "--trace", str(trace))
         command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(trace), "-o", str(page)]
         start = time.perf_counter()
         measured = subprocess.run(

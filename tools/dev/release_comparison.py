@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import resource
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
+from rpc import process_table
 from tools.dev.driver import ROOT
 from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, put_script, puts, restart_script
 from tools.dev.scale_benchmarks import has_memory_for_1000_servers
@@ -17,16 +19,46 @@ from tools.grading.process_tree import has_children
 SHORT_RUN_SECONDS = 3.0
 """Runs with less CPU time are repeated more often, because a moment of load can change one by a third."""
 
+MEMORY_PER_KEY = "memory-per-key"
 
-def compare_release(checkout: Path) -> Iterator[Row]:
-    """Run each workload here and in *checkout* in turns. The goals are those against release 0.3.0."""
-    for name, script, options, goal in _workloads():
-        measure = partial(_cpu_seconds, script, options)
-        pairs = 15 if measure(ROOT) < SHORT_RUN_SECONDS else 3
-        ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), pairs)
-        yield Row(f"CPU time of {name}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", goal)
-    ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
-    yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.1)
+
+class Workload(NamedTuple):
+    """A script, and the goals for its CPU time and memory as ratios to release 0.4.0."""
+
+    description: str
+    script: str
+    cpu_goal: float | None = None
+    memory_goal: float | None = None
+    """Memory is measured only if it has a goal."""
+    options: tuple[str, ...] = ()
+
+
+def compare_release(checkout: Path, names: Sequence[str] = ()) -> Iterator[Row]:
+    """Run the workloads with these *names*, or else all of them, here and in *checkout* in turns."""
+    known = workloads()
+    for name in names or comparison_names():
+        if name == MEMORY_PER_KEY:
+            ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
+            yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.2)
+        else:
+            yield from _compare(known[name], checkout)
+
+
+def comparison_names() -> list[str]:
+    """List the names that `compare_release` accepts."""
+    return [*workloads(), MEMORY_PER_KEY]
+
+
+def _compare(workload: Workload, checkout: Path) -> Iterator[Row]:
+    measure = partial(_cpu_seconds, workload.script, workload.options)
+    pairs = 15 if measure(ROOT) < SHORT_RUN_SECONDS else 3
+    ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), pairs)
+    yield Row(f"CPU time of {workload.description}", f"{ours:.2f} s", f"{theirs:.2f} s", ratio, "×", workload.cpu_goal)
+    if workload.memory_goal is not None:
+        measure = partial(_peak_megabytes, workload.script, workload.options)
+        ours, theirs, ratio = alternate(partial(measure, ROOT), partial(measure, checkout), 1)
+        name = f"peak memory of {workload.description}"
+        yield Row(name, f"{ours:.1f} MB", f"{theirs:.1f} MB", ratio, "×", workload.memory_goal)
 
 
 def compare_large_runs(checkout: Path) -> Iterator[Row]:
@@ -51,27 +83,70 @@ def _large_workloads() -> Iterator[tuple[str, str]]:
         yield "1,000 servers and 1,000 clients, 3 rounds of a put each", cluster(1000, 1000, first=1000) + rounds
 
 
-def _workloads() -> Iterator[tuple[str, str, tuple[str, ...], float]]:
-    """Yield a name, a script, the master's options and the goal."""
-    yield "20,000 puts", put_script(20_000, 1000, 16), (), 1.1
+def workloads() -> dict[str, Workload]:
+    """Return the workloads by name."""
+    return {**_ordinary_workloads(), **_conflicts()}
+
+
+def _ordinary_workloads() -> dict[str, Workload]:
+    """Return workloads in which no two servers write the same key, so that there are no siblings."""
+    five = cluster(5, 5)
+    second = "".join(f"createConnection {100 + client} {(client + 1) % 5}\n" for client in range(5))
+    mixed = "".join(f"put {100 + n % 5} k{n % 1000} {n:016}\nget {100 + n % 5} k{n % 1000}\n" for n in range(10_000))
+    gets = five + puts(5, 5, 16, 5) + "stabilize\n" + "get 100 k1\n" * 5000
     rounds = (puts(2000, 1000, 16, 5) + "stabilize\n") * 10
-    yield "20,000 puts with a stabilize every 2,000", cluster(5, 5) + rounds + prints(5), (), 1.15
-    gets = cluster(5, 5) + puts(5, 5, 16, 5) + "stabilize\n" + "get 100 k1\n" * 5000
-    yield "5,000 gets, one at a time", gets, ("--no-pipeline",), 1.15
+    found = {
+        "puts": Workload("20,000 puts", put_script(20_000, 1000, 16), 1.1),
+        "distinct-keys": Workload("20,000 puts of distinct keys", put_script(20_000, 20_000, 16), 1.1, 1.2),
+        "two-connections": Workload("20,000 puts and gets with two connections", five + second + mixed, 1.1, 1.2),
+        "single-gets": Workload("5,000 gets, one at a time", gets, 1.1, 1.2, ("--no-pipeline",)),
+        "stabilizes": Workload("20,000 puts with a stabilize every 2,000", five + rounds + prints(5), 1.15),
+        "restarts": Workload("200 cycles of put, kill, join and stabilize", restart_script(200), 1.6),
+    }
     for size, goal in ((50, 1.15), (200, 1.4)):
         rounds = (puts(10 * size, 10 * size, 16, size, first=1000) + "stabilize\n") * 3
-        yield (
-            f"{size} servers and {size} clients, 3 rounds of puts and stabilize",
-            cluster(size, size, first=1000) + rounds,
-            (),
-            goal,
-        )
-    yield "200 cycles of put, kill, join and stabilize", restart_script(200), (), 1.6
-    second = "".join(f"createConnection {100 + client} {(client + 1) % 5}\n" for client in range(5))
-    stale = cluster(5, 5) + second + "put 100 stale v\nbreakConnection 100 0\ncreateConnection 100 0\n"
+        description = f"{size} servers and {size} clients, 3 rounds of puts and stabilize"
+        found[f"scale-{size}"] = Workload(description, cluster(size, size, first=1000) + rounds, goal)
+    stale = five + second + "put 100 stale v\nbreakConnection 100 0\ncreateConnection 100 0\n"
     for period in (50, 300, 2000):
         work = (puts(period - 1, 1000, 16, 5) + "get 100 stale\n") * (20_000 // period)
-        yield f"20,000 puts with a get that fails over every {period:,} lines", stale + work, (), 1.5
+        description = f"20,000 puts with a get that fails over every {period:,} lines"
+        found[f"fail-over-{period}"] = Workload(description, stale + work, 1.5)
+    return found
+
+
+def _conflicts() -> dict[str, Workload]:
+    """Return workloads in which all servers write the same keys."""
+
+    def rounds(servers: int, keys: int, size: int, count: int) -> str:
+        """Let each server's client put each key in turn, with a stabilize after each round of *size* puts."""
+        lines = [f"put {1000 + n % servers} k{n // servers % keys} {n:016}\n" for n in range(size * count)]
+        return "".join("".join(lines[start : start + size]) + "stabilize\n" for start in range(0, len(lines), size))
+
+    five, fifty, large = (cluster(size, size, first=1000) for size in (5, 50, 200))
+    shared = rounds(200, 1, 200, 1)
+    # A server's next clock differs from all others if its client has heard of another server's own put.
+    own = puts(200, 200, 16, 200, "own", 1000)
+    visits = "".join(
+        f"createConnection {1000 + n} {(n + 1) % 200}\nbreakConnection {1000 + n} {n}\n" for n in range(200)
+    )
+    return {
+        "conflicts-5": Workload(
+            "5 servers that all write the same 500 keys, with a stabilize every 2,000 of 20,000 puts",
+            five + rounds(5, 500, 2000, 10) + prints(5),
+            1.5,
+            1.2,
+        ),
+        "conflicts-50": Workload(
+            "50 servers that all write the same 50 keys, 3 rounds", fifty + rounds(50, 50, 2500, 3), 1.7, 1.2
+        ),
+        "conflicts-200": Workload("one key written at each of 200 servers", large + shared, 2.3),
+        "conflicts-200-clocks": Workload(
+            "one key written at each of 200 servers, with long clocks that all differ",
+            large + own + "stabilize\n" + own + visits + shared,
+            2.3,
+        ),
+    }
 
 
 def _master(checkout: Path) -> list[str]:
@@ -88,6 +163,17 @@ def _cpu_seconds(script: str, options: tuple[str, ...], checkout: Path) -> float
         pass
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def _peak_megabytes(script: str, options: tuple[str, ...], checkout: Path) -> float:
+    """Return the peak resident memory of the master, the servers and the clients, added up."""
+    master = TimedMaster("--gossip-interval=0", *options, program=_master(checkout))
+    try:
+        master.do(f"{script}joinClient 99 0")
+        pids = [master.process.pid, *master.pids("server "), *master.pids("client ")]
+        return sum(process_table.memory(pid, "VmHWM") for pid in pids) / 1e6
+    finally:
+        master.end()
 
 
 def _bytes_per_key(checkout: Path, keys: int = 200_000) -> float:
