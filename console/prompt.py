@@ -37,7 +37,7 @@ from console.progress import WaitIndicator
 from console.streams import hidden_when_writing
 from console.text_output import PromptOutput, coloured
 from control import grammar
-from control.explain import Explanations, SessionTracker
+from control.explain import SessionTracker
 from control.line_reader import CUT_LINE, may_be_cut
 from control.membership import Overview
 from control.script_reader import ScriptStep
@@ -92,7 +92,7 @@ class Prompt:
 
     def _clear_session(self) -> None:
         """Reset the state that belongs to one cluster."""
-        self._output = PromptOutput(SessionTracker(lambda: self._runner.cluster), Explanations())
+        self._output = PromptOutput(SessionTracker(lambda: self._runner.cluster))
         if terminal.supports_colour(2):
             self._output.style = coloured
         self._runner.output = self._output

@@ -138,9 +138,13 @@ class TrackedOutput(TextOutput):
         super().fail(text, message, uncertain)
 
     def _track_failure(self, uncertain: Exception | None) -> None:
-        """Track an uncertain put, because its value may still appear."""
-        if isinstance(uncertain, UncertainPutError) and self._step is not None and self._step.command is not None:
+        """Track an uncertain put or a failed stabilize, which may have changed the stores anyway."""
+        if self._step is None or self._step.command is None:
+            return
+        if isinstance(uncertain, UncertainPutError):
             self.tracker.uncertain(self._step.command, uncertain.timestamp, self._step.where)
+        elif self._step.command.name == "stabilize":
+            self.tracker.stabilized(is_complete=False)
 
     def died(self, node_id: int, text: str, message: str) -> None:
         self.tracker.died(node_id)
@@ -154,9 +158,9 @@ class PromptOutput(TrackedOutput):
     This takes up to half a second if a server is unresponsive.
     """
 
-    def __init__(self, tracker: SessionTracker, explanations: Explanations) -> None:
+    def __init__(self, tracker: SessionTracker) -> None:
         super().__init__(tracker)
-        self.explanations = explanations
+        self.explanations = Explanations(tracker)
         self._unexplained: tuple[str, Command] | None = None
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:

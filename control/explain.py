@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from formats.messages import Command, CommandOutcome, NoValue, Stored, Value
+from formats.messages import EMPTY_CONTEXT, Command, CommandOutcome, NoValue, ServerChanges, Stored, Value, shown_once
 from formats.text import capital, listed, shown
 
 if TYPE_CHECKING:
@@ -24,6 +24,9 @@ MAX_AUTHORS = 100_000
 
 MAX_EXPLANATIONS = 10_000
 """The number of recent gets that `why` can explain."""
+
+MAX_VALUE_BYTES = 1000
+"""How much of a sibling's value is fetched, which is more than is shown."""
 
 MAX_SUGGESTED_LINES = 5
 """The number of ERR_DEP lines that `why` suggests when it is asked about a line without a get."""
@@ -76,6 +79,8 @@ class GetFacts:
     dependency: Dependency | None
     asked: Sequence[tuple[int, HeldWrite | None]]
     """The servers that the client tried, in order, and the write that each held."""
+    gossiped_from: int | None = None
+    """The server that accepted the put of the answer, if only gossip can have brought it from there."""
     is_err_dep: bool = False
     """The remaining fields are needed only if this is true."""
     up_to_date: Sequence[int] = ()
@@ -100,6 +105,11 @@ def explain(facts: GetFacts) -> Iterator[str]:
         )
     for server, write in facts.asked:
         yield f"Server {server} {_describe_held(write, facts)}."
+    if facts.gossiped_from is not None:
+        yield (
+            f"Gossip had brought that write from server {facts.gossiped_from}; no stabilize had. "
+            "The answer therefore depends on timing."
+        )
     if facts.is_err_dep:
         yield from _locate_write(facts)
 
@@ -127,16 +137,22 @@ def _describe_held(write: HeldWrite | None, facts: GetFacts) -> str:
     return f"{held}. That write has a later timestamp, so the client may read it"
 
 
+def _with_author(write: HeldWrite) -> str:
+    return write.value if write.author is None else f"{write.value} (by client {write.author}{in_line(write.where)})"
+
+
 def _locate_write(facts: GetFacts) -> Iterator[str]:
     """Say where the required write was, and why the client's servers did not have it."""
     asked = {server for server, _ in facts.asked}
     if others := [server for server in facts.up_to_date if server not in asked]:
+        lost = {server: loss for server, loss in facts.lost.items() if server in asked}
+        yield from _describe_losses(lost)
         yield f"At that moment, {_list_servers(others)} could have answered."
         reachable = {server for partition in facts.partitions if asked.intersection(partition) for server in partition}
         if sources := reachable.intersection(others):
             yield (
                 f"The client's servers could reach {_list_servers(sources)}, "
-                "but the write had not yet been replicated by gossip or stabilize."
+                f"but the write had not yet been {'fetched again' if lost else 'replicated'} by gossip or stabilize."
             )
         else:
             yield "A network partition kept the write from reaching the client's servers."
@@ -145,13 +161,17 @@ def _locate_write(facts: GetFacts) -> Iterator[str]:
         yield "At that moment, no running server could have answered."
         for server, outage in sorted(facts.down.items()):
             yield f"Server {server} had the write, but {outage}{_bracketed(outage.where)}."
-        for server, (cause, where) in sorted(facts.lost.items()):
-            yield f"Server {server} had the write, but restarted without it{_bracketed(where)}: its disk was {cause}."
+        yield from _describe_losses(facts.lost)
         if facts.lost and not facts.down and not facts.unresponsive:
             yield f"No server has the write any more, so this client gets ERR_DEP until {facts.key} is written again."
     if facts.unresponsive:
         verb = "is" if len(facts.unresponsive) == 1 else "are"
         yield f"{capital(_list_servers(facts.unresponsive))} {verb} unresponsive and may or may not have the write."
+
+
+def _describe_losses(lost: Mapping[int, DataLoss]) -> Iterator[str]:
+    for server, (cause, where) in sorted(lost.items()):
+        yield f"Server {server} had the write, but restarted without it{_bracketed(where)}: its disk was {cause}."
 
 
 def _list_servers(servers: Iterable[int]) -> str:
@@ -202,6 +222,20 @@ class ClusterView(Protocol):
     def current_values(self, key: bytes, /) -> Mapping[int, tuple[bytes, int] | None] | None:
         """Return each responsive server's value and timestamp for *key* (None if it has no value)."""
 
+    def changes_since(
+        self, known: Mapping[int, bytes], max_value_bytes: int, key: bytes, /
+    ) -> Mapping[int, ServerChanges]:
+        """Return the siblings of *key* on those of the servers in *known* that answer."""
+
+
+class _Put(NamedTuple):
+    client: int
+    where: str
+    servers: tuple[int, ...]
+    """The servers that may have accepted it, starting with the one that acknowledged it. Empty if none did."""
+    stabilizes: int
+    """The number of stabilizes before it."""
+
 
 class SessionTracker:
     """Tracks what each session has written and read. It must be given every outcome, in execution order."""
@@ -211,33 +245,45 @@ class SessionTracker:
         self._sessions: dict[int, dict[bytes, Dependency]] = {}
         self._outages: dict[int, Outage] = {}
         self._observed: dict[bytes, dict[int, int]] = {}  # key -> server -> timestamp that it was last seen to hold
-        self._authors: dict[int, tuple[int, str]] = {}  # timestamp of a put -> its client and line
+        self._puts: dict[int, _Put] = {}  # by timestamp
         self._put_order: deque[int] = deque()
+        self._stabilizes: list[Sequence[Collection[int]]] = []  # for each, the sets of servers that it may have synced
+        self._just_died: list[int] = []  # since the last successful command
 
     def done(self, command: Command, outcome: CommandOutcome, where: str) -> None:
         """Record the outcome of the command at *where*."""
         if command.name == "killServer":
             self._outages[command.ids[0]] = Outage(killed=True, where=where)
+        elif command.name == "stabilize":
+            self.stabilized(is_complete=not self._just_died)
         elif isinstance(outcome, Stored):
-            self._record_author(outcome.timestamp, command.ids[0], where)
+            self._record_put(outcome.timestamp, command.ids[0], where, (outcome.server, *self._just_died))
             self._observe(command, outcome, command.value, where)
         elif isinstance(outcome, Value):
             self._observe(command, outcome, outcome.value, where)
+        self._just_died.clear()
+
+    def stabilized(self, is_complete: bool) -> None:
+        """Record a stabilize. One that failed or lost a server may have moved writes between any servers."""
+        overview = self._cluster().overview()
+        groups = overview.partitions() if is_complete else [list(overview.servers)]
+        self._stabilizes.append(self._stabilizes[-1] if self._stabilizes[-1:] == [groups] else groups)
 
     def uncertain(self, command: Command, timestamp: int, where: str) -> None:
         """Record a put that may or may not have been stored."""
-        self._record_author(timestamp, command.ids[0], where)
+        self._record_put(timestamp, command.ids[0], where, ())
 
     def died(self, node_id: int) -> None:
         """Record that a server or client died. A client's session dies with it."""
         self._sessions.pop(node_id, None)
         self._outages[node_id] = Outage()
+        self._just_died.append(node_id)
 
-    def _record_author(self, timestamp: int, client: int, where: str) -> None:
-        self._authors[timestamp] = client, where
+    def _record_put(self, timestamp: int, client: int, where: str, servers: tuple[int, ...]) -> None:
+        self._puts[timestamp] = _Put(client, where, servers, len(self._stabilizes))
         self._put_order.append(timestamp)
         if len(self._put_order) > MAX_AUTHORS:
-            self._authors.pop(self._put_order.popleft(), None)
+            self._puts.pop(self._put_order.popleft(), None)
 
     def _observe(self, command: Command, outcome: Stored | Value, value: bytes, where: str) -> None:
         dependency = self._dependency(command)
@@ -253,7 +299,34 @@ class SessionTracker:
         """Explain a get that returned a value or ERR_KEY. Call this before `done`; it contacts no server."""
         write = self._held_write((outcome.value, outcome.timestamp)) if isinstance(outcome, Value) else None
         facts = GetFacts(command.ids[0], format_key(command.key), self._dependency(command), [(outcome.server, write)])
+        if isinstance(outcome, Value):
+            facts.gossiped_from = self._gossiped_from(outcome)
         return list(explain(facts))
+
+    def _gossiped_from(self, answer: Value) -> int | None:
+        """Return the server that accepted the put of an answer, unless a stabilize may have moved it from there."""
+        put = self._puts.get(answer.timestamp)
+        if put is None or not put.servers:
+            return None
+        reached = set(put.servers)
+        for index in range(put.stabilizes, len(self._stabilizes)):
+            if answer.server in reached:
+                break
+            reached.update(*(group for group in self._stabilizes[index] if not reached.isdisjoint(group)))
+        return None if answer.server in reached else put.servers[0]
+
+    def conflicts(self, key: bytes, answer: Value) -> list[str]:
+        """Describe the siblings of an answer, if its server still has it as the winner. Queries that server."""
+        found = self._cluster().changes_since({answer.server: EMPTY_CONTEXT}, MAX_VALUE_BYTES, key).get(answer.server)
+        siblings = shown_once(found.siblings) if found else []
+        if len(siblings) < 2 or siblings[0].version.timestamp != answer.timestamp:
+            return []
+        losers = listed(_with_author(self._write_at(one.value, one.version.timestamp)) for one in siblings[1:])
+        return [
+            f"The key is in conflict: server {answer.server} also holds {losers}.",
+            f"These writes are concurrent, so none has replaced another. {format_value(answer.value)} wins because it "
+            "has the latest timestamp, and the next put there replaces them all.",
+        ]
 
     def why(self, command: Command) -> list[str]:
         """Explain a get that has just returned ERR_DEP. Queries every server; returns [] after a malformed reply."""
@@ -283,10 +356,11 @@ class SessionTracker:
         return list(explain(facts))
 
     def _held_write(self, reply: tuple[bytes, int] | None) -> HeldWrite | None:
-        if reply is None:
-            return None
-        value, timestamp = reply
-        return HeldWrite(format_value(value), timestamp, *self._authors.get(timestamp, (None, "")))
+        return reply and self._write_at(*reply)
+
+    def _write_at(self, value: bytes, timestamp: int) -> HeldWrite:
+        put = self._puts.get(timestamp)
+        return HeldWrite(format_value(value), timestamp, *((put.client, put.where) if put else ()))
 
 
 # -- the interactive command `why` -------------------------------------------------------------------------
@@ -297,12 +371,15 @@ class _Explanation(NamedTuple):
     heading: str
     reasons: list[str]
     is_err_dep: bool
+    read: tuple[bytes, Value] | None = None
+    """The key and the answer, if the get returned a value."""
 
 
 class Explanations:
     """The explanations of the most recent gets."""
 
-    def __init__(self) -> None:
+    def __init__(self, tracker: SessionTracker) -> None:
+        self._tracker = tracker
         self._recent: deque[_Explanation] = deque(maxlen=MAX_EXPLANATIONS)
 
     def add(self, where: str, command: Command, reasons: list[str], outcome: Value | NoValue | None = None) -> None:
@@ -312,7 +389,8 @@ class Explanations:
         else:
             answer = "ERR_DEP" if outcome is None else "ERR_KEY"
         heading = f"{where}: {shown(command.line)} returned {answer}."
-        self._recent.append(_Explanation(where, heading, reasons, is_err_dep=outcome is None))
+        read = (command.key, outcome) if isinstance(outcome, Value) else None
+        self._recent.append(_Explanation(where, heading, reasons, outcome is None, read))
 
     def add_failure(self, where: str, line: bytes, error: str) -> None:
         """Remember that the get in *line* failed with an *error*, so that an older get isn't explained instead."""
@@ -323,7 +401,8 @@ class Explanations:
         """Return a heading and the reasons for the last get, or the last in line number *line*; [] if there is none."""
         for entry in reversed(self._recent):
             if not line or int(entry.where.rpartition(" ")[2]) == int(line):
-                return [entry.heading, *(entry.reasons or ["The servers' values could not be determined."])]
+                reasons = entry.reasons or ["The servers' values could not be determined."]
+                return [entry.heading, *reasons, *(self._tracker.conflicts(*entry.read) if entry.read else ())]
         return []
 
     def none_in(self, line: str) -> str:

@@ -136,14 +136,3 @@ def largest_timestamp_in(packed: bytes) -> int:
     columns, _, _, clock = fields
     _, latest = clock or (None, 0)
     return int(max([latest, *(columns[2] if columns else ())]))
-
-
-def largest_number_in(packed: bytes) -> int:
-    """Return the largest timestamp or incarnation in a delta from disk. Raises ValueError or TypeError."""
-    writes, context, clock = unpack_delta(packed, from_disk=True)
-    numbers = [number for write in writes for number in (write.timestamp, write.incarnation)]
-    if context is not None:
-        numbers += [replica.incarnation for replica in (*context.vector, *context.cloud)]
-    if clock is not None:
-        numbers.append(clock.latest)
-    return max(numbers, default=0)

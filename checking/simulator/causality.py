@@ -7,7 +7,7 @@ disk leaves open how much a server remembers.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from checking.simulator.ghost_state import InvariantError
 from formats.messages import Write
@@ -62,6 +62,15 @@ class CausalHistory:
     def may_forget(self, server: int) -> None:
         """Record that a server may have lost part of its disk."""
         self._uncertain.add(server)
+
+    def save_disk(self, server: int) -> Callable[[], None]:
+        """Return a function that restores what a stopped server has heard of to what it is now."""
+        heard, uncertain = self._heard[server], self._uncertain & {server}
+
+        def restore() -> None:
+            self._heard[server], self._uncertain = heard, self._uncertain - {server} | uncertain
+
+        return restore
 
     def check_recovery(self, server: int, clock: VectorClock, writes: list[Write]) -> None:
         """Check that a restart is exact. After disk faults, the clock must cover the past of all that is left."""

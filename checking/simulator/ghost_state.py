@@ -5,6 +5,10 @@ It is maintained outside the store and shares none of its logic, so that it cann
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from copy import copy
+from typing import Any
+
 from formats.messages import Write
 from vector_clock import Dot, Replica, Version
 
@@ -79,6 +83,19 @@ class GhostState:
         self.held.pop(server, None)
         self.received.pop(server, None)
         self.acknowledged.pop(server, None)
+
+    def save_disk(self, server: int) -> Callable[[], None]:
+        """Return a function that restores what a stopped server must remember to what it is now."""
+        records: list[dict[int, Any]] = [self.held, self.received, self.acknowledged]
+        saved = [copy(record.get(server)) for record in records]
+
+        def restore() -> None:
+            self.forget_disk(server)
+            for record, state in zip(records, saved, strict=True):
+                if state is not None:
+                    record[server] = copy(state)
+
+        return restore
 
     def forget_session(self, client: int) -> None:
         """Forget a dead client's session. The next client with its id starts a new one."""

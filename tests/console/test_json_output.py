@@ -92,7 +92,7 @@ def test_example() -> None:
     why = [
         f"{bound} (Read Your Writes).",
         "Server 1 had red, written by client 5 in line 4. That write has an earlier timestamp, "
-        "so the server must not return it.",
+        "so the client must not read it.",
         "At that moment, server 0 could have answered.",
         "A network partition kept the write from reaching the client's servers.",
     ]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.explain import Explanations, SessionTracker
 from control.membership import ClientOverview, Overview
-from formats.messages import Command, NoValue, Stored, Value
+from formats.messages import Command, Done, NoValue, Stored, Value
 
 PUT, GET = Command("put", (5,), b"k", b"v"), Command("get", (5,), b"k")
 
@@ -25,6 +25,9 @@ class FixedView:
 
     def current_values(self, key: bytes) -> dict[int, tuple[bytes, int] | None]:
         return self._held
+
+    def changes_since(self, *_: object) -> dict:
+        return {}
 
 
 def make_tracker(
@@ -51,14 +54,15 @@ def test_only_copy_on_dead_server() -> None:
     assert tracker.why(GET) == [
         "Client 5 wrote k = v in line 2. It must never read an older value (Read Your Writes).",
         "Server 2 had u, written by client 5 in line 1. "
-        "That write has an earlier timestamp, so the server must not return it.",
+        "That write has an earlier timestamp, so the client must not read it.",
         "At that moment, no running server could have answered.",
         "Server 0 had the write, but had died.",
     ]
 
 
 def test_why_explains_the_latest_get() -> None:
-    tracker, explanations = make_tracker((1,)), Explanations()
+    tracker = make_tracker((1,))
+    explanations = Explanations(tracker)
     explanations.add("line 1", GET, tracker.why_answered(GET, NoValue(1)), NoValue(1))
     tracker.done(PUT, Stored(1, 7), "line 2")
     explanations.add("line 3", GET, ["a reason"])
@@ -82,3 +86,30 @@ def test_unresponsive_server() -> None:
         "At that moment, no running server could have answered.",
         "Server 1 is unresponsive and may or may not have the write.",
     ]
+
+
+def test_write_lost_with_the_disk_of_the_server_asked() -> None:
+    tracker = make_tracker((2,), {1: (b"v", 7), 2: None})
+    tracker.done(PUT, Stored(2, 7), "line 1")
+    assert tracker.why(GET)[2:] == [
+        "Server 2 had the write, but restarted without it: its disk was lost or corrupted.",
+        "At that moment, server 1 could have answered.",
+        "The client's servers could reach server 1, "
+        "but the write had not yet been fetched again by gossip or stabilize.",
+    ]
+
+
+def test_gossip_is_named_only_if_nothing_else_can_have_moved_the_write() -> None:
+    def blames_gossip(server: int, timestamp: int) -> bool:
+        return tracker.why_answered(GET, Value(b"v", server, timestamp))[-1].startswith("Gossip had brought")
+
+    tracker, stabilize = make_tracker((2,)), Command("stabilize", ())
+    tracker.done(PUT, Stored(1, 7), "line 1")
+    assert [blames_gossip(server, 7) for server in range(3)] == [True, False, True]
+    tracker.done(stabilize, Done(), "line 2")  # of servers 1 and 2
+    assert [blames_gossip(server, 7) for server in range(3)] == [True, False, False]
+    tracker.died(0)  # it may have stored the put that then fails over
+    tracker.done(PUT, Stored(1, 8), "line 3")
+    assert [blames_gossip(server, 8) for server in range(3)] == [False, False, True]
+    tracker.stabilized(is_complete=False)
+    assert not blames_gossip(0, 7)

@@ -1,4 +1,4 @@
-"""The vector clocks of real processes, checked against explicit sets of puts."""
+"""The vector clocks and siblings of real processes, checked against explicit sets of puts."""
 
 from __future__ import annotations
 
@@ -72,6 +72,8 @@ class World:
         self.starts = dict.fromkeys(self.SERVERS, 0)
         self.heard: dict[int, set[int]] = defaultdict(set)
         self.known: dict[int, dict[str, int]] = defaultdict(dict)  # a server's store, or what a client has seen
+        self.received: dict[int, set[int]] = defaultdict(set)  # by server
+        self.keys: list[str] = []
         self.pasts: list[set[int]] = []
         self.origins: list[tuple[int, int]] = []
         for _ in range(25):
@@ -81,7 +83,9 @@ class World:
 
     def put(self, client: int) -> None:
         number, server = len(self.pasts), self.connections[client][0]
-        key = f"k{self.rng.randrange(300)}"
+        key = f"k{self.rng.randrange(self.rng.choice([10, 300]))}"
+        self.keys.append(key)
+        self.received[server].add(number)
         self.lines.append(f"put {client} {key} {number}")
         self.heard[server] |= self.heard[client] | {number}
         self.heard[client] |= self.heard[server]
@@ -119,8 +123,15 @@ class World:
         self.lines += [f"breakConnection {other} {apart}", "stabilize"]
         heard, stores = self.heard[one] | self.heard[other], (self.known[one], self.known[other])
         merged = {key: max(store.get(key, -1) for store in stores) for key in stores[0] | stores[1]}
+        received = self.received[one] | self.received[other]
         for server in one, other:
-            self.heard[server], self.known[server] = set(heard), dict(merged)
+            self.heard[server], self.known[server], self.received[server] = set(heard), dict(merged), set(received)
+
+    def siblings(self, server: int) -> list[int]:
+        """Return the puts that a server must hold, sorted by key and with the last of each key first."""
+        received = self.received[server]
+        replaced = {old for new in received for old in self.pasts[new] - {new} if self.keys[old] == self.keys[new]}
+        return sorted(received - replaced, key=lambda put: (self.keys[put], -put))
 
 
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["batched", "serial"])
@@ -131,7 +142,11 @@ def test_random_scripts(seed: int, options: tuple[str, ...], tmp_path: Path) -> 
     assert (done.stdout.decode().splitlines(), done.stderr) == (world.printed, "")
     with Run(gossip_interval=0, data_dir=tmp_path) as cluster:
         cluster.script("joinServer 0\njoinServer 1\njoinServer 2")
-        found = clocks_in(cluster.snapshot())
+        held = {server: cluster.command(f"versions {server}").json["versions"] for server in world.SERVERS}
+    for server, versions in held.items():
+        assert [int(version["value"]) for version in versions] == world.siblings(server)
+    assert any(len(held[server]) > len(world.known[server]) for server in held), "there are conflicts"
+    found = {version["value"]: version["clock"] for versions in held.values() for version in versions}
     clocks = {int(value): {(server, start): count for server, start, count in clock} for value, clock in found.items()}
     assert len(clocks) > 50
     for put, clock in clocks.items():

@@ -23,7 +23,7 @@ def test_err_dep(sessions: RunTimeline) -> None:
     assert asked.why == [
         "Client 10 wrote password = mellon in line 8. It must never read an older value (Read Your Writes).",
         "Server 1 had swordfish, written by client 10 in line 5. "
-        "That write has an earlier timestamp, so the server must not return it.",
+        "That write has an earlier timestamp, so the client must not read it.",
         "At that moment, server 0 could have answered.",
         "A network partition kept the write from reaching the client's servers.",
     ]
