@@ -25,7 +25,7 @@ rules make gossip converge anyway:
    to everyone, so they include a member of each group of servers that depends on it as a bridge.
 3. A server with few neighbours contacts each of them at least once, so both ends of its links know of each other.
 
-Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/protocol.md has the proof.
+Empty servers do not forward changes, which keeps starting a large cluster cheap. docs/internals.md has the proof.
 """
 
 from __future__ import annotations
