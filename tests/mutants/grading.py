@@ -24,6 +24,13 @@ MUTANTS = [
         catcher("roster", "moodle_owner"),
     ),
     Mutant(
+        "a loose name may contradict its group's",
+        "tools/grading/owners.py",
+        "if ours - theirs and theirs - ours:",
+        "if False:",
+        catcher("roster", "loosely"),
+    ),
+    Mutant(
         "work that is missing from a download gets a zero",
         "tools/grading/marksheet.py",
         "if _may_have_work(student):",
