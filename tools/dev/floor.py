@@ -14,7 +14,7 @@ FORK_SERVER: Tree = [[[]]] * 5 + [[]] * 5
 """Five watchdogs with a server each, and five clients."""
 
 _connections: list[object] = []
-"""Keeps connections until the exit. Closing one would wait for the reply of a child that is gone."""
+"""Keeps connections until the exit. Closing one would wait for a reply that never comes."""
 
 
 def run_processes(trees: Tree) -> None:
@@ -27,7 +27,8 @@ def run_processes(trees: Tree) -> None:
         if (pid := os.fork()) == 0:
             ours.close()
             run_processes(tree)
-            rpyc.connect_stream(rpyc.SocketStream(theirs)).serve(None)
+            connection = rpyc.connect_stream(rpyc.SocketStream(theirs))
+            connection.serve(None)
             os._exit(0)
         theirs.close()
         connection = rpyc.connect_stream(rpyc.SocketStream(ours))
