@@ -138,6 +138,8 @@ class CommandRunner:
             match inspection.name:
                 case "status":
                     self.output.status(step, self.cluster.status())
+                case "versions":
+                    self.output.versions(step, self.cluster, inspection.ids[0], inspection.key)
                 case "snapshot":
                     self.output.snapshot(self.cluster, *inspection.ids)
                 case "pauseGossip" | "resumeGossip":
@@ -145,6 +147,8 @@ class CommandRunner:
                     self.output.switch_gossip(self.cluster, paused=inspection.name == "pauseGossip")
                 case _:
                     assert_never(inspection.name)
+        except grammar.CommandError as error:
+            self.error(str(error))
         except Exception as error:
             self.internal_error(inspection.name, error)
 

@@ -94,6 +94,8 @@ def suggestions(complete: list[str], overview: Overview, keys: Iterable[str]) ->
         commands = [Suggestion(word, SUMMARIES[word]) for word in grammar.ALL_COMMANDS]
         return commands + [Suggestion(word, topic.summary) for word, topic in TOPICS.items()]
     words = grammar.COMMANDS[name].words if name in grammar.COMMANDS else ()
+    if name == "versions":
+        words = ("id", "key")
     if len(given) >= len(words):
         return []
     has_more = len(given) + 1 < len(words)
@@ -115,6 +117,8 @@ def _candidate_ids(name: str, wanted: str, given: list[str], overview: Overview)
     clients = sorted(node_id for node_id, client in overview.clients.items() if client.pid is not None)
     if name == "joinServer":
         return sorted(overview.servers.keys() - overview.links.keys())
+    if name == "versions":
+        return sorted([*running, *clients])
     if wanted == "clientId":
         return clients
     if wanted in ("id", "serverId"):
@@ -161,8 +165,8 @@ def hint(text: str) -> list[Hint]:
     first, *given = [*complete, typed]
     name = _canonical_name(first)
     if name in grammar.INTERACTIVE_COMMANDS:
-        wanted = grammar.PROMPT_ARGUMENTS.get(name)
-        return [Hint(wanted, True)] if given == [""] and wanted else []
+        missing = grammar.PROMPT_ARGUMENTS.get(name, "").split()[len(given) - 1 :] if given and not typed else []
+        return [Hint(f" {word}") if index else Hint(word, True) for index, word in enumerate(missing)]
     if name not in grammar.COMMANDS:
         # Until a space follows, the word may still become a command name.
         return [Hint("  " + grammar.unknown(name.encode("utf-8", "replace"), grammar.ALL_COMMANDS))] if given else []

@@ -22,6 +22,7 @@ SUMMARIES = {
     "shapeConnection": "add delay and loss to a link (an extension)",
     "help": "explain a command or a topic",
     "status": "show servers, links, clients and missing writes",
+    "versions": "show a server's or client's clock and versions",
     "why": "explain the last get, or the get in line LINE",
     "run": "run a script, showing each line",
     "step": "step through a script: Enter runs, Esc pauses",
@@ -122,6 +123,13 @@ PAGES = {
         details="It is read-only. + marks a working link, and * a change since the last status. The reaches column is "
         "the server's own view. The store of an unresponsive server is unknown.",
     ),
+    "versions": CommandHelp(
+        example=("versions 0", "versions 0 colour", "versions 5"),
+        see_also=("clocks", "status", "printStore"),
+        details="It is read-only. For a server, it shows the siblings of each key, the winner first. For a client, it "
+        "shows the version that it last wrote or read of each key. A clock is written as {SERVER: COUNTER, …}, with "
+        "SERVER/INCARNATION if a restarted server has several entries.",
+    ),
     "why": CommandHelp(
         example=("why", "why 9"),
         see_also=("get", "guarantees"),
@@ -196,7 +204,7 @@ TOPICS = {
             "Timestamps, which the master issues in script order, pick the winner: get and printStore show the sibling "
             "with the latest one. versions shows them all.",
         ),
-        ("guarantees", "links"),
+        ("versions", "guarantees", "links"),
     ),
     "links": Topic(
         "how writes get from one server to another",

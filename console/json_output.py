@@ -15,6 +15,7 @@ from console.snapshots import SnapshotTracker
 from console.status import count_missing
 from console.streams import write_all
 from console.text_output import TrackedOutput
+from console.versions import versions_to_json
 from control.cluster import Cluster
 from control.explain import SessionTracker
 from control.grammar import UncertainPutError
@@ -93,6 +94,9 @@ class JsonOutput(TrackedOutput):
     def status(self, step: ScriptStep, overview: Overview) -> None:
         self._add_timed({**self._reply_fields(step, "ok"), "status": _status(overview)})
 
+    def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
+        self._add_timed({**self._reply_fields(step, "ok"), **versions_to_json(cluster, node_id, key)})
+
     def snapshot(self, cluster: Cluster, since: int) -> None:
         fields: dict[str, Any] = {"type": "snapshot", "number": self._snapshots.number + 1}
         try:
@@ -150,6 +154,8 @@ class JsonOutput(TrackedOutput):
         fields["text"] = to_text(step.text)
         if step.inspection is not None:
             fields |= {"f": step.inspection.name, "ids": list(step.inspection.ids)}
+            if step.inspection.key is not None:
+                fields["key"] = to_text(step.inspection.key)
         elif step.command is not None:
             fields |= {"f": step.command.name, "ids": list(step.command.ids)}
             for name in data_field_names(step.command.name)[:1]:  # a put's value is not repeated

@@ -36,11 +36,12 @@ from console.player import Player, ask_about_servers
 from console.progress import WaitIndicator
 from console.streams import hidden_when_writing
 from console.text_output import PromptOutput, coloured
+from console.versions import versions_to_lines
 from control import grammar
 from control.explain import SessionTracker
 from control.line_reader import CUT_LINE, may_be_cut
 from control.membership import Overview
-from control.script_reader import ScriptStep
+from control.script_reader import ScriptStep, parse_step
 from control.settings import input_files
 from formats.output_paths import OutputError, check_outputs
 from formats.text import from_text, printable, to_text
@@ -247,6 +248,8 @@ class Prompt:
         words = _SEPARATOR.split(rest, maxsplit=1) if rest else []
         if name in FILE_COMMANDS:
             words = [unquote_file_name(rest)] if rest else []
+        if name == "versions":
+            words = [rest]  # the grammar checks them, as for --json
         if len(words) > (1 if name in grammar.PROMPT_ARGUMENTS else 0):
             self._runner.error(f"{name}: wrong number of arguments; usage: {grammar.prompt_usage(name)}")
             return True
@@ -255,6 +258,7 @@ class Prompt:
         handlers: dict[str, Callable[..., None]] = {
             "help": self._help,
             "status": self._status,
+            "versions": self._versions,
             "why": self._why,
             "run": self._play,
             "step": lambda file="": self._play(file, stepping=True),
@@ -291,6 +295,20 @@ class Prompt:
         width, rows = self.columns(), terminal.size(self.terminal_fd).lines
         previous, self._last_status = self._last_status, self._runner.cluster.status()
         self._print("\n".join(status.draw(self._last_status, width, rows - 1, previous)))
+
+    def _versions(self, arguments: str) -> None:
+        self._runner.attribute_errors_to("versions")
+        step = parse_step(from_text(f"versions {arguments}"), "", for_programs=True)
+        if step.inspection is None:
+            self._runner.error(step.error)
+            return
+        try:
+            with self._indicating_wait():
+                lines = versions_to_lines(self._runner.cluster, step.inspection.ids[0], step.inspection.key)
+        except grammar.CommandError as error:
+            self._runner.error(f"versions: {error}")
+        else:
+            self._print("\n".join(lines))
 
     def _why(self, line: str = "") -> None:
         if line and not (line.isdecimal() and len(line) <= 18):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from console import terminal
 from console.streams import say, write_all
 from control.cluster import Cluster
-from control.grammar import UncertainPutError
+from control.grammar import UncertainPutError, leading_command
 from control.membership import Overview
 from control.script_reader import ScriptStep
 from formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Value
@@ -106,6 +106,9 @@ class TextOutput:
     def status(self, step: ScriptStep, overview: Overview) -> None:
         """Answer the `status` command."""
 
+    def versions(self, step: ScriptStep, cluster: Cluster, node_id: int, key: bytes | None) -> None:
+        """Answer the `versions` command. Raises CommandError."""
+
     def snapshot(self, cluster: Cluster, since: int) -> None:
         """Answer the `snapshot` command."""
 
@@ -170,7 +173,15 @@ class PromptOutput(TrackedOutput):
         if isinstance(outcome, Unsatisfied):
             self._unexplained = step.where, command
 
+    def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
+        if (step := self._step) is not None:
+            line = step.text if step.command is None else step.command.line
+            if leading_command(line) == "get":
+                self.explanations.add_failure(step.where, line, text)
+        super().fail(text, message, uncertain)
+
     def flush(self) -> None:
+        self._step = None  # later errors belong to interactive commands
         text = self._take_printed()
         if os.isatty(1):  # a stored value must not be able to control the terminal
             text = visible(text.decode("utf-8", "backslashreplace")).encode()

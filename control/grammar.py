@@ -78,7 +78,7 @@ COMMANDS: dict[CommandName, Syntax] = {
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
 
-InspectionName = Literal["status", "snapshot", "pauseGossip", "resumeGossip"]
+InspectionName = Literal["status", "versions", "snapshot", "pauseGossip", "resumeGossip"]
 
 
 class Inspection(NamedTuple):
@@ -86,21 +86,31 @@ class Inspection(NamedTuple):
 
     name: InspectionName
     ids: tuple[int, ...] = ()
+    key: bytes | None = None
+    """The one key that `versions` is asked for, if any."""
 
     @property
     def is_line(self) -> bool:
         """Whether it counts as a line. Programs such as play send the others between the lines of a script."""
-        return self.name == "status"
+        return self.name in ("status", "versions")
 
 
-INTERACTIVE_COMMANDS = ("help", "status", "why", "run", "step", "report", "reset", "exit", "quit")
+INTERACTIVE_COMMANDS = ("help", "status", "versions", "why", "run", "step", "report", "reset", "exit", "quit")
 """The interactive commands. They are unknown in a script."""
 
-PROMPT_ARGUMENTS = {"help": "[WORD]", "why": "[LINE]", "run": "[FILE]", "step": "[FILE]", "report": "[FILE]"}
+PROMPT_ARGUMENTS = {
+    "help": "[WORD]",
+    "versions": "ID [KEY]",
+    "why": "[LINE]",
+    "run": "[FILE]",
+    "step": "[FILE]",
+    "report": "[FILE]",
+}
 
 _PROGRAM_COMMANDS: dict[CommandName | InspectionName, Syntax] = {
     **dict(COMMANDS.items()),
     "status": Syntax(0, ()),
+    "versions": Syntax(1, ("ID", "[KEY]"), optional=1),
     "snapshot": Syntax(1, ("number",)),
     "pauseGossip": Syntax(0, ()),
     "resumeGossip": Syntax(0, ()),
@@ -165,7 +175,7 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     word, *arguments = _SEPARATOR.split(line, maxsplit=3)  # a third argument is the rest of the line
     name = _command_name(word, allowed)
     syntax = _PROGRAM_COMMANDS[name]
-    if len(arguments) != len(syntax.words) - syntax.optional:
+    if not len(syntax.words) - syntax.optional <= len(arguments) <= len(syntax.words):
         raise CommandError(f"{name}: wrong number of arguments; usage: {usage(name)}")
     return _build(name, arguments[: syntax.ids], *arguments[syntax.ids :])
 
@@ -204,15 +214,14 @@ def _command_name(word: bytes, allowed: Collection[str]) -> CommandName | Inspec
     return name
 
 
-def _build(
-    name: CommandName | InspectionName, id_words: list[bytes], key: bytes = b"", value: bytes = b""
-) -> Command | Inspection:
-    """Validate the arguments of a command. For shapeConnection, *key* holds the shape."""
+def _build(name: CommandName | InspectionName, id_words: list[bytes], *data: bytes) -> Command | Inspection:
+    """Validate the arguments of a command. *data* is its key and value, if any, or the shape of a shapeConnection."""
+    key, value = (*data, b"", b"")[:2]
     ids = tuple([_parse_id(name, word) for word in id_words])
-    if not is_command_name(name):
-        return Inspection(cast(InspectionName, name), ids)
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
+    if not is_command_name(name):
+        return Inspection(cast(InspectionName, name), ids, key if data else None)
     if len(value) > MAX_VALUE:
         raise CommandError(f"{name}: the value has {len(value)} bytes; at most {MAX_VALUE} are allowed")
     if name == "shapeConnection":
@@ -281,6 +290,8 @@ def _parse_json(line: bytes) -> Command | Inspection:
         raise CommandError('a JSON command needs the name of the command in "f"')
     name = _command_name(fields["f"].encode("utf-8", "replace"), _PROGRAM_COMMANDS)
     required = data_field_names(name) if is_command_name(name) else ()
+    if name == "versions" and "key" in fields:
+        required = ("key",)
     for field in fields:
         if field not in ("f", "ids", *required):
             raise CommandError(f'{name}: unknown field "{printable(field)}"')

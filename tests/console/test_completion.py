@@ -46,6 +46,9 @@ CLUSTER = Overview(
         ("nonsense", ""),
         ("killServer 0", ""),
         ("status", ""),
+        ("versions", "0 1 2 5 6"),
+        ("versions 5", "colour shape"),
+        ("versions 5 colour", ""),
     ],
 )
 def test_argument_suggestions(line: str, expected: str) -> None:
@@ -62,6 +65,19 @@ def test_command_suggestions() -> None:
 @given(st.text(max_size=30) | st.lists(st.sampled_from(["put", "get", "5", " ", "k", "help"])).map(" ".join))
 def test_hint_never_raises(text: str) -> None:
     hint(text)
+
+
+def test_hint_of_interactive_commands() -> None:
+    lines = ("versions", "versions ", "versions 0 ", "versions 0 k ", "why ", "why 1 ", "status ")
+    assert ["".join(part.text for part in hint(line)) for line in lines] == [
+        "",
+        "ID [KEY]",
+        "[KEY]",
+        "",
+        "[LINE]",
+        "",
+        "",
+    ]
 
 
 @pytest.mark.parametrize("name", grammar.COMMANDS)

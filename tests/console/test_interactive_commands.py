@@ -284,6 +284,16 @@ def test_unknown_in_scripts() -> None:
     ]
 
 
+def test_why_explains_a_failed_get(tmp_path: Path) -> None:
+    with Terminal(tmp_path, term="dumb") as terminal:
+        for line in ("joinServer 0", "joinClient 5 0", "get 5 k", "get 6 k", "why x"):
+            terminal.do(line)
+        assert terminal.do("why") == ["line 4: get 6 k failed.", "- The error was: client 6 is not running."]
+        terminal.do("get 5")
+        assert terminal.do("why")[0] == "line 7: get 5 failed."
+        assert terminal.do("why 3")[0] == "line 3: get 5 k returned ERR_KEY."
+
+
 def test_report(tmp_path: Path) -> None:
     trace, other = tmp_path / "trace", tmp_path / "my page.html"
     with Terminal(tmp_path, "--trace", str(trace)) as terminal:

@@ -1,0 +1,73 @@
+"""The command `versions`, at the prompt and with `--json`."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from support.programs import objects_of
+from support.terminal import CTRL_C, Terminal, freeze
+
+from tools.dev.driver import run
+
+CONFLICT = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 cart milk\nput 6 cart eggs\nstabilize\n"
+
+
+def test_at_the_prompt(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--gossip-interval=0") as terminal:
+
+        def versions(arguments: str) -> list[str]:
+            return [re.sub(r"  timestamp \d+$", "", line) for line in terminal.do(f"versions {arguments}")]
+
+        for line in CONFLICT.splitlines():
+            terminal.do(line)
+        assert versions("0") == [
+            "server 0 has the clock {0: 1, 1: 1}",
+            "cart: a conflict of 2 siblings",
+            "  wins   eggs  {1: 1}",
+            "  loses  milk  {0: 1}",
+        ]
+        assert versions("5 cart") == ["client 5 has the clock {0: 1}", "cart: {0: 1}"]
+        terminal.do("put 5 cart both")
+        assert versions("0 cart")[1:] == ["cart: both  {0: 2, 1: 1}"]
+        assert versions("0 other")[1:] == ["(it holds no value for other)"]
+        terminal.do("killServer 1")
+        assert versions("1") == ["error: versions: server 1 is not running"]
+        assert versions("7") == ["error: versions: there is no server or client 7"]
+        assert versions("x")[0].startswith("error: versions: not an id: x")
+        for arguments in ("", "0 a b"):
+            assert versions(arguments) == ["error: versions: wrong number of arguments; usage: versions ID [KEY]"]
+
+
+def test_ctrl_c_gives_up(tmp_path: Path) -> None:
+    with Terminal(tmp_path, "--timeout=1000") as terminal:
+        terminal.do("joinServer 0")
+        freeze(terminal, "server 0")
+        terminal.type("versions 0\r")
+        terminal.until_shown("waiting")
+        terminal.type(CTRL_C)
+        terminal.until_shown("error: versions: server 0 did not answer")
+        assert terminal.do("killServer 0") == []
+
+
+def test_as_json() -> None:
+    requests = (
+        '{"f": "put", "ids": [5], "key": "", "value": "empty"}\n'
+        'versions 0\nversions 0 cart\n{"f": "versions", "ids": [0], "key": ""}\nversions 6\nversions 7\nsnapshot 0\n'
+    )
+    result = run(CONFLICT + requests, "--json", "--gossip-interval=0")
+    *_, whole, cart, empty, client, unknown, snapshot = objects_of(result.stdout)
+    assert (whole["line"], whole["f"], "key" in whole, cart["key"], empty["key"]) == (9, "versions", False, "cart", "")
+    assert whole["versions"] == empty["versions"] + cart["versions"]
+    assert [version["value"] for version in whole["versions"]] == ["empty", "eggs", "milk"]
+    assert [(server, counter) for server, _, counter in whole["clock"]] == [(0, 2), (1, 1)]
+    eggs = {name: cart["versions"][0][name] for name in ("key", "timestamp", "clock")}
+    assert (client["clock"], client["versions"]) == (eggs["clock"], [eggs])
+    assert (unknown["type"], unknown["f"], unknown["line"]) == ("error", "versions", 13)
+    assert unknown["error"] == "there is no server or client 7"
+    assert snapshot["siblings"][0] == {"id": 0, "versions": [version | {"size": 4} for version in cart["versions"]]}
+
+
+def test_unknown_in_a_script() -> None:
+    (error,) = run("versions 0\n").errors
+    assert error.startswith("error: line 1: unknown command: versions")
