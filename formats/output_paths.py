@@ -44,12 +44,11 @@ def check_outputs(
     """
     created: set[Path] = set()
     existing: dict[tuple[int, int], AnyPath] = {}
-    other_files = [path for path in files if path is not None]
-    path: AnyPath
+    other_files = _given(files)
     try:
-        for path in filter(None, folders):
+        for path in _given(folders):
             created.update(_check_folder(path))
-        for path in (*other_files, *filter(None, scripts)):
+        for path in other_files + _given(scripts):
             _check_file(path, created)
             if identity := _identity(path):
                 existing[identity] = path
@@ -79,6 +78,10 @@ def holds_script(path: AnyPath) -> bool:
     # Histories and the output of --json also name commands in "f", but each of their objects has a "type".
     is_command = [bool(command.match(line)) and not re.match(rb'\{.*"type"', line) for line in sample]
     return bool(sample) and (is_command[0] or 2 * sum(is_command) > len(sample))
+
+
+def _given(paths: Iterable[AnyPath | None]) -> list[AnyPath]:
+    return [path for path in paths if path]
 
 
 def _identity(file: AnyPath | int) -> tuple[int, int] | None:

@@ -10,8 +10,10 @@ import socket
 Tree = list["Tree"]
 """The children of a process."""
 
-FORK_SERVER: Tree = [[[]]] * 5 + [[]] * 5
-"""Five watchdogs with a server each, and five clients."""
+SERVER: Tree = []
+CLIENT: Tree = []
+WATCHDOG: Tree = [SERVER]
+FORK_SERVER: Tree = 5 * [WATCHDOG] + 5 * [CLIENT]
 
 _connections: list[object] = []
 """Keeps connections until the exit. Closing one would wait for a reply that never comes."""
