@@ -7,14 +7,19 @@ import gc
 import os
 import signal
 import sys
+from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 from hypothesis import Phase, settings
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
+from support.forked_masters import ForkingStarter
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders
+
+from tools.dev import driver
 
 __all__ = [
     "checkout",
@@ -54,6 +59,25 @@ def ordinary_signals() -> None:
     for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
         if signal.getsignal(signum) == signal.SIG_IGN:
             signal.signal(signum, lambda *_: None)
+
+
+FORKED = ("tests/master/", "tests/promises/", "tests/scripts/")
+"""The tests whose masters are forked if tools/dev/driver.py starts them. Start-up isn't their subject."""
+
+
+@pytest.fixture(scope="session")
+def forking_starter(ordinary_signals: None) -> Iterator[ForkingStarter]:
+    with closing(ForkingStarter()) as starter:
+        yield starter
+
+
+@pytest.fixture(autouse=True)
+def forked_masters(request: pytest.FixtureRequest, forking_starter: ForkingStarter) -> Iterator[None]:
+    """Fork the masters of the tests in `FORKED`."""
+    with pytest.MonkeyPatch.context() as patch:
+        if request.node.nodeid.startswith(FORKED):
+            patch.setattr(driver, "starter", forking_starter)
+        yield
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
