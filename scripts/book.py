@@ -60,6 +60,8 @@ def main() -> int:
         "-o", "--output", type=Path, default=ROOT / "book", metavar="DIR", help="output directory (default: book/)"
     )
     arguments = parser.parse_args()
+    if any(arguments.output.glob("*")) and not (arguments.output / "search").is_dir():  # MkDocs empties the directory
+        parser.error(f"{arguments.output}: the site would replace the files in this directory")
     need("mkdocs", "requirements-book.txt")
     with tempfile.TemporaryDirectory(prefix="daadkvs-book-") as name:
         folder = Path(name)

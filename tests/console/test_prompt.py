@@ -189,9 +189,9 @@ PAGE = (ROOT / "docs/reference.md").read_text("utf-8")
 SESSIONS = re.findall(r"```console\n\$ \./master(.*?)\n(.*?)```", PAGE, re.S)
 
 
-@pytest.mark.parametrize(("options", "session"), SESSIONS, ids=["why", "status"])
+@pytest.mark.parametrize(("options", "session"), SESSIONS, ids=["why", "versions", "status"])
 def test_reference_sessions(tmp_path: Path, options: str, session: str) -> None:
-    """The output is the same, line by line, except for process ids."""
+    """The output is the same, line by line, except for process ids and timestamps."""
     shown = session.splitlines()
     with Terminal(tmp_path, *options.split()) as terminal:
         for line in shown:
@@ -201,6 +201,7 @@ def test_reference_sessions(tmp_path: Path, options: str, session: str) -> None:
 
 
 def _without_pids(line: str) -> str:
+    line = re.sub("timestamp [0-9]+", "timestamp …", line)
     return re.sub(r"( up) +[0-9]+", r"\1 …", line)  # process ids may have fewer digits than those in the docs
 
 

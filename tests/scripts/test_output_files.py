@@ -81,6 +81,12 @@ def test_lesson_replaces_its_results_but_no_foreign_trace(folder: Path) -> None:
     assert names == {"log", "syscalls.trace", "master.trace", "server-3.trace"}
 
 
+def test_book_empties_only_an_earlier_site(folder: Path) -> None:
+    command = [sys.executable, str(ROOT / "scripts" / "book.py"), "-o", "theirs"]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    assert done.stderr.endswith("error: theirs: the site would replace the files in this directory\n")
+
+
 def test_report_at_the_prompt(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(folder)
     (folder / "mini.html").touch()
