@@ -6,11 +6,12 @@ In a lesson's script, a paragraph of comments asks a question, commands follow, 
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import textwrap
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from itertools import accumulate, groupby
 from pathlib import Path
 from typing import NamedTuple
 
@@ -22,7 +23,7 @@ from daadkvs import Answer, Run
 from formats.text import capital, listed
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT
-from tools.play.lessons import ANSWER, UNLISTED, catalogue
+from tools.play.lessons import ANSWER, DIRECTION, LET_GOSSIP, UNLISTED, catalogue, is_command
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
@@ -66,8 +67,8 @@ class LessonRun(NamedTuple):
 
 
 def scripts() -> list[Path]:
-    """Return the lessons' scripts in order."""
-    return sorted(EXAMPLES.glob("[0-9]-*.txt"))
+    """Return the scripts of the lessons that have a page, in order: those with exercises."""
+    return [EXAMPLES / f"{name}.txt" for name, lesson in catalogue().items() if lesson.exercises]
 
 
 def run_lesson(path: Path, folder: Path) -> LessonRun:
@@ -91,8 +92,18 @@ def run_lesson(path: Path, folder: Path) -> LessonRun:
     timeline = build_timeline(read_run(trace)) if is_traced else None
     for event in timeline.events if timeline else ():
         event.text = without_paths(event.text)
-    verdict = format_verdict("the history", *check_with_excerpt(history))
+    verdict = format_verdict("the script", *check_with_excerpt(history))
+    verdict = _with_script_lines(verdict, history, script)
     return LessonRun(path.stem, script, output, timeline, without_paths(verdict))
+
+
+def _with_script_lines(verdict: str, history: Path, script: str) -> str:
+    """Replace the line numbers of the history, where each command has several lines, with those of the script."""
+    commands = [number for number, line in enumerate(script.splitlines(), 1) if is_command(line)]
+    _, *entries = map(json.loads, history.read_text("utf-8").splitlines())
+    invoked = accumulate(entry["type"] == "invoke" for entry in entries)
+    numbers = {str(number): commands[count - 1] for number, count in enumerate(invoked, 2)}
+    return re.sub(r"\bline (\d+)", lambda match: f"line {numbers[match[1]]}", verdict)
 
 
 def _printed(answer: Answer) -> Iterator[str]:
@@ -205,12 +216,16 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
                 yield from _answer(lesson, commands)
                 yield _paragraph(text.removeprefix("# "))
             commands = []
+        elif kind == "direction" and any(line == LET_GOSSIP for _, line in block):
+            yield "(In [play](../play.md), gossip runs here and each hop is timed. In a script, `stabilize` stands in.)"
     yield from _answer(lesson, commands)
 
 
 def _kind(line: str) -> str:
     if line in ("", "#"):
         return "blank"
+    if line.startswith(DIRECTION):
+        return "direction"
     return "comment" if line.startswith("#") and not REMOVE_DISK.fullmatch(line) else "command"
 
 
@@ -242,6 +257,8 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
         "its reply. Green arrows carry writes between servers or, if dashed, only a clock. During a partition, each "
         "side has its own colour."
     )
+    if any(event.conflicts for event in lesson.timeline.events):
+        yield "Purple marks a conflict: two diamonds where a server keeps siblings, a Y where a write replaces them."
     labels = [f"server {label}" for label in lesson.timeline.replicas.values()]
     servers = "; ".join(labels) if any("," in label for label in labels) else listed(labels)
     rules = "" if lesson.name == CLOCKS_LESSON else f" [Lesson 3]({CLOCKS_LESSON}.md) has the rules."
@@ -264,7 +281,8 @@ def _clocks(timeline: RunTimeline) -> Iterator[str]:
     yield "### The vector clocks"
     yield _paragraph(
         "A write has its server's clock just after the put. Write A happened before write B exactly if A's clock is at "
-        "most B's in every entry. If each is ahead in some entry, they are concurrent. The rows are in timestamp order."
+        "most B's in every entry. If each is ahead in some entry, they are concurrent, and a server that receives both "
+        "keeps them as siblings. The rows are in timestamp order."
     )
     rows = ["| line | write | vector clock | concurrent writes to the key |", "|---|---|---|---|"]
     for write in sorted(timeline.writes, key=lambda write: write.rank):
@@ -292,7 +310,9 @@ def _outcomes(lesson: LessonRun) -> Iterator[str]:
 
 def _verdict(lesson: LessonRun) -> Iterator[str]:
     yield "## Was the run correct?"
-    yield "`daadkvs check` tests a run's history against the guarantees, independently of the implementation:"
+    text = "`daadkvs check` tests a run's history against the guarantees, independently of the implementation"
+    renumbered = ". It cites lines of the history, which are replaced here with those of the script"
+    yield _paragraph(f"{text}{renumbered if 'line ' in lesson.verdict else ''}:")
     yield _fenced(_wrapped(lesson.verdict.splitlines()))
     if lesson.verdict.startswith("unknown"):
         yield "Server 1 lost a write. That is normally a violation, but after a lost disk the verdict is `unknown`."

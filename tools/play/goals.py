@@ -7,6 +7,7 @@ each part that is not done. Only the first is shown.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -14,11 +15,11 @@ from itertools import product
 
 from checking.outcomes.analysis import outcomes
 from formats.commands import CommandName
-from formats.text import capital
+from formats.text import capital, listed
 from protocol.shaping import Shape
 from router import find_partitions
 from tools.play.lessons import Exercise
-from tools.play.live_cluster import Json
+from tools.play.live_cluster import Json, held_versions
 
 MAX_SEARCH_STEPS = 5_000
 """Bounds the search for a script's possible outputs, which runs while the page waits."""
@@ -35,12 +36,15 @@ class GoalStep:
     name: CommandName
     ids: list[int]
     key: str
+    value: str
     server: int | None
     version: int | None
     connections: list[int]
     """The servers of the client that ran the command."""
     links: dict[int, set[int]]
     stores: dict[int, dict[str, int]]
+    siblings: dict[tuple[int, str], list[int]]
+    """All versions that a server holds, for each server and key."""
     has_used_lossy_link: bool
     """Whether writes crossed a link that loses half of its messages or more."""
 
@@ -82,6 +86,7 @@ def _steps(entries: Sequence[Json]) -> Iterator[GoalStep]:
     servers: dict[int, list[int] | None] = {}
     clients: dict[int, list[int] | None] = {}
     stores: dict[int, dict[str, int]] = {}
+    siblings: dict[tuple[int, str], list[int]] = {}
     losses: dict[frozenset[int], float] = {}
     for line, entry in enumerate(entries, 1):
         used_links = []
@@ -89,6 +94,7 @@ def _steps(entries: Sequence[Json]) -> Iterator[GoalStep]:
             servers |= change.get("servers", {})
             clients |= change.get("clients", {})
             stores = stores | {server: stores.get(server, {}) | new for server, new in change.get("stores", {}).items()}
+            siblings = siblings | held_versions(change)
             for ends, shape in change.get("shapes", {}).items():
                 losses[frozenset(map(int, ends.split()))] = Shape.parse(shape).loss
             used_links += [frozenset((sender, receiver)) for sender, receiver, _ in change.get("told", ())]
@@ -99,11 +105,13 @@ def _steps(entries: Sequence[Json]) -> Iterator[GoalStep]:
                 name=entry["f"],
                 ids=entry["ids"],
                 key=entry.get("key", ""),
+                value=entry.get("value", ""),
                 server=entry.get("server"),
                 version=entry.get("version"),
                 connections=(clients.get(entry["ids"][0]) or []) if entry["ids"] else [],
                 links={server: set(links) for server, links in servers.items() if links is not None},
                 stores=stores,
+                siblings=siblings,
                 has_used_lossy_link=any(losses.get(link, 0) >= 0.5 for link in used_links),
             )
 
@@ -174,7 +182,7 @@ def _refused_then_answered(attempt: Attempt) -> Iterator[str]:
         and read.server in refusal.connections
     ]
     if not reads:
-        yield "The server that answered ERR_DEP has not given the same client a value for that key."
+        yield "The server that was behind has not given the same client a value for that key."
     if not any(put.server == read.server and put.version == read.version for put, read in product(attempt.puts, reads)):
         yield "The value that the client read was copied from another server. Find a way without stabilize or gossip."
 
@@ -188,7 +196,7 @@ def _two_sessions_differ(attempt: Attempt) -> Iterator[str]:
         if refusal.ids != read.ids and refusal.key == read.key and read.server in refusal.connections
     ]
     if not pairs:
-        yield "No other client has read a value of that key from the server that answered ERR_DEP."
+        yield "No other client has read a value of that key from the server that was behind."
     if not any(read.server in refusal.holders(read) for refusal, read in pairs):
         yield "The server's value changed between the two gets. It must hold the same value for both."
 
@@ -209,6 +217,32 @@ def _overwrite_elsewhere(attempt: Attempt) -> Iterator[str]:
         yield "The reader has not overwritten that value at a server that never had it."
     if not any(map(attempt.has_won, overwrites)):
         yield "The new value is not on both servers."
+
+
+def _conflict_resolved(attempt: Attempt) -> Iterator[str]:
+    items = {put.line: set(re.findall(r"\w+", put.value)) for put in attempt.puts}
+    conflicts = {(key, *many) for step in attempt.steps for (_, key), many in step.siblings.items() if len(many) > 1}
+    if not conflicts:
+        yield "No server has held siblings. Write the same key at both servers, and only then stabilize."
+    unions = []
+    for key, *versions in conflicts:
+        carts = [items.get(version, set()) for version in versions]
+        if (union := set().union(*carts)) not in carts:
+            unions.append((key, max(versions), union))
+    if not unions:
+        yield "One sibling has all the items of the other. Each cart needs an item of its own."
+    later = [(put, union) for key, last, union in unions for put in attempt.puts if put.key == key and put.line > last]
+    if not later:
+        yield "No put has replaced the siblings."
+    complete = [put for put, union in later if union <= items[put.line]]
+    if not complete:
+        put, union = later[-1]
+        yield f"The cart in line {put.line} has lost {listed(sorted(union - items[put.line]))}."
+    if not any(
+        len(step.links) > 1 and all(step.siblings.get((server, put.key)) == [put.line] for server in step.links)
+        for step, put in product(attempt.steps, complete)
+    ):
+        yield "The cart with all the items is not yet the only version on both servers."
 
 
 def _read_after_restart(attempt: Attempt) -> Iterator[str]:
@@ -293,6 +327,7 @@ def _only_output(expected: str, attempt: Attempt) -> Iterator[str]:
 GOALS: dict[str, list[Callable[[Attempt], Iterator[str]]]] = {
     "1-partition": [_relay_then_partition, _server_0_wins],
     "2-sessions": [_refused_then_answered, _two_sessions_differ],
+    "shopping-cart": [_conflict_resolved],
     "3-concurrent-writes": [_single_write_wins, _overwrite_elsewhere],
     "4-revival": [_read_after_restart, _refused_without_cut],
     "5-chain": [_star_without_hub],

@@ -3,13 +3,15 @@
 Each file in examples/exercises/ belongs to the lesson of the same name. An exercise starts with a `# Exercise: …`
 comment, followed by the commands of a solution. Lines that start with `> ` are the output of the preceding command.
 goals.py decides whether an exercise is solved.
+
+A comment that starts with `# Play: ` is a *direction* for the block of commands after it. docs/play.md lists them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache
-from itertools import takewhile
+from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,14 +20,17 @@ from formats.text import capital
 
 ANSWER = "# Answer: "
 EXERCISE = "# Exercise: "
+DIRECTION = "# Play: "
+LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
 
-FIRST = "first-steps"
+POSITIONS = {"first-steps": "0", "shopping-cart": "3"}
+"""Lessons are sorted by name. One without a number is sorted as if it had this name."""
 
 UNLISTED = ("6-lost-disk", "8-rumours", "tour")
 """The page does not offer these: they have the user delete files, need a hundred servers, or repeat another lesson."""
 
-WITH_CLOCKS = ("3-concurrent-writes", "5-chain")
-"""These lessons and their exercises open with the vector clocks visible. The first of them teaches clocks."""
+WITH_CLOCKS = ("shopping-cart", "3-concurrent-writes", "5-chain")
+"""These lessons and their exercises open with the vector clocks visible, unless a direction hides them."""
 
 WITH_GOSSIP = ("9-outcomes",)
 """The answers of these lessons hold with gossip too. The others assume that it is off."""
@@ -82,7 +87,7 @@ class Lesson(NamedTuple):
 @cache
 def catalogue() -> dict[str, Lesson]:
     """Return all lessons by name, in order."""
-    names = sorted(example_names(), key=lambda name: name != FIRST)
+    names = sorted(example_names(), key=lambda name: POSITIONS.get(name, name))
     texts = {name: Path(EXAMPLES, f"{name}.txt").read_text("utf-8", "replace") for name in names}
     return {name: Lesson(name, text.splitlines(), _read_exercises(name)) for name, text in texts.items() if text}
 
@@ -137,6 +142,14 @@ def next_stop(lines: Sequence[str], start: int) -> int:
     while stop < len(lines) and not is_command(lines[stop]):
         stop += 1
     return stop
+
+
+def is_left_to_gossip(lines: Sequence[str]) -> bool:
+    """Return whether the last line is a stabilize, and the comment before its block says to let gossip do its work."""
+    if lines[-1].strip().lower() != "stabilize":
+        return False
+    before_block = dropwhile(is_command, reversed(lines))
+    return LET_GOSSIP in map(str.strip, takewhile(lambda line: not is_command(line), before_block))
 
 
 def is_command(line: str) -> bool:

@@ -9,22 +9,27 @@ A *change* is an object with the fields that are not empty:
     servers      {id: its neighbours, or null if it is dead}
     clients      {id: its servers in order, or null if it is dead}
     shapes       {"id id": delay, jitter and loss}
-    stores       {server: {key: version}}; `whole` lists the servers for which this is the entire store
+    stores       {server: {key: the winning version}}; `whole` lists the servers for which this is the entire store
+    siblings     {server: {key: its versions, the winner first}}; a key that is only in `stores` has no others
     seen         {client: {key: {version, clock}}}
     clocks       {version: clock}
     node_clocks  {server or client: its own clock}
     relations    {version: {another version of the key: "before", "after" or "concurrent"}}; see write_relations.py
     messages     in order, {from, to, lost: true}, or an exchange: {from, to, vector, writes: [version], clock, merged},
-                 where `clock` is the sender's, and `merged` is the receiver's afterwards
+                 where `clock` is the sender's, and `merged` is the receiver's afterwards. In a lesson's step of
+                 gossip, `elapsed` has the milliseconds since that began
     told         the exchanges that carried writes, as [from, to, keys]
     events       the texts of deaths and warnings
 """
 
 from __future__ import annotations
 
+import time
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, assert_never
 
 from control import grammar
@@ -33,11 +38,16 @@ from daadkvs import Run
 MAX_VALUE_LENGTH = 100
 """The page gets only this many characters of a value."""
 
+GOSSIP_POLL_SECONDS = 0.1
+
+MAX_GOSSIP_SECONDS = 60.0
+"""How long a lesson waits for gossip, which a user's slow links could delay for much longer."""
+
 Json = dict[str, Any]
 
 
 class LiveCluster:
-    """A run, and what has been reported about it. Both methods raise DaadkvsError once the run has ended."""
+    """A run, and what has been reported about it. The methods raise DaadkvsError once the run has ended."""
 
     def __init__(self, run: Run) -> None:
         self._run = run
@@ -49,6 +59,10 @@ class LiveCluster:
         self._timestamps: list[int] = []
         self._starts: dict[int, list[int]] = defaultdict(list)
         """The lines that started each server."""
+        self._stores: dict[int, dict[str, list[int]]] = defaultdict(dict)
+        """The siblings of each key on each server."""
+        self._gossip_start: int | None = None
+        """While `let_gossip` runs, the time of the run at which it began, in nanoseconds."""
 
     def execute(self, first: int, lines: Sequence[str]) -> list[Json]:
         """Execute *lines*, which are numbered from *first*, and return the result of each."""
@@ -60,6 +74,22 @@ class LiveCluster:
         for answer in self._run.script(script, check=False):
             results[answer.line - first] |= self._result(answer.line, answer.json)
         return results
+
+    def let_gossip(self) -> list[Json]:
+        """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""
+        changes = []
+        self._gossip_start = self._run.resume_gossip()["time"]
+        deadline = time.monotonic() + MAX_GOSSIP_SECONDS
+        while not self._has_converged() and time.monotonic() < deadline:
+            time.sleep(GOSSIP_POLL_SECONDS)
+            changes.append(self.observe())
+        self._run.pause_gossip()
+        self._gossip_start = None
+        return [change for change in changes if change]
+
+    def _has_converged(self) -> bool:
+        links = self._reported_status.get("servers", {})
+        return all(self._stores[server] == self._stores[other] for server in links for other in links[server] or ())
 
     def _result(self, line: int, answer: Json) -> Json:
         result: Json = {
@@ -86,10 +116,12 @@ class LiveCluster:
         stores = snapshot.get("clocks", [])
         exchanges = snapshot.get("exchanges", []) + snapshot.get("empty_exchanges", [])
         messages = sorted(exchanges + snapshot.get("lost", []), key=lambda message: message["time"])
-        writes = [write for source in stores + exchanges for write in source["versions"]]
+        siblings = snapshot.get("siblings", [])
+        writes = [write for source in stores + siblings + exchanges for write in source["versions"]]
         change: Json = {
             **(self._status_change(snapshot["status"]) if "status" in snapshot else {}),
             "stores": {store["id"]: {one["key"]: self._version(one) for one in store["versions"]} for store in stores},
+            "siblings": {store["id"]: self._siblings(store) for store in siblings},
             "seen": {session["id"]: self._seen(session) for session in snapshot.get("sessions", ())},
             "clocks": {self._version(write): self._clock(write["clock"]) for write in writes},
             "node_clocks": {node["id"]: self._clock(node["clock"]) for node in snapshot.get("node_clocks", ())},
@@ -101,6 +133,10 @@ class LiveCluster:
         change = {name: value for name, value in change.items() if value}
         if stores:
             change["whole"] = [store["id"] for store in snapshot["stores"] if "whole" in store]
+        for server in change.get("whole", ()):
+            self._stores[server].clear()
+        for (server, key), versions in held_versions(change).items():
+            self._stores[server][key] = versions
         return change
 
     def _status_change(self, status: Json) -> Json:
@@ -115,6 +151,10 @@ class LiveCluster:
             for name, states in self._reported_status.items()
         }
 
+    def _siblings(self, store: Json) -> dict[str, list[int]]:
+        by_key = groupby(store["versions"], itemgetter("key"))
+        return {key: [*dict.fromkeys(map(self._version, writes))] for key, writes in by_key}
+
     def _seen(self, session: Json) -> Json:
         return {
             seen["key"]: {"version": self._version(seen), "clock": self._clock(seen["clock"])}
@@ -126,7 +166,10 @@ class LiveCluster:
         if "vector" not in message:
             return {**ends, "lost": True}
         clocks = {name: self._clock(message[name]) for name in ("vector", "clock", "merged")}
-        return {**ends, **clocks, "writes": [*map(self._version, message["versions"])]}
+        exchange = {**ends, **clocks, "writes": [*map(self._version, message["versions"])]}
+        if self._gossip_start is not None:
+            exchange["elapsed"] = (message["time"] - self._gossip_start) // 1_000_000
+        return exchange
 
     def _version(self, write: Json) -> int:
         return self._versions.get(write["timestamp"], 0)
@@ -142,6 +185,13 @@ class LiveCluster:
         position = bisect(self._timestamps, incarnation, hi=len(self._timestamps) - 1)
         next_put = self._versions[self._timestamps[position]]
         return f"{server_id}.{bisect(self._starts[server_id], next_put) - 1}"
+
+
+def held_versions(change: Json) -> dict[tuple[int, str], list[int]]:
+    """Return the siblings, the winner first, for each server and key that a change mentions."""
+    stores, siblings = change.get("stores", {}), change.get("siblings", {})
+    winners = {(server, key): [version] for server, store in stores.items() for key, version in store.items()}
+    return winners | {(server, key): many for server, store in siblings.items() for key, many in store.items()}
 
 
 def _parse(line: str) -> Json:

@@ -12,6 +12,10 @@ live_cluster.py) was made by the line itself; any others happened before the nex
 rebuilds the state of the cluster after any line. In a lesson, `origin` tells the lesson's own lines from the user's
 (see original_lesson.py).
 
+A lesson may leave the work of a `stabilize` to gossip (the entry is `by_gossip`). Its cluster starts with gossip
+paused, and that line first lets gossip run until the servers agree. The `stabilize` itself then has no write left to
+move, but guarantees the same state as in any other run, so a replay needs no gossip.
+
 One worker thread executes the lines. Other threads call the public methods, of which only `updates` and `close` wait
 for the worker.
 """
@@ -45,6 +49,7 @@ class LiveScript:
         """Start an empty cluster. With an interval of 0, gossip is off until it is switched on."""
         self._gossips = gossip_interval > 0
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
+        self._has_gossip_steps = False
         self._changed = threading.Condition()
         self._entries: list[Json] = []
         self._lesson = OriginalLesson([])
@@ -121,9 +126,15 @@ class LiveScript:
     # -- editing ---------------------------------------------------------------------------------------------
 
     def open(self, lines: Sequence[str]) -> None:
-        """Load a script and add a header that says how to run it. A lesson stops after its setup."""
+        """Load a script and add a header that says how to run it.
+
+        A lesson gets no header, so that its lines have the same numbers as on its page. It stops after its setup.
+        """
         with self._changed:
-            lines = [self._header(), *(lines[1:] if lines[0].startswith(HEADER) else lines)]
+            if lines[0].startswith(HEADER):
+                lines = [self._header(), *lines[1:]]
+            elif not lessons.is_lesson(lines):
+                lines = [self._header(), *lines]
             self._lesson = OriginalLesson(lines)
             self._opened += 1
             self._is_unsaved = False
@@ -193,7 +204,11 @@ class LiveScript:
 
     def _splice(self, start: int, end: int, entries: Sequence[Json], released: int) -> None:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
-        if self._failure or any(entry["state"] >= RUNNING for entry in self._entries[start:end]):
+        had_gossip_steps = self._has_gossip_steps
+        script = (*self._entries[:start], *entries, *self._entries[end:])
+        self._has_gossip_steps = any(entry["text"].strip() == lessons.LET_GOSSIP for entry in script)
+        is_outdated = any(entry["state"] >= RUNNING for entry in self._entries[start:end])
+        if self._failure or is_outdated or self._has_gossip_steps != had_gossip_steps:
             self._restart(start)
         self._entries[start:end] = entries
         self._released = released
@@ -226,6 +241,11 @@ class LiveScript:
     def _has_work(self, generation: int, done: int) -> bool:
         return self._is_replaced(generation) or done < self._released
 
+    def _is_by_gossip(self, index: int) -> bool:
+        if self._gossips or not self._has_gossip_steps or self._entries[index]["origin"] is None:
+            return False
+        return lessons.is_left_to_gossip(self.lines()[: index + 1])
+
     # -- the worker thread -----------------------------------------------------------------------------------
 
     def _work(self) -> None:
@@ -233,8 +253,11 @@ class LiveScript:
         while not self._is_closed:
             generation, failure = self._generation, ""
             try:
-                self._run = run = Run(gossip_interval=self._gossip_interval if self._gossips else 0)
+                is_paused = self._has_gossip_steps and not self._gossips
+                self._run = run = Run(gossip_interval=self._gossip_interval if self._gossips or is_paused else 0)
                 try:
+                    if is_paused:
+                        run.pause_gossip()
                     self._execute(LiveCluster(run), generation)
                 finally:
                     threading.Thread(target=run.close).start()  # the next cluster need not wait
@@ -259,22 +282,23 @@ class LiveScript:
                 entry = self._entries[done] if done < self._released else None
                 lesson, executed = self._lesson, self._entries[:done]
                 if entry:
-                    self._update(entry, {"state": RUNNING})
+                    self._update(entry, {"state": RUNNING, **({"by_gossip": True} if self._is_by_gossip(done) else {})})
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
             if done and should_observe and (change := cluster.observe()):
                 self._record(generation, done - 1, {}, relations.annotate(change))
             if entry:
+                changes = cluster.let_gossip() if "by_gossip" in entry else []
                 (result,) = cluster.execute(done + 1, [entry["text"]])
                 result |= lesson.check_answer(entry["origin"], executed, self._gossips)
-                self._record(generation, done, result, relations.annotate(cluster.observe()))
+                self._record(generation, done, result, *map(relations.annotate, [*changes, cluster.observe()]))
                 done += 1
 
-    def _record(self, generation: int, index: int, result: Json, change: Json) -> None:
+    def _record(self, generation: int, index: int, result: Json, *changes: Json) -> None:
         with self._changed:
             if not self._is_replaced(generation):
                 entry = self._entries[index]
-                self._update(entry, {**result, "state": DONE, "changes": [*entry["changes"], change]})
+                self._update(entry, {**result, "state": DONE, "changes": [*entry["changes"], *changes]})
 
     def _replay(self, cluster: LiveCluster, relations: WriteRelations, generation: int) -> int:
         """Execute the lines whose changes are known from the previous cluster, and return their number."""

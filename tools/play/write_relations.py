@@ -7,8 +7,9 @@ it: the key's most recent ones, and those that a server holds or a session remem
 from __future__ import annotations
 
 from collections import defaultdict, deque
+from itertools import chain
 
-from tools.play.live_cluster import Json
+from tools.play.live_cluster import Json, held_versions
 from vector_clock import Replica, VectorClock
 
 RECENT_WRITES = 10
@@ -20,25 +21,24 @@ class WriteRelations:
     def __init__(self) -> None:
         self._clocks: dict[int, VectorClock] = {}
         self._recent: dict[str, deque[int]] = defaultdict(lambda: deque(maxlen=RECENT_WRITES))
-        self._held: dict[str, dict[int, int]] = defaultdict(dict)
-        """For each key, the version that each server holds and each client remembers."""
+        self._held: dict[str, dict[int, list[int]]] = defaultdict(dict)
+        """For each key, the versions that each server holds and each client remembers."""
 
     def annotate(self, change: Json) -> Json:
         """Return the next change, with the field `relations` if it has a write that can meet another."""
-        stored = [
-            (node, key, version) for node, store in change.get("stores", {}).items() for key, version in store.items()
-        ]
+        stored = held_versions(change)
+        new = {(one, key) for (_, key), versions in stored.items() for one in versions if one not in self._clocks}
         relations = {}
-        for version, key in sorted({(version, key) for _, key, version in stored if version not in self._clocks}):
+        for version, key in sorted(new):
             clock = self._clocks[version] = _parse_clock(change["clocks"][version])
-            if others := {*self._recent[key], *self._held[key].values()} & self._clocks.keys():
+            if others := {*self._recent[key], *chain(*self._held[key].values())} & self._clocks.keys():
                 relations[version] = {other: self._clocks[other].compare(clock).value for other in sorted(others)}
             self._recent[key].append(version)
-        for server, key, version in stored:
-            self._held[key][server] = version
+        for (server, key), versions in stored.items():
+            self._held[key][server] = versions
         for client, session in change.get("seen", {}).items():
             for key, seen in session.items():
-                self._held[key][client] = seen["version"]
+                self._held[key][client] = [seen["version"]]
         return change | {"relations": relations} if relations else change
 
 

@@ -48,6 +48,13 @@ def test_output_is_collapsed(script: Path) -> None:
     assert {*numbers} >= {*printing}
 
 
+def test_verdict_cites_lines_of_the_script() -> None:
+    verdict = " ".join((PAGES / "6-lost-disk.md").read_text("utf-8").partition("unknown: ")[2].split())
+    source = (ROOT / "examples" / "6-lost-disk.txt").read_text("utf-8").splitlines()
+    cited = [source[int(number) - 1] for number in re.findall(r"line (\d+):", verdict)]
+    assert cited == ["joinServer 1", "printStore 1", "put 11 well known", "stabilize"]
+
+
 @pytest.mark.parametrize("script", TRACED, ids=lambda path: path.stem)
 def test_code_blocks_equal_script(script: Path) -> None:
     page = (PAGES / f"{script.stem}.md").read_text("utf-8").partition("## What happened")[0]

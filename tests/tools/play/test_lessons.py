@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 import pytest
-from support.playing import PlayProcess
+from support.playing import PlayProcess, played
 
-from tools.dev.driver import wait_until
+from tools.dev.driver import run, wait_until
 from tools.play.goals import GOALS, find_missing_part
-from tools.play.lessons import catalogue, first_stop
+from tools.play.lessons import LET_GOSSIP, catalogue, first_stop
 from tools.play.live_script import LiveScript
 
 EXERCISES = {f"{name}/{one.number + 1}": one for name, lesson in catalogue().items() for one in lesson.exercises}
@@ -24,6 +25,11 @@ NEAR_MISSES = [
     ("2-sessions/1", "put 11 password friend", "", "has not given the same client a value"),
     ("2-sessions/2", "joinClient 6 1", "joinClient 6 0", "No other client"),
     ("2-sessions/2", "get 6 key", "put 6 key own\nget 6 key", "changed between the two gets"),
+    ("shopping-cart/1", "put 11 cart ham", "createConnection 0 1\nstabilize\nput 11 cart ham", "No server has held"),
+    ("shopping-cart/1", "put 11 cart ham", "put 11 cart ham+fig", "an item of its own"),
+    ("shopping-cart/1", "put 10 cart fig+ham", "", "No put has replaced"),
+    ("shopping-cart/1", "fig+ham", "fig", "has lost ham"),
+    ("shopping-cart/1", "fig+ham", "fig+ham\nbreakConnection 0 1", "not yet the only version"),
     ("3-concurrent-writes/1", "put 10 colour orange", "", "twice on one side"),
     ("3-concurrent-writes/1", "stabilize", "", "not on both servers"),
     ("3-concurrent-writes/2", "get 11 colour", "", "No client has read"),
@@ -44,6 +50,11 @@ def execute(lines: list[str]) -> list[dict[str, Any]]:
         script.edit(lines)
         wait_until(lambda: len(script.executed()) == len(lines), "the end of the script")
         return script.executed()
+
+
+def printed(entries: list[dict[str, Any]]) -> str:
+    pairs = [[(entry["key"], entry["answer"])] if "answer" in entry else entry.get("store", []) for entry in entries]
+    return "".join(f"{key}:{value}\n" for output in pairs for key, value in output)
 
 
 @pytest.mark.parametrize("name", catalogue())
@@ -68,8 +79,7 @@ def test_opening_stops_before_output() -> None:
 def test_solution_is_accepted(name: str) -> None:
     exercise = EXERCISES[name]
     entries = execute(exercise.commands)
-    pairs = [[(entry["key"], entry["answer"])] if "answer" in entry else entry.get("store", []) for entry in entries]
-    assert "".join(f"{key}:{value}\n" for printed in pairs for key, value in printed) == exercise.output
+    assert printed(entries) == exercise.output
     assert {entry["type"] for entry in entries} == {"ok"}
     assert find_missing_part(exercise, entries) is None
     assert all(find_missing_part(exercise, entries[:count]) for count in range(len(entries) // 2 + 1))
@@ -87,6 +97,41 @@ def test_session_exercise_needs_no_partition() -> None:
     exercise = EXERCISES["2-sessions/1"]
     moves = ["put 10 k a", "createConnection 10 1", "breakConnection 10 0", "get 10 k", "put 11 k b", "get 10 k"]
     assert find_missing_part(exercise, execute([*exercise.setup(), *moves])) is None
+
+
+def test_lesson_keeps_its_line_numbers(play: PlayProcess) -> None:
+    play.post("lesson", name="2-sessions")
+    assert [entry["text"] for entry in play.post("news", seen=0)["entries"].values()] == catalogue()["2-sessions"].lines
+
+
+def hops(entry: dict[str, Any]) -> list[tuple[int, int, bool]]:
+    """Return the sender and the receiver of each transfer of writes, and whether gossip made it."""
+    messages = [message for change in entry["changes"] for message in change.get("messages", ())]
+    return [(one["from"], one["to"], "elapsed" in one) for one in messages if one.get("writes")]
+
+
+def test_gossip_runs_only_in_the_marked_step(tmp_path: Path) -> None:
+    """With this interval, gossip that was not paused would move each write before the next line."""
+    lines = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1", "put 5 k a", "get 6 k"]
+    lines += [LET_GOSSIP, "stabilize", "put 5 k b", "get 6 k", "# Answer: a", "stabilize"]
+    (tmp_path / "lesson").write_text("\n".join(lines))
+    (tmp_path / "run").mkdir()
+    with played(tmp_path / "run", "--gossip-interval=0.001", str(tmp_path / "lesson")) as play:
+        play.post("gossip", on=False)
+        for _ in range(3):
+            play.post("go-on")
+        entries = play.until_done()
+    assert [entry["answer"] for entry in entries if "answer" in entry] == ["ERR_KEY", "a"]
+    assert [hops(entry) for entry in entries if entry["text"] == "stabilize"] == [[(0, 1, True)], [(0, 1, False)]]
+
+
+@pytest.mark.long
+def test_slow_links_lesson_goes_around_and_prints_like_the_master() -> None:
+    lines = catalogue()["7-slow-links"].lines
+    entries = execute(lines)
+    slow, around = (hops(entry) for entry in entries if entry["text"] == "stabilize")
+    assert (slow, around) == ([(1, 2, True), (2, 0, True)], [(1, 0, True), (0, 2, True)])
+    assert printed(entries) == run("\n".join(lines), "--gossip-interval", "0").stdout.decode()
 
 
 def answers(play: PlayProcess) -> list[tuple[list[str] | None, bool | None]]:

@@ -27,19 +27,32 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
         "Server 0 merges [0, 1, 0] into its clock: [1, 0, 0] → [1, 1, 0]",
     ]
     expect(page, ".exchange", "no write, only a clock")
-    expect(page, ".exchange", "its version vector [1, 0, 0]")
-    red, green = (int(row.split()[-1]) for row in rows(page, ".conflict")[1:])
+    expect(page, ".exchange", "Its version vector [1, 0, 0]")
+    red = int(rows(page, ".conflict")[1].split()[-1])
     assert rows(page, ".conflict")[1:] == [f"red 1 0 0 line {red}", f"green 0 1 0 line {red + 1}"]
     assert texts(page, ".conflict mark") == ["1", "0", "0", "1"]
-    assert texts(page, ".result") == [f"Concurrent, so the later timestamp wins (line {green}) and red is lost."]
+    assert texts(page, ".result") == ["Concurrent: green wins by its later timestamp, and red is kept as a sibling."]
+    assert texts(page, ".server .siblings") == ["sibling: red"] * 2
     run_step(page)
-    assert texts(page, ".put .result") == ["green happened before yellow, so it is replaced."]
+    replaced = ("green", "red")
+    assert texts(page, ".put .result") == [f"{old} happened before yellow, so it is replaced." for old in replaced]
     assert rows(page, "#writes")[-1] == "yellow 2 1 0 blue"
     expect(page, "#writes", "yellow has won")
     page.click("#clocks")
     page.locator("#writes").wait_for(state="hidden")
     assert texts(page, ".clock") == []
-    assert texts(page, ".put .result") == ["yellow was written later, so green is replaced."]
+    assert texts(page, ".put .result") == [f"yellow was written later, so {old} is replaced." for old in replaced]
+    expect(page, ".exchange .concurrent", "Conflict: neither write knew of the other.")
+    assert texts(page, ".server .siblings") == ["sibling: blue"] * 3
+
+
+def test_version_vector_lags_behind_the_clock(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "3-concurrent-writes")
+    for _ in range(6):
+        run_step(page)
+    assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round"])
+    run_step(page)
+    assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]
 
 
 def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
@@ -49,8 +62,9 @@ def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
     shown(page, 18)
     rule = "Client 10 wrote new and must never read an older value (Read Your Writes)."
     assert texts(page, ".refused") == [
-        f"{rule} Server {held}, so it answers ERR_DEP."
-        for held in ("5 has no value", "3 has only rival", "1 has only old")
+        f"{rule} Server 5 has no value, so the client rejects the reply: ERR_DEP.",
+        f"{rule} Server 3 has only rival, so the client rejects the reply and tries server 5.",
+        f"{rule} Server 1 has only old, so the client rejects the reply and tries server 3.",
     ]
     assert texts(page, ".refusal .conflict p") == [
         "Concurrent, so the timestamps decide: rival is older.",

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from itertools import combinations
+from math import dist
 from typing import Any
 
 import pytest
-from support.play_page import PHONE, enter, expect, open_lesson, press, run_step, shown, texts
+from support.play_page import PHONE, centre, enter, expect, open_lesson, press, rows, run_step, shown, texts
 from support.playing import PlayProcess
 
 from tools.play.lessons import UNLISTED, catalogue
@@ -20,11 +22,11 @@ def test_question_then_answer_on_a_phone(page: Any) -> None:
     assert texts(page, ".server .value") == ["swordfish"] * 2
     run_step(page)
     page.click("#go-on")
-    expect(page, "#sentence", "What does it tell her?")
+    expect(page, "#sentence", "What does she get?")
     assert "ERR_DEP" not in page.inner_text("body")
     page.click("#go-on")
     expect(page, "#sentence", "Answer: ERR_DEP")
-    expect(page, "#context", "What does it tell her?")
+    expect(page, "#context", "What does she get?")
     expect(page, "#facts", "password:ERR_DEP")
     expect(page, ".refused", "Client 10 wrote mellon and must never read an older value (Read Your Writes).")
     assert_stacked(page, "#context", "#sentence", "#facts", "#stage", ".refusal", "#type")
@@ -48,7 +50,9 @@ def assert_stacked(page: Any, *selectors: str) -> None:
 
 
 def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
-    jargon = re.compile("ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent", re.IGNORECASE)
+    jargon = re.compile(
+        "ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent|pull|master", re.IGNORECASE
+    )
     assert not jargon.search(page.inner_text("body"))
     page.click("#go-on:text('First lesson')")
     expect(page, "#topic", "First steps")
@@ -56,12 +60,12 @@ def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
     assert texts(page, ".picture .id") == ["0", "10"]
     defined = []
     while page.inner_text("#go-on") != "More":
-        run_step(page)
+        press(page, "PageDown", "Next|More" if page.inner_text("#go-on") == "Run" else "Next|Run|More")
         for term in dict.fromkeys(jargon.findall(page.inner_text("body"))):
             if term not in defined:
                 assert re.search(f"{term}, which means|called a {term}", page.inner_text("#sentence"))
                 defined.append(term)
-    assert defined == ["ERR_KEY", "stale", "ERR_DEP"]
+    assert defined == ["ERR_KEY", "pull", "stale", "ERR_DEP"]
     page.click("#go-on")
     titles = texts(page, "dialog li > :first-child")
     assert titles[0] == "First steps"
@@ -90,13 +94,18 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
 def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess) -> None:
     def slide() -> list[list[str]]:
         nodes = sorted(texts(page, ".picture [data-id] title"))
-        return [nodes, *(texts(page, selector) for selector in ("#narration p", "#stores", "#lines code"))]
+        narration = [re.sub(r"after [\d.]+ s", "after some time", text) for text in texts(page, "#narration p")]
+        return [nodes, narration, texts(page, "#stores"), texts(page, "#lines code")]
 
     open_lesson(page, play, name)
     slides = []
+    places = set()
     while (label := page.inner_text("#go-on")) != "More":
         slides.append((label, slide()))
-        press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run")
+        press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run|More")
+        places |= {(server, *map(round, centre(page, int(server)))) for server in texts(page, ".server .id")}
+    for (server, *place), (other, *other_place) in combinations(places, 2):
+        assert server != other or dist(place, other_place) < 30  # a long caption shrinks the diagram a little
     page.keyboard.press("PageDown")  # a dialog would trap the remote
     for label, expected in reversed(slides):
         press(page, "PageUp", label)
@@ -105,6 +114,54 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
     for label, expected in slides[1:5]:
         press(page, "PageDown", label)
         assert slide() == expected
+
+
+def test_gossip_step_shows_its_hops_every_time(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "7-slow-links")
+    for _ in range(2):
+        run_step(page)
+    for _ in range(2):
+        assert [re.sub(r"[\d.]+ s$", "T", hop) for hop in texts(page, ".hop")] == [
+            "gossip: 1 → 2 after T",
+            "gossip: 2 → 0 after T",
+        ]
+        assert texts(page, ".server .value") == ["red"] * 3
+        press(page, "PageUp", "Run")
+        assert (texts(page, ".hop"), texts(page, ".server .value")) == ([], ["red"])
+        press(page, "PageDown", "Next")
+
+
+def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "shopping-cart")
+    for _ in range(3):
+        run_step(page)
+    assert texts(page, ".server .value") == ["tea+egg"] * 2
+    assert not re.search("sibling|concurrent|conflict", page.inner_text("body"), re.IGNORECASE)
+    run_step(page)
+    assert texts(page, ".server .siblings") == ["sibling: tea+jam"] * 2
+    assert rows(page, "#writes")[-2:] == ["tea+jam 2 1 tea+egg", "tea+egg 1 2 tea+jam"]
+    run_step(page)
+    assert (texts(page, ".server .value"), texts(page, ".siblings")) == (["tea+jam+egg"] * 2, [])
+    assert len(texts(page, ".put .ordered")) == 2
+
+
+def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    for _ in range(3):
+        run_step(page)
+    assert texts(page, ".server .value") == ["salad", "salad", "pizza"]
+    page.click("#keys :text('drink')")
+    expect(page, ".server .value", "water")
+
+
+def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
+    page.set_viewport_size(PHONE)
+    open_lesson(page, play, "5-chain")
+    for _ in range(4):
+        run_step(page)
+    assert texts(page, ".bridge title") == ["Restore 2–3"]
+    size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"
+    assert page.locator(".server .clock").first.evaluate(size) >= 11
 
 
 def test_presenter_keys_and_focus(page: Any) -> None:

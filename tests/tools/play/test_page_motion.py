@@ -40,7 +40,14 @@ def test_lesson_shows_every_hop(page: Any, play: PlayProcess) -> None:
     record_messages(page)
     run_step(page)
     hops = [text for at in range(4) for text in (f"{at + 1}>{at} pull", f"{at}>{at + 1} one")]
-    assert page.evaluate("messages") == ["10>0 one", "14>4 get", "4>14 ERR_KEY", *hops, "14>4 get", "4>14 one"]
+    assert page.evaluate("messages") == ["10>0 one", "14>4 get", "4>14 no value", *hops, "14>4 get", "4>14 one"]
+
+
+def test_server_sends_the_value_that_the_client_rejects(page: Any, play: PlayProcess) -> None:
+    shown(page, len(play.do("put 10 k old", "stabilize", "put 10 k new", "joinClient 10 1", "breakConnection 10 0")))
+    record_messages(page)
+    shown(page, len(play.do("get 10 k")))
+    assert (page.evaluate("messages"), texts(page, ".client .answer")) == (["10>1 get", "1>10 old"], ["ERR_DEP"])
 
 
 def test_long_script_is_not_animated(page: Any, play: PlayProcess) -> None:

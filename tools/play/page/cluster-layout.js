@@ -4,8 +4,8 @@ export const SERVER_RADIUS = 30;
 export const CLIENT_RADIUS = 19;
 export const LINE_HEIGHT = 20; // of a label
 
-const CLIENT_DISTANCE = 104; // from its server
-const SLOW_LINK_LENGTH = 200; // leaves room for the label
+export const CLIENT_DISTANCE = 104; // from its server
+export const SLOW_LINK_LENGTH = 200; // leaves room for the label
 const PARTITION_GAP = 34;
 const MAX_ROW = 7;
 const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
@@ -48,7 +48,7 @@ function asChain(members, links) {
 /** Returns an item's offset from the middle of a list. */
 const centred = (index, list) => index - (list.length - 1) / 2;
 
-function row(servers, clientsOf, spacing, label) {
+export function row(servers, clientsOf, spacing, label) {
   const clientSpacing = label.width + 24;
   let x = 0;
   return servers.flatMap((id, position) => {
@@ -110,7 +110,7 @@ function crowdedRing(servers, clientsOf) {
 }
 
 /** Returns the nodes with their bounding box. Labels are above clients and below servers. */
-function measure(nodes, label) {
+export function measure(nodes, label) {
   const above = ({ isClient, isCrowded }) =>
     (isClient ? CLIENT_RADIUS + LINE_HEIGHT + (isCrowded ? 0 : label.height) : SERVER_RADIUS) + 12;
   const below = ({ isClient }) => (isClient ? CLIENT_RADIUS : SERVER_RADIUS + label.height) + 16;
@@ -122,7 +122,7 @@ function measure(nodes, label) {
 }
 
 /** Arranges the boxes in the number of rows that allows the largest scale, preferring fewer rows. */
-function pack(boxes, width, height) {
+export function pack(boxes, width, height) {
   let best = { rows: [], scale: 0 };
   for (let count = 1; count <= Math.min(boxes.length, MAX_ROWS); count++) {
     const rows = splitIntoRows(boxes, count);

@@ -62,5 +62,6 @@ export function renderControls({ timeline, playback, state, status, format, show
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
   update(byId("columns"), showsClocks && format.legend);
   const text = command >= 0 && `line ${command + 1}: ${shorten(timeline.entries[command].text, 60)}`;
-  update(byId("playing"), playback.active?.isGossip ? "gossip" : text);
+  const isGossip = playback.active?.isGossip || playback.active?.notes.some(({ elapsed }) => elapsed !== undefined);
+  update(byId("playing"), isGossip ? "gossip" : text);
 }

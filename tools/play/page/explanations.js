@@ -1,11 +1,8 @@
 // The cards in the panel that explain puts, gets and exchanges, newest first. They mention clocks only if those are on.
-//
-// The store itself compares only timestamps. Their order extends happened-before, so the clocks tell whether the later
-// write follows the earlier one or merely beats it.
 
 import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { byId, count, element, nameServers, shorten, update } from "./elements.js";
+import { byId, count, element, nameServers, seconds, shorten, update } from "./elements.js";
 
 const MAX_CARDS = 8;
 const MAX_WRITES = 4; // in one card
@@ -42,22 +39,29 @@ function merging({ format, showsClocks }, node, { own, clock, merged }, tick = "
   );
 }
 
-function conflict(view, { held, incoming }) {
+/** Explains what a server does with two writes to a key: an overwrite, or a conflict. */
+function meeting(view, { held, incoming }) {
   const [loser, winner] = [held, incoming].sort((a, b) => a - b).map((version) => view.timeline.write(version));
   const effect = loser.version === held ? "replaced" : "ignored";
-  const verdicts = {
-    before: result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${effect}.`),
-    concurrent: result(
-      "concurrent",
-      strong("Concurrent"),
-      `, so the later timestamp wins (line ${winner.version}) and `,
+  if (!view.showsSiblings) {
+    return result(
+      "ordered",
+      name(winner),
+      ` (line ${winner.version}) is later than `,
       name(loser),
-      " is lost.",
-    ),
-  };
-  const verdict = view.showsClocks && verdicts[view.timeline.relation(loser.version, winner.version)];
-  if (verdict) return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
-  return result("ordered", name(winner), " was written later, so ", name(loser), ` is ${effect}.`);
+      ` (line ${loser.version}), and wins.`,
+    );
+  }
+  const isConflict = view.timeline.relation(loser.version, winner.version) === "concurrent";
+  const kept = [name(winner), " wins by its later timestamp, and ", name(loser), " is kept as a sibling."];
+  if (!view.showsClocks) {
+    if (isConflict) return result("concurrent", strong("Conflict"), ": neither write knew of the other. ", kept);
+    return result("ordered", name(winner), " was written later, so ", name(loser), ` is ${effect}.`);
+  }
+  const verdict = isConflict
+    ? result("concurrent", strong("Concurrent"), ": ", kept)
+    : result("ordered", name(loser), " ", strong("happened before"), " ", name(winner), `, so it is ${effect}.`);
+  return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
 }
 
 function put(view, { client, server, held, incoming, own, clock }) {
@@ -67,7 +71,7 @@ function put(view, { client, server, held, incoming, own, clock }) {
   return {
     title: `Client ${client} writes at server ${server}`,
     body: [
-      held ? conflict(view, { held, incoming }) : sentence(first),
+      held.length ? held.slice(0, MAX_WRITES).map((one) => meeting(view, { held: one, incoming })) : sentence(first),
       merging(view, `Server ${server}`, { own, clock, merged: write.clock }, tick),
       view.showsClocks && element("p", { class: "merging" }, "The write gets this clock, and so does the client."),
     ],
@@ -100,8 +104,8 @@ function refusal(view, note) {
     name(needed),
     ` and must never read an older value (${seen.guarantee}). Server ${server} has `,
     held ? ["only ", name(stored)] : "no value",
-    ", so it answers ",
-    strong("ERR_DEP"),
+    ", so the client rejects the reply",
+    next ? ` and tries server ${next}` : [": ", strong("ERR_DEP")],
     ".",
   );
   const reasons = {
@@ -119,7 +123,6 @@ function refusal(view, note) {
       verdict,
       reason && element("div", { class: "conflict" }, comparison(view, ...rows), sentence(reason)),
       reply(view, note),
-      next && sentence(`The client tries server ${next} next.`),
     ],
   };
 }
@@ -138,9 +141,13 @@ function writeList({ timeline }, versions, describe) {
 
 function exchange(view, note) {
   const { format, showsClocks } = view;
-  const { from, to, vector, writes, conflicts, bypassed } = note;
-  const request = ["It sends its version vector ", format.element(vector), " and receives the writes beyond it:"];
-  const verdicts = conflicts.slice(0, MAX_WRITES).map((one) => conflict(view, one));
+  const { from, to, vector, writes, meetings, bypassed } = note;
+  const request = [
+    "Its version vector ",
+    format.element(vector),
+    " counts the writes that have reached it. It sends that, and gets the rest:",
+  ];
+  const verdicts = meetings.slice(0, MAX_WRITES).map((one) => meeting(view, one));
   const missing = [
     sentence(showsClocks ? request : "It receives what it was missing:"),
     writeList(view, writes, (write) => showsClocks && format.element(write.clock)),
@@ -162,9 +169,7 @@ function summary(view, { exchanges }) {
     ...new Set(exchanges.filter(({ writes }) => writes.includes(version)).map(({ to }) => to)),
   ];
   const versions = [...new Set(exchanges.flatMap(({ writes }) => writes))].sort((a, b) => b - a);
-  const conflicts = new Map(
-    exchanges.flatMap((one) => one.conflicts).map((one) => [`${one.held} ${one.incoming}`, one]),
-  );
+  const meetings = new Map(exchanges.flatMap((one) => one.meetings).map((one) => [`${one.held} ${one.incoming}`, one]));
   const bypassing = exchanges.find(({ bypassed }) => bypassed);
   return {
     title: `${count(exchanges.length, "exchange")} between servers`,
@@ -172,7 +177,7 @@ function summary(view, { exchanges }) {
       writeList(view, versions, ({ version }) => `reached ${nameServers(receivers(version))}`),
       bypassing &&
         sentence(`Server ${bypassing.to} got a write around the slow link from server ${bypassing.bypassed}.`),
-      [...conflicts.values()].slice(-MAX_WRITES).map((one) => conflict(view, one)),
+      [...meetings.values()].slice(-MAX_WRITES).map((one) => meeting(view, one)),
       view.showsClocks && sentence("Each receiver merges the sender’s clock into its own."),
     ],
   };
@@ -202,8 +207,9 @@ export function renderExplanations(view, firstLine) {
   const notes = collectNotes(frames, view.showsClocks);
   const cards = notes.slice(-MAX_CARDS).map((note) => {
     const { title, body } = CARDS[note.kind](view, note);
-    const when = element("small", {}, note.isGossip ? "gossip" : `line ${note.line + 1}`);
-    return element("section", { class: note.kind }, element("h2", {}, title, when), body);
+    const { isGossip, elapsed, line } = note;
+    const when = elapsed !== undefined ? `at ${seconds(elapsed)}` : isGossip ? "gossip" : `line ${line + 1}`;
+    return element("section", { class: note.kind }, element("h2", {}, title, element("small", {}, when)), body);
   });
   const placeholder = "Click a server or a client to control it. What happens is explained here.";
   update(byId("explanations"), cards.length ? cards.reverse() : element("p", { class: "faint" }, placeholder));

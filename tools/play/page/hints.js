@@ -24,7 +24,7 @@ export function hint(view) {
     const { ids, key } = commands.at(-1);
     const { verb, guarantee } = state.seen(ids[0], key) ?? {};
     if (verb)
-      return `That is ERR_DEP: the server refused to answer with anything older than what the client ${verb} (${guarantee}).`;
+      return `That is ERR_DEP: the client rejected an answer that was older than what it ${verb} (${guarantee}).`;
   }
   if (!state.running.length) return "No server is running. Start one with “+ Server”.";
   const clients = [...state.clients.keys()].filter((id) => state.usable(id).length);

@@ -88,6 +88,11 @@ export class Inspector {
     return [
       element("div", { class: "row" }, actions),
       this.clocks("Holds", state.held(id, key)),
+      this.view.showsSiblings &&
+        state
+          .siblings(id, key)
+          .slice(1)
+          .map((version) => this.sibling(version)),
       element("p", {}, links.length ? `Linked to ${nameServers(links)}.` : "Isolated: it has no links."),
       this.linkButtons(others, links),
     ];
@@ -111,6 +116,12 @@ export class Inspector {
     const write = timeline.write(version);
     const stamp = [`${verb} ${shorten(write.key)}: `, swatch(write), " ", format.element(write.clock)];
     return [element("p", {}, "Its clock: ", format.element(state.clock(this.id))), version && element("p", {}, stamp)];
+  }
+
+  sibling(version) {
+    const { timeline, format, showsClocks } = this.view;
+    const write = timeline.write(version);
+    return element("p", {}, "Also keeps the sibling ", swatch(write), " ", showsClocks && format.element(write.clock));
   }
 
   linkButtons(servers, linked) {

@@ -1,34 +1,50 @@
 // Presents a lesson. Each step is shown twice: as a question before its commands run, and with its answer afterwards.
-// A question of several paragraphs is shown one paragraph at a time.
+// A question or an answer of several paragraphs is shown one paragraph at a time.
 
-import { element, shorten } from "./elements.js";
+import { element, seconds, shorten } from "./elements.js";
 import { commentText, isComment, isHeader, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
 const ANSWER = "Answer: ";
+const DIRECTION = "# Play: "; // see ../lessons.py
+const SHOW = /: show (key (?<key>\S+)|the version vector of server (?<puller>\d+)|(?<detail>clocks|only timestamps))$/;
+
+const paragraphsOf = (text) => text.trim().split(/\s*\n\s*/);
+const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\n"}`.trimStart();
+
+/** Returns the {key}, {puller} or {detail} that a direction says to show. */
+function parseDirection(text) {
+  const { groups = {} } = text.trimEnd().match(SHOW) ?? {};
+  return Object.fromEntries(Object.entries(groups).filter(([, value]) => value));
+}
 
 // What may make a run differ from the lesson, as in ../original_lesson.py.
 const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure" };
 
 /** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
- *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. */
+ *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. Directions add the
+ *  `key` and the `puller` that it is about, and the `detail` to show, which also holds for later steps. */
 function parseSteps(entries, title) {
   const steps = [];
   let question = "";
+  let directions = {};
   let inAnswer = false;
   for (const [line, { text, origin }] of entries.entries()) {
     const step = steps.at(-1);
     inAnswer = isComment(text) && Boolean(step) && (inAnswer || text.startsWith(`# ${ANSWER}`));
     if (!text.trim() || isHeader(text) || text === `# ${title}`) continue;
-    if (inAnswer) {
+    if (text.startsWith(DIRECTION)) Object.assign(directions, parseDirection(text));
+    else if (inAnswer) {
       if (!step.answer) step.end = line;
-      step.answer = `${step.answer} ${commentText(text)}`.trim();
-    } else if (isComment(text)) question = `${question} ${commentText(text).trim() || "\n"}`.trimStart();
+      step.answer = withLine(step.answer, text);
+    } else if (isComment(text)) question = withLine(question, text);
     else {
-      if (!step || question || step.answer) steps.push({ question, answer: "", first: line });
-      Object.assign(steps.at(-1), { last: line, end: line });
+      if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
+      Object.assign(steps.at(-1), { last: line, end: line }, directions);
       if (origin !== null) steps.at(-1).start ??= line;
+      steps.at(-1).firstKey ??= text.match(/^\s*(?:put|get)\s+\d+\s+(\S+)/i)?.[1];
       question = "";
+      directions = {};
     }
   }
   return steps;
@@ -41,8 +57,19 @@ function outputFact(entry) {
   return element("code", {}, `${shorten(entry.text, 24)} → `, element("b", { class: output[0].kind }, text));
 }
 
-/** Returns a step's answer, and says so if the cluster on the screen did something else. */
-function qualifiedAnswer({ answer }, { altered_by: causes, same_output: isSame }) {
+/** Describes the transfers of a step so far: when gossip made each, or else its version vector if the step names the server. */
+function hopFacts({ timeline, playback, format }, { first, puller }) {
+  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= first);
+  const hops = frames.flatMap(({ notes }) => notes).filter(({ kind, writes }) => kind === "exchange" && writes.length);
+  const fact = (text, detail) => element("span", { class: "hop" }, text, element("b", {}, detail));
+  return hops.flatMap(({ from, to, elapsed, vector }) => {
+    if (elapsed !== undefined) return fact(`gossip: ${from} → ${to} after `, seconds(elapsed));
+    return to === puller ? fact(`server ${to} pulls with the version vector `, format.text(vector)) : [];
+  });
+}
+
+/** Returns an answer, and says so if the cluster on the screen did something else. */
+function qualifiedAnswer(answer, { altered_by: causes, same_output: isSame }) {
   if (!causes || isSame) return answer;
   const names = causes.map((cause) => CAUSES[cause]).join(" or ");
   const verb = isSame === null ? "may have changed" : "changed";
@@ -59,29 +86,36 @@ function caveat({ status, timeline }) {
 export class Lesson {
   dismissed = -1; // the last step whose answer the user has read
   pages = []; // for each step, the paragraph of its question that the user has reached
+  answerPages = []; // the same for its answer
 
   /** `actions` has the functions advance, goBack, redraw, selectKey and showLessons. */
   constructor(actions) {
     this.actions = actions;
   }
 
-  /** Returns the caption for the current step (see caption.js), or null if the script has no commands. */
-  content(view) {
-    const { status, timeline, playback, line } = view;
+  /** Finds the step that is on the screen and returns it, unless the script has no commands. */
+  locate({ status, timeline, playback, line }) {
     const steps = parseSteps(timeline.entries, status.title);
-    if (!steps.length) return null;
-    Object.assign(this, { steps, entries: timeline.entries });
-    const isFinished = ({ end }) => playback.finished >= end;
     let index = Math.max(
       0,
       steps.findLastIndex(({ first }) => first <= line),
     );
-    if (isFinished(steps[index]) && this.dismissed >= index && steps[index + 1] && playback.rewound === null) index++;
+    const isLeft = steps[index + 1] && playback.finished >= steps[index].end && this.dismissed >= index;
+    if (isLeft && playback.rewound === null) index++;
+    Object.assign(this, { steps, index, entries: timeline.entries });
+    return steps[index];
+  }
 
+  /** Returns the caption (see caption.js) for the step that `locate` has found, or null if there is none. */
+  content(view) {
+    const { status, playback } = view;
+    const { steps, index } = this;
     const step = steps[index];
+    if (!step) return null;
+    const isFinished = ({ end }) => playback.finished >= end;
     const total = steps.findLastIndex(({ question, answer }) => question || answer);
     const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
-    const paragraphs = step.question.trim().split(/\s*\n\s*/);
+    const paragraphs = paragraphsOf(step.question);
     const isAnswered = isFinished(step) && Boolean(step.answer);
     const isAsking = !isAnswered && (index === 0 || !this.hasRun(step.start));
     const page = Math.min(isAsking ? (this.pages[index] ?? 0) : Infinity, paragraphs.length - 1);
@@ -90,22 +124,39 @@ export class Lesson {
       topic: index <= total ? title + caveat(view) : title,
       sentence:
         paragraphs[page] || (index > total ? "The lesson is over. Keep experimenting, or try an exercise." : ""),
-      facts: this.commands({ ...step, last: Math.min(step.last, playback.finished) }).flatMap(outputFact),
+      facts: [
+        ...hopFacts(view, step),
+        ...this.commands({ ...step, last: Math.min(step.last, playback.finished) }).flatMap(outputFact),
+      ],
       back: index > 0 ? () => this.back(index) : null,
     };
-    if (isAsking && page > 0) content.back = () => this.turnTo(index, page - 1);
-    if (isAnswered) {
-      Object.assign(content, { context: paragraphs[page], sentence: qualifiedAnswer(step, this.entries[step.end]) });
+    if (isAsking && page > 0) content.back = () => this.turnTo(this.pages, page - 1);
+    const answers = paragraphsOf(step.answer);
+    const answerPage = isAnswered ? Math.min(this.answerPages[index] ?? 0, answers.length - 1) : 0;
+    if (answerPage > 0) {
+      Object.assign(content, {
+        sentence: answers[answerPage],
+        back: () => this.turnTo(this.answerPages, answerPage - 1),
+      });
+    } else if (isAnswered) {
+      Object.assign(content, {
+        context: paragraphs[page],
+        sentence: qualifiedAnswer(answers[0], this.entries[step.end]),
+      });
     }
 
     if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
-    if (page < paragraphs.length - 1) return { ...content, label: "Next", forward: () => this.turnTo(index, page + 1) };
+    if (page < paragraphs.length - 1)
+      return { ...content, label: "Next", forward: () => this.turnTo(this.pages, page + 1) };
     if (!isFinished(step)) {
       const waiting = this.commands(step).filter(({ state }) => state === WAITING);
       if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
       const coming = waiting.map(({ text }) => element("code", {}, shorten(text, 40)));
       const facts = [...content.facts.slice(-1), ...coming];
       return { ...content, facts, label: "Run", forward: () => this.run(index) };
+    }
+    if (answerPage < answers.length - 1) {
+      return { ...content, label: "Next", forward: () => this.turnTo(this.answerPages, answerPage + 1) };
     }
     if (!steps[index + 1]) return { ...content, label: "More", action: this.actions.showLessons };
     return { ...content, label: "Next", forward: () => this.ask(index + 1) };
@@ -119,17 +170,16 @@ export class Lesson {
     return line !== undefined && this.entries[line].state !== WAITING;
   }
 
-  turnTo(index, page) {
-    this.pages[index] = page;
+  turnTo(pages, page) {
+    pages[this.index] = page;
     this.actions.redraw();
   }
 
   /** Shows the question of a step, and the key that it is about. */
   ask(index) {
-    const step = this.steps[index];
-    const keys = this.commands(step).map(({ text }) => text.match(/^\s*(?:put|get)\s+\d+\s+(\S+)/i)?.[1]);
+    const { key, firstKey, first } = this.steps[index];
     this.dismissed = index - 1;
-    this.actions.selectKey(keys.find(Boolean), step.first - 1);
+    this.actions.selectKey(key ?? firstKey, first - 1);
   }
 
   run(index) {

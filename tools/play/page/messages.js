@@ -1,7 +1,7 @@
 // Draws the messages in flight, and shows the contents of the one that the user has clicked.
 //
-// A message is {from, to, kind, label}, and what it carries: a `key`, `writes` (versions), the `seen` version that a get
-// requires, a version `vector`, and the sender's vector `clock`.
+// A message is {from, to, kind, label}, and what it carries: a `key`, `writes` (versions), a version `vector`, and the
+// sender's vector `clock`.
 
 import { swatch } from "./colours.js";
 import { byId, element, shorten, svgElement, update } from "./elements.js";
@@ -16,9 +16,8 @@ const DESCRIPTIONS = {
   put: "A put: store this value.",
   ok: "The reply to a put: the value is stored.",
   get: "A get: send the value of this key.",
-  value: "The reply to a get.",
-  ERR_KEY: "The reply to a get: the server has no value for this key.",
-  ERR_DEP: "The reply to a get: the server is behind what the client wrote or read.",
+  value: "The reply to a get. The client checks that this is not older than what it wrote or read.",
+  none: "The reply to a get: the server has no value for this key.",
   pull: "A pull: send the writes that this server is missing.",
   updates: "The answer to a pull.",
   lost: "The link loses this message.",
@@ -36,16 +35,15 @@ function arrowTransform(start, end, halfWidth) {
   return `rotate(${(angle * 180) / Math.PI}) translate(${reach} 0)`;
 }
 
-function contents({ kind, key, writes = [], seen, vector, clock }, { timeline, format, showsClocks }) {
+function contents({ kind, key, writes = [], vector, clock }, { timeline, format, showsClocks }) {
   const row = (name, ...value) => element("li", {}, element("span", { class: "faint" }, `${name}: `), ...value);
   const write = (version) => {
     const one = timeline.write(version);
-    const stamp = showsClocks && kind === "updates" && [" ", format.element(one.clock)];
+    const stamp = showsClocks && kind !== "put" && [" ", format.element(one.clock)];
     return row("Write", `${shorten(one.key)} = `, swatch(one), ` (line ${version})`, stamp);
   };
   return [
     key !== undefined && !writes.length && row("Key", shorten(key)),
-    seen && row("Nothing older than", `line ${seen}`),
     writes.slice(0, MAX_WRITES).map(write),
     writes.length > MAX_WRITES && element("li", {}, `and ${writes.length - MAX_WRITES} more`),
     kind === "updates" && !writes.length && row("Writes", "none"),

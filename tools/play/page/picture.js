@@ -1,27 +1,33 @@
 // Draws the cluster as SVG: partitions, links, servers and clients.
 
 import { CLIENT_RADIUS, LINE_HEIGHT, layOut, SERVER_RADIUS } from "./cluster-layout.js";
-import { shorten, svgElement, update } from "./elements.js";
+import { count, shorten, svgElement, update } from "./elements.js";
+import { layOutFixed, ringPairs } from "./fixed-layout.js";
 import { between, convexHull, distance, pathThrough } from "./geometry.js";
 
 const EASING_MS = 110; // the time constant with which nodes approach their positions
 const MAX_BROKEN_LINKS = 3; // within a partition, more than this would hide the working ones
 const MIN_LABELLED_SCALE = 0.42;
 const CHARACTER_WIDTH = 7.5; // on average, in a clock
+const MAX_DRAWN_SIBLINGS = 3;
 const CORNER_RADIUS = 28; // of a partition
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
-/** Returns the {kind, write, value, answer, description} of a server. */
-function serverLook({ state, timeline, key }, id) {
+/** Returns the {kind, write, losers, value, siblings, description} of a server. */
+function serverLook({ state, timeline, key, showsSiblings }, id) {
   if (!state.servers.get(id)) return { kind: "server dead", value: "killed", description: `server ${id}, killed` };
   const version = state.held(id, key);
   if (!version) return { kind: "server empty", description: `server ${id}, no value` };
-  const write = timeline.write(version);
-  const description = `server ${id}, ${key}: ${write.value}`;
-  return { kind: "server", write, value: shorten(write.value, 11), description };
+  const [write, ...losers] = (showsSiblings ? state.siblings(id, key) : [version]).map((one) => timeline.write(one));
+  const description = [`server ${id}, ${key}: ${write.value}`, ...losers.map(({ value }) => `sibling ${value}`)].join(
+    ", ",
+  );
+  const siblings =
+    losers.length > 1 ? count(losers.length, "sibling") : losers[0] && `sibling: ${shorten(losers[0].value, 8)}`;
+  return { kind: "server", write, losers, value: shorten(write.value, 12), siblings, description };
 }
 
 function clientLook({ state, timeline, playback, key, command }, id) {
@@ -33,20 +39,33 @@ function clientLook({ state, timeline, playback, key, command }, id) {
   if (!seen) return { kind: "client empty", answer, description: `client ${id}, has not written or read a value` };
   const write = timeline.write(seen.version);
   const description = `client ${id}, ${seen.verb} ${write.value}`;
-  return { kind: "client", write, value: `${seen.verb} ${shorten(write.value, 9)}`, answer, description };
+  return { kind: "client", write, value: `${seen.verb} ${shorten(write.value, 12)}`, answer, description };
 }
 
-/** Yields the lines to draw, as {kind, pairs, isBroken, shape}. One broken line may stand for many pairs of servers. */
-function* linesOf(state, partitions) {
+const pairsOf = (ids) => ids.flatMap((one, position) => ids.slice(position + 1).map((other) => [one, other]));
+
+/** Yields the broken links to draw, as {kind, pairs}. One line may stand for many pairs of servers. */
+function* brokenLines(state, partitions, plan) {
+  const isBroken = ([one, other]) => !state.servers.get(one).includes(other);
+  if (plan) {
+    const sides = ringPairs([...plan.keys()].filter((id) => state.servers.get(id)));
+    for (const pair of sides.filter(isBroken)) yield { kind: "bridge", pairs: [pair] };
+    return;
+  }
   for (const [index, members] of partitions.entries()) {
-    const pairs = members.flatMap((one, position) => members.slice(position + 1).map((other) => [one, other]));
-    const isLinked = ([one, other]) => state.servers.get(one).includes(other);
-    const broken = pairs.filter((pair) => !isLinked(pair));
-    if (broken.length <= MAX_BROKEN_LINKS)
-      for (const pair of broken) yield { kind: "gap", pairs: [pair], isBroken: true };
+    const broken = pairsOf(members).filter(isBroken);
+    if (broken.length <= MAX_BROKEN_LINKS) for (const pair of broken) yield { kind: "gap", pairs: [pair] };
     const across = members.flatMap((one) => (partitions[index + 1] ?? []).map((other) => [one, other]));
-    if (across.length) yield { kind: "bridge", pairs: across, isBroken: true };
-    for (const pair of pairs.filter(isLinked)) yield { kind: "link", pairs: [pair], shape: state.shape(...pair) };
+    if (across.length) yield { kind: "bridge", pairs: across };
+  }
+}
+
+/** Yields the lines to draw, as {kind, pairs, isBroken, shape}. */
+function* linesOf({ state, plan }, partitions) {
+  for (const line of brokenLines(state, partitions, plan)) yield { ...line, isBroken: true };
+  for (const pair of partitions.flatMap(pairsOf)) {
+    if (state.servers.get(pair[0]).includes(pair[1]))
+      yield { kind: "link", pairs: [pair], shape: state.shape(...pair) };
   }
   for (const [client, connections] of state.clients) {
     for (const [index, server] of (connections ?? []).entries()) {
@@ -77,13 +96,19 @@ export class Picture {
   }
 
   render(view) {
-    const { state, format, showsClocks } = view;
-    const isSameTopology = ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]);
+    const { state, format, key, plan, showsClocks, showsSiblings } = view;
+    const isSameTopology =
+      ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]) &&
+      !this.view.plan === !plan;
+    const hasSiblings = showsSiblings && state.running.some((id) => state.siblings(id, key).length > 1);
     const clocks = showsClocks ? [...state.clocks.values()] : [];
     const clockWidth = CHARACTER_WIDTH * Math.max(...[{}, ...clocks].map((clock) => format.text(clock).length));
     this.view = view;
-    this.label = { width: Math.max(104, showsClocks ? clockWidth : 0), height: LINE_HEIGHT * (showsClocks ? 2 : 1) };
-    ({ positions: this.targets, scale: this.scale } = layOut(state, this.size, this.label));
+    const height = LINE_HEIGHT * (1 + showsClocks + hasSiblings);
+    this.label = { width: Math.max(104, showsClocks ? clockWidth : 0), height };
+    const { positions, scale } = plan ? layOutFixed(state, plan, this.size) : layOut(state, this.size, this.label);
+    Object.assign(this, { targets: positions, scale });
+    this.stage.classList.toggle("ring", plan?.size > 2);
     this.renderNodes();
     if (!isSameTopology) this.renderLines();
     this.settle();
@@ -109,13 +134,21 @@ export class Picture {
 
   renderNode({ id, isClient, isCrowded }) {
     const { state, earlier, format, showsClocks, selected, timeline, command } = this.view;
-    const { kind, write, value, answer, description } = (isClient ? clientLook : serverLook)(this.view, id);
+    const {
+      kind,
+      write,
+      losers = [],
+      value,
+      siblings,
+      answer,
+      description,
+    } = (isClient ? clientLook : serverLook)(this.view, id);
     const clock = showsClocks && (isClient ? state.clients : state.servers).get(id) && state.clock(id);
     const mark = (entry) => svgElement("tspan", { class: "advanced" }, entry);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
     const labels = Object.entries({
       [`answer ${answer}`]: answer,
-      ...(isLabelled && { value, clock: clock && format.pieces(clock, undefined, earlier.clock(id), mark) }),
+      ...(isLabelled && { value, siblings, clock: clock && format.pieces(clock, undefined, earlier.clock(id), mark) }),
     }).filter(([, content]) => content);
     const top = isClient ? 10 - CLIENT_RADIUS - labels.length * LINE_HEIGHT : SERVER_RADIUS + LINE_HEIGHT;
     const side = 2 * CLIENT_RADIUS;
@@ -131,6 +164,12 @@ export class Picture {
     update(
       node,
       svgElement("title", {}, [description, clock && format.text(clock), answer].filter(Boolean).join(", ")),
+      losers
+        .slice(0, MAX_DRAWN_SIBLINGS)
+        .map(({ fill }, index) =>
+          svgElement("circle", { class: "loser", r: SERVER_RADIUS - 4, cx: 17 + 10 * index, "--fill": fill }),
+        )
+        .reverse(),
       body,
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
       labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
@@ -140,7 +179,7 @@ export class Picture {
   renderLines() {
     this.partitions = this.view.state.partitions();
     this.layers.partitions.replaceChildren(...this.partitions.map(() => svgElement("path", { class: "partition" })));
-    this.lines = [...linesOf(this.view.state, this.partitions)].map((line) => {
+    this.lines = [...linesOf(this.view, this.partitions)].map((line) => {
       const { kind, pairs, isBroken, shape } = line;
       const title = pairs.length > 1 ? "Heal the partition" : `${isBroken ? "Restore" : "Cut"} ${pairs[0].join("–")}`;
       const paths = ["hit", "line"].map((name) => svgElement("path", { class: name }));

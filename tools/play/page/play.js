@@ -6,6 +6,7 @@ import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
 import { button, byId, element, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
+import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
 import { Messages } from "./messages.js";
@@ -23,6 +24,7 @@ const FLASH_MS = 15_000;
 
 let status = {}; // the latest update from the server
 let selectedKey = null; // {key, line}: the user's choice, which holds until the next put or get
+let directedDetail = null; // what the lesson's directions said to show, at the latest redraw
 let flash = null; // a temporary notice
 let isSlow = false;
 let slowTimer;
@@ -137,27 +139,51 @@ function showFlash(notice) {
 
 // -- drawing --------------------------------------------------------------------------------------------------
 
-/** Returns the key to show: the user's choice, or else the key of the latest put, get or conflict. */
-function currentKey(entries, keys) {
+/** Returns the key to show: the user's choice, or else the key that a lesson's step names, or else the key of the latest
+ *  put, get or meeting of two writes. */
+function currentKey(entries, keys, step) {
   const lastUse = entries.findLastIndex(({ key }) => key);
   if (keys.includes(selectedKey?.key) && selectedKey.line >= lastUse) return selectedKey.key;
+  if (step?.key && (lastUse < step.first || entries[lastUse].origin !== null)) return step.key;
   const frames = timeline.frames.slice(timeline.endOf(lastUse) + 1, timeline.endOf(entries.length - 1) + 1);
-  const [conflict] = frames.flatMap(({ notes }) => notes.flatMap(({ conflicts = [] }) => conflicts));
-  return conflict ? timeline.write(conflict.incoming).key : entries[lastUse]?.key;
+  const [meeting] = frames.flatMap(({ notes }) => notes.flatMap(({ meetings = [] }) => meetings));
+  return meeting ? timeline.write(meeting.incoming).key : entries[lastUse]?.key;
 }
 
 /** Returns everything that the parts of the page draw from. */
 function currentView() {
-  const { state, showsClocks } = playback;
+  const { state } = playback;
   const { line } = playback.active ?? playback.frame;
+  const isLesson = status.lesson && !status.exercise;
+  const step = isLesson ? caption.lesson.locate({ status, timeline, playback, line }) : null;
+  if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail === "clocks";
+  directedDetail = step?.detail;
+  const { showsClocks } = playback;
+  const showsSiblings = showsClocks || step?.detail !== "only timestamps";
+  const plan = isLesson ? planLayout(timeline.entries) : null;
   const entries = timeline.entries.slice(0, line + 1);
-  const keys = timeline.keys(line);
-  const key = currentKey(entries, keys);
+  const keys = [...new Set([...timeline.keys(line), step?.key ?? step?.firstKey ?? []].flat())];
+  const key = currentKey(entries, keys, step);
   const command = entries.findLastIndex(({ type }) => type !== "skipped");
   const format = new ClockFormat(state);
   const { state: earlier } = timeline.frames[timeline.endOf(command - 1)] ?? START; // before the latest command
   const selected = inspector.id;
-  return { timeline, playback, status, state, earlier, line, command, keys, key, format, showsClocks, selected };
+  return {
+    timeline,
+    playback,
+    status,
+    state,
+    earlier,
+    line,
+    command,
+    keys,
+    key,
+    format,
+    showsClocks,
+    showsSiblings,
+    selected,
+    plan,
+  };
 }
 
 function scheduleRender() {
@@ -205,7 +231,10 @@ function currentNotice() {
     return { text: `After line ${playback.frame.line + 1}.`, label: "Back to now", action: () => playback.skip() };
   }
   if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play." };
-  if (isSlow && playback.isAtEnd) return { text: `Running ${shorten(timeline.entries[timeline.done].text, 40)}…` };
+  if (isSlow && playback.isAtEnd) {
+    const { text, by_gossip: isGossip } = timeline.entries[timeline.done];
+    return { text: isGossip ? "Waiting for gossip…" : `Running ${shorten(text, 40)}…` };
+  }
   return flash;
 }
 
@@ -228,7 +257,7 @@ function onHello({ report, lessons, commands }) {
 function onUpdate(latest) {
   if (latest.opened !== status.opened) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
-    selectedKey = flash = inspector.id = null;
+    selectedKey = directedDetail = flash = inspector.id = null;
     caption.reset();
     playback.isPaused = false;
   }

@@ -17,7 +17,7 @@ export class ClusterState {
   servers = new Map(); // id → its neighbours, or null if it is dead
   clients = new Map(); // id → its servers in order, or null if it is dead
   shapes = new Map(); // link name → delay, jitter and loss
-  stores = new Map(); // server → key → version
+  stores = new Map(); // server → key → its siblings: versions, the winner first
   sessions = new Map(); // client → key → {version, verb, guarantee}
   clocks = new Map(); // id → the node's own vector clock
   writers = new Set(); // the replicas that have accepted a write
@@ -47,10 +47,9 @@ export class ClusterState {
     return next;
   }
 
-  /** Returns the state after a server has received [key, version] pairs. `isWhole` empties its store first. */
-  withWrites(server, writes, isWhole = false) {
-    const store = new Map(isWhole ? [] : this.stores.get(server));
-    for (const [key, version] of writes) store.set(key, Math.max(version, store.get(key) ?? 0));
+  /** Returns the state in which a server holds some [key, siblings] pairs. `isWhole` empties its store first. */
+  withSiblings(server, pairs, isWhole = false) {
+    const store = new Map([...((!isWhole && this.stores.get(server)) || []), ...pairs]);
     return this.copy({ stores: new Map(this.stores).set(server, store) });
   }
 
@@ -67,9 +66,14 @@ export class ClusterState {
     return [...this.servers.keys()].filter((id) => this.servers.get(id));
   }
 
-  /** Returns the version that a server holds, or 0. */
+  /** Returns the versions that a server holds, the winner first. */
+  siblings(server, key) {
+    return this.stores.get(server)?.get(key) ?? [];
+  }
+
+  /** Returns the version that a server shows, or 0. */
   held(server, key) {
-    return this.stores.get(server)?.get(key) ?? 0;
+    return this.siblings(server, key)[0] ?? 0;
   }
 
   /** Returns the newest version that a client has written or read, if any, as {version, verb, guarantee}. */

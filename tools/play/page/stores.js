@@ -5,15 +5,17 @@ import { button, byId, element, shorten, update } from "./elements.js";
 
 const MAX_SPELLED_OUT = 6; // with more servers, a value is only a coloured dot
 
-export function renderStores({ state, timeline, keys, key: selected }) {
+export function renderStores({ state, timeline, keys, key: selected, showsSiblings }) {
   const servers = state.running;
-  const cell = (version) => element("td", {}, version ? swatch(timeline.write(version)) : "–");
+  const sibling = (version) => element("span", { class: "sibling" }, swatch(timeline.write(version)));
+  const cell = ([winner, ...others]) =>
+    element("td", {}, winner ? swatch(timeline.write(winner)) : "–", showsSiblings && others.map(sibling));
   const row = (key) =>
     element(
       "tr",
       { class: key === selected ? "selected" : null },
       element("th", { scope: "row", title: key }, shorten(key)),
-      servers.map((id) => cell(state.held(id, key))),
+      servers.map((id) => cell(state.siblings(id, key))),
     );
   const headings = servers.map((id) => element("th", { scope: "col" }, id));
   const head = element("tr", {}, element("td", { class: "faint" }, "server"), headings);

@@ -73,6 +73,22 @@ export class Timeline {
     return this.relations.get(newer)?.[older];
   }
 
+  /** Returns the {state, meetings} after a server has received some versions. A meeting is the {held, incoming} versions
+   *  of a key. The cluster reports only where a command ends, so this derives the hops on the way. */
+  receive(before, server, versions) {
+    const meetings = [];
+    let state = before;
+    for (const incoming of versions) {
+      const { key } = this.write(incoming);
+      if (state.siblings(server, key).includes(incoming)) continue;
+      meetings.push(...before.siblings(server, key).map((held) => ({ held, incoming })));
+      const all = [incoming, ...state.siblings(server, key)].sort((a, b) => b - a);
+      const kept = all.filter((one) => !all.some((other) => this.relation(one, other) === "before"));
+      state = state.withSiblings(server, [[key, kept]]);
+    }
+    return { state, meetings };
+  }
+
   /** Returns the keys that have been used up to a line. */
   keys(line) {
     return [...new Set(this.entries.slice(0, line + 1).flatMap(({ key }) => key ?? []))];
@@ -97,7 +113,11 @@ export class Timeline {
     if (!frames.length) frames.push({ legs: [], notes: [], state });
     state = frames.at(-1).state.withClocks(clocks);
     for (const [server, store] of Object.entries(change.stores ?? {})) {
-      state = state.withWrites(server, Object.entries(store), change.whole.map(String).includes(server));
+      const winners = Object.entries(store).map(([key, version]) => [key, [version]]);
+      state = state.withSiblings(server, winners, change.whole.map(String).includes(server));
+    }
+    for (const [server, store] of Object.entries(change.siblings ?? {})) {
+      state = state.withSiblings(server, Object.entries(store));
     }
     Object.assign(frames.at(-1), { state, isFinal: true });
     this.frames.push(...frames.map((frame) => ({ line, isGossip, isFinal: isGossip, ...frame })));
@@ -107,17 +127,15 @@ export class Timeline {
   exchangeFrame(messages, before) {
     const [requests, replies, notes] = [[], [], []];
     let state = before;
-    for (const { from, to, lost, vector, writes, clock, merged } of messages) {
+    for (const { from, to, lost, vector, writes, clock, merged, elapsed } of messages) {
       if (lost) {
         requests.push(lostMessage({ from, to }));
         continue;
       }
       const received = writes.map((version) => this.write(version));
-      const isDuplicate = received.every(({ key, version }) => state.held(to, key) === version);
+      const isDuplicate = received.every(({ key, version }) => state.siblings(to, key).includes(version));
       if (isDuplicate && isSameClock(state.clock(to), merged)) continue; // another neighbour answered first
-      const conflicts = received
-        .map(({ key, version }) => ({ server: to, held: state.held(to, key), incoming: version }))
-        .filter(({ held, incoming }) => held && held !== incoming);
+      const { state: after, meetings } = this.receive(state, to, writes);
       const label = writes.length === 1 ? shorten(received[0].value) : count(writes.length, "write");
       const isClockOnly = !writes.length;
       const origins = received.map(({ server }) => server).filter((server) => server !== from);
@@ -126,9 +144,8 @@ export class Timeline {
       requests.push({ from: to, to: from, kind: "pull", label: "pull", vector, isClockOnly });
       replies.push({ from, to, kind: "updates", label, writes, clock, isClockOnly });
       const clocks = { own: state.clock(to), clock, merged };
-      notes.push({ kind: "exchange", from, to, vector, writes, conflicts, bypassed, isClockOnly, ...clocks });
-      const pairs = received.map(({ key, version }) => [key, version]);
-      state = state.withWrites(to, pairs).withClocks({ [to]: merged });
+      notes.push({ kind: "exchange", from, to, vector, writes, meetings, bypassed, elapsed, isClockOnly, ...clocks });
+      state = after.withClocks({ [to]: merged });
     }
     return { legs: [requests, replies].filter((leg) => leg.length), notes, state };
   }
@@ -148,14 +165,14 @@ function putFrames({ ids: [client], key, value, server, version }, { before, aft
     ...send(client, server, { kind: "put", label: shorten(value), writes: [version], clock }),
     ...send(server, client, { kind: "ok", label: "ok", clock: stamp, isClockOnly: !after.shape(client, server) }),
   ];
-  const notes = [{ kind: "put", client, server, held: before.held(server, key), incoming: version, own, clock }];
-  const stored = after.withWrites(server, [[key, version]]).withClocks({ [server]: stamp });
+  const notes = [{ kind: "put", client, server, held: before.siblings(server, key), incoming: version, own, clock }];
+  const stored = after.withSiblings(server, [[key, [version]]]).withClocks({ [server]: stamp });
   const midway = stored.copy({ sessions: before.sessions });
   return [{ legs, notes, midway, state: stored.withClocks({ [client]: clocks[client] ?? clock }) }];
 }
 
-/** Returns one frame for each server that a get asks. */
-function getFrames({ ids: [client], key, server, version, answer }, { before, after, clocks, send }) {
+/** Returns one frame for each server that a get asks. Each replies with what it has, and the client decides. */
+function getFrames({ ids: [client], key, server, version }, { before, after, clocks, send, timeline }) {
   const usable = after.usable(client);
   const seen = before.seen(client, key);
   const asked = server ? usable.slice(0, usable.indexOf(server) + 1) : usable;
@@ -163,15 +180,13 @@ function getFrames({ ids: [client], key, server, version, answer }, { before, af
   return asked.map((id, index) => {
     const [own, clock, next] = [merged, before.clock(id), asked[index + 1]];
     merged = next ? merge(own, clock) : (clocks[client] ?? own); // the cluster reports only the last
-    const error = id !== server ? "ERR_DEP" : !version && "ERR_KEY";
-    const reply = error ? { kind: error, label: error } : { kind: "value", label: shorten(answer), writes: [version] };
-    const kind = { ERR_DEP: "refusal", ERR_KEY: "miss", value: "read" }[reply.kind];
-    const held = error ? before.held(id, key) : version;
+    const kind = id !== server ? "refusal" : version ? "read" : "miss";
+    const held = kind === "refusal" ? before.held(id, key) : version;
+    const reply = held
+      ? { kind: "value", label: shorten(timeline.write(held).value), writes: [held] }
+      : { kind: "none", label: "no value" };
     return {
-      legs: [
-        ...send(client, id, { kind: "get", label: "get", key, seen: seen?.version }),
-        ...send(id, client, { ...reply, key, clock }),
-      ],
+      legs: [...send(client, id, { kind: "get", label: "get", key }), ...send(id, client, { ...reply, key, clock })],
       notes: [{ kind, client, server: id, key, seen, held, next, own, clock, merged }],
       state: (next ? before : after).withClocks({ [client]: merged }),
     };

@@ -1,4 +1,5 @@
-// The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins.
+// The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins. In a lesson
+// that shows only timestamps, it lists those.
 
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
@@ -20,28 +21,41 @@ function summarize(writes) {
       );
 }
 
-export function renderWrites({ timeline, playback, state, format, key, showsClocks }) {
+const timestamped = (write) =>
+  element("p", { class: "timestamped" }, swatch(write), element("span", {}, `timestamp: line ${write.version}`));
+
+export function renderWrites({ timeline, playback, state, format, key, showsClocks, showsSiblings }) {
   const versions = (timeline.writes.get(key) ?? []).filter((version) => version <= playback.frame.line + 1);
-  const held = new Set(state.running.map((id) => state.held(id, key)));
+  const held = new Set(state.running.flatMap((id) => state.siblings(id, key)));
   const all = versions.filter((version) => timeline.clocks.has(version)).map((version) => timeline.write(version));
-  byId("writes").hidden = !showsClocks || !all.length;
+  byId("writes").hidden = (showsSiblings && !showsClocks) || !all.length;
   if (byId("writes").hidden) return;
   const listed = all.filter(({ version }, index) => held.has(version) || index >= all.length - RECENT);
+  const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
+  const heading = element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope));
+  if (!showsClocks) return update(byId("writes"), heading, listed.map(timestamped));
   const areConcurrent = (a, b) => timeline.relation(Math.min(a, b), Math.max(a, b)) === "concurrent";
   const rows = listed.map((write) => {
     const remark = summarize(listed.filter((other) => areConcurrent(other.version, write.version)));
     return { label: swatch(write), clock: write.clock, remark };
   });
   const { value, version } = all.at(-1);
-  const hasWon = all.length > 1 && held.size === 1 && held.has(version);
-  const winner = [element("em", {}, shorten(value)), ` has won: it has the latest timestamp (line ${version}).`];
+  const agrees = (id) => state.held(id, key) === version && state.siblings(id, key).length === held.size;
+  const hasWon = all.length > 1 && held.size > 0 && state.running.every(agrees);
+  const losers = listed.filter((write) => held.has(write.version) && write.version !== version);
+  const reason = losers.length
+    ? [
+        ` has won by its timestamp (line ${version}). Kept as ${losers.length > 1 ? "siblings" : "a sibling"}: `,
+        summarize(losers),
+        ".",
+      ]
+    : " has replaced all the others.";
   const hasRivals = rows.some(({ remark }) => remark !== "–");
-  const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
   update(
     byId("writes"),
-    element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope)),
+    heading,
     format.table(rows, "concurrent with"),
-    hasWon && element("p", {}, winner),
+    hasWon && element("p", {}, element("em", {}, shorten(value)), reason),
     hasRivals && element("p", { class: "faint" }, "Concurrent: each clock is ahead in some entry."),
   );
 }
