@@ -10,17 +10,26 @@ import json
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from daadkvs import Run
+from tools.dev import driver
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 
 RELEASES = sorted(path.parent for path in HERE.glob("stored/*/data"))
 MOVED = sorted(HERE.glob("stored/*/moved"))
+FORMAT_1 = [
+    data
+    for commit in ("cfd5edc", "d0c0509", "4b365c3", "4a4d5ae")
+    for data in sorted(HERE.glob(f"stored/{commit}/**/data"))
+]
+"""The data directories of releases up to 0.3.0."""
 
 BYTES = b"\xff\x00key:\xfe\x00 a value \x80 of bytes \xc3\n"
 TOGETHER = b"colour:blue\noften:overwritten\nrumour:heard\nshape:square\n" + BYTES
@@ -29,17 +38,32 @@ CUT_OFF = b"colour:green\noften:overwritten\nshape:round\nsize:large\n" + BYTES
 """Server 2."""
 
 
-def python(program: str, *arguments: str | Path, script: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+def python(program: str, *arguments: str | Path) -> subprocess.CompletedProcess[bytes]:
     """Run a program of Daadkvs."""
     command = [sys.executable, str(ROOT / program), *map(str, arguments)]
-    return subprocess.run(command, input=script, capture_output=True, check=False, timeout=60)
+    return subprocess.run(command, capture_output=True, check=False, timeout=driver.LIMIT_SECONDS)
 
 
 def printed(data: Path, script: bytes) -> bytes:
     """Run a script on these stores and return its output. Any warning or error fails the test."""
-    done = python("master.py", f"--data-dir={data}", "--gossip-interval=0", script=script)
-    assert (done.stderr, done.returncode) == (b"", 0)
+    done = driver.run(script, f"--data-dir={data}", "--gossip-interval=0")
+    assert (done.stderr, done.status) == ("", 0)
     return done.stdout
+
+
+@contextmanager
+def opened(data: Path, servers: int) -> Iterator[Run]:
+    """Start servers 0 to *servers* - 1 on these stores, without gossip. Any warning fails the test."""
+    with Run(gossip_interval=0, data_dir=data, trace=False) as run:
+        for server in range(servers):
+            run.join_server(server)
+        yield run
+        assert not run.events
+
+
+def siblings(run: Run, key: str, servers: int) -> list[str]:
+    """Return the values that each server holds for a key, separated by spaces, the winner first."""
+    return [" ".join(str(version.value) for version in run.versions(server, key)) for server in range(servers)]
 
 
 @pytest.fixture(params=RELEASES, ids=[release.name for release in RELEASES])
@@ -71,10 +95,10 @@ def test_new_puts_supersede_stored_ones(release: Path) -> None:
     assert printed(data, b"joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n") == after
 
 
-def test_script_output_is_unchanged(release: Path) -> None:
-    done = python("master.py", "--gossip-interval=0", script=(HERE / "stored" / "story.txt").read_bytes())
-    assert done.stdout == (release / "printed").read_bytes()
-    assert (done.stderr, done.returncode) == (b"error: line 23: killServer: server 7 is not running\n", 1)
+def test_script_output_is_unchanged() -> None:
+    done = driver.run((HERE / "stored" / "story.txt").read_bytes(), "--gossip-interval=0")
+    assert {(release / "printed").read_bytes() for release in RELEASES} == {done.stdout}
+    assert (done.stderr, done.status) == ("error: line 23: killServer: server 7 is not running\n", 1)
 
 
 def test_history_is_valid(release: Path) -> None:
@@ -103,10 +127,8 @@ def moved(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 def test_stored_writes_keep_their_clocks(moved: Path) -> None:
     for _ in range(2):  # the first start may convert the files
-        with Run(gossip_interval=0, data_dir=moved / "data", trace=False) as run:
-            run.script("joinServer 0\njoinServer 1\njoinServer 2")
+        with opened(moved / "data", 3) as run:
             snapshot = run.snapshot()
-            assert not run.events
         clocks = {(one["id"], each["key"]): each["clock"] for one in snapshot["clocks"] for each in one["versions"]}
         assert json.loads((moved / "stored.json").read_text()) == sorted(
             [store["id"], key, value, timestamp, clocks[store["id"], key]]
@@ -128,20 +150,49 @@ def test_history_and_trace_of_moved_clients(moved: Path, tmp_path: Path) -> None
     assert (tmp_path / "log").read_bytes() == (moved / "shiviz").read_bytes()
 
 
+@pytest.mark.parametrize("data", FORMAT_1, ids=lambda path: str(path.relative_to(HERE / "stored")))
+def test_format_1_has_no_siblings(data: Path, tmp_path: Path) -> None:
+    """Its clocks covered only one key, so they can't tell a conflict from an overwrite."""
+    copy = shutil.copytree(data, tmp_path / "data")
+    for _ in range(2):  # the first start converts the files
+        with opened(copy, 3) as run:
+            stores = run.snapshot()["stores"]
+            assert len(stores) == 3
+            for store in stores:
+                for key, _value, timestamp, _size in store["entries"]:
+                    assert [version.timestamp for version in run.versions(store["id"], key)] == [timestamp]
+
+
 @pytest.fixture
 def met(tmp_path: Path) -> Path:
     """Copy a data directory of 0.4.0, which dropped the loser wherever concurrent writes met (stored/meetings.txt)."""
     return Path(shutil.copytree(HERE / "stored" / "914c0bb" / "met", tmp_path / "met"))
 
 
-def test_winners_agree_where_writes_had_met(met: Path) -> None:
-    joins = b"".join(b"joinServer %d\n" % server for server in range(5))
-    prints = b"".join(b"printStore %d\n" % server for server in range(5))
-    winners = b"cart:bread\ncolour:blue\n"
-    assert printed(met, joins + prints) == (
-        3 * winners
-        + b"often:overwritten\n"
-        + b"cart:apples\ncolour:blue\nshape:round\n"
-        + b"cart:bread\ncolour:red\nshape:square\n"
-    )
-    assert printed(met, joins + b"stabilize\n" + prints) == 5 * (winners + b"often:overwritten\nshape:square\n")
+def test_losers_that_are_still_in_a_log_become_siblings(met: Path) -> None:
+    """Server 1 was never sent the apples, and server 2 has compacted both losers away."""
+    with opened(met, 5) as run:
+        assert siblings(run, "cart", 5) == ["bread apples", "bread", "bread", "apples", "bread"]
+        assert siblings(run, "colour", 5) == ["blue red", "blue red", "blue", "blue", "red"]
+        assert siblings(run, "shape", 5) == ["", "", "", "round", "square"]
+        assert siblings(run, "often", 5) == ["", "", "overwritten", "", ""]
+
+
+@pytest.mark.parametrize("writer", [0, 2, 3], ids=["kept the loser", "dropped the loser", "had only the loser"])
+def test_winners_agree_after_stabilize_and_siblings_after_a_put(met: Path, writer: int) -> None:
+    with opened(met, 5) as run:
+        run.stabilize()
+        winners = {"cart": "bread", "colour": "blue", "often": "overwritten", "shape": "square"}
+        assert [run.store(server) for server in range(5)] == 5 * [winners]
+        assert siblings(run, "shape", 5) == 5 * ["square round"]
+        run.script(f"joinClient 20 {writer}\nput 20 cart both\nput 20 colour white\nstabilize")
+        assert (siblings(run, "cart", 5), siblings(run, "colour", 5)) == (5 * ["both"], 5 * ["white"])
+    with opened(met, 5) as run:
+        assert (siblings(run, "cart", 5), siblings(run, "shape", 5)) == (5 * ["both"], 5 * ["square round"])
+
+
+def test_put_before_stabilize_replaces_a_dropped_loser_everywhere(met: Path) -> None:
+    """Server 2 no longer has the apples, but its clock covers them."""
+    with opened(met, 5) as run:
+        run.script("joinClient 20 2\nput 20 cart both\nstabilize")
+        assert siblings(run, "cart", 5) == 5 * ["both"]
