@@ -44,17 +44,19 @@ from protocol.shaping import Shape
 from rpc import tracing, transport
 from rpc.deadline import Deadline
 from rpc.exchanges import Exchanges
+from rpc.probe import WorkInProgress
 from rpc.server_options import ServerOptions
 from storage import SYNC_SECONDS, Storage
 from vector_clock import Context, LatePutError, Replica
 
 
-class _TimedLog:
-    """A `protocol.peer.Log` that records when the current write started, so that a hung disk can be detected."""
+class _WatchedLog:
+    """A `protocol.peer.Log` whose writes are visible to probes, so that a hung disk can be detected."""
 
-    def __init__(self) -> None:
+    def __init__(self, work: WorkInProgress) -> None:
         self.storage: Storage
-        self.writing_since: float | None = None  # monotonic time, or None while idle
+        self.is_writing = False
+        self._work = work
 
     def append(self, delta: bytes, source: Model, batch: int | None = None) -> None:
         self._write(self.storage.append, delta, source, batch)
@@ -66,11 +68,12 @@ class _TimedLog:
         self._write(self.storage.renew, source)
 
     def _write(self, write: Callable[..., None], *args: Any) -> None:
-        self.writing_since = time.monotonic()
+        self.is_writing = True
         try:
-            write(*args)
+            with self._work:
+                write(*args)
         finally:
-            self.writing_since = None
+            self.is_writing = False
 
 
 StartupState = (
@@ -92,7 +95,8 @@ class Server:
             Shape(*options.shape),
             options.seed,
         )
-        self._log = _TimedLog()
+        self.work = WorkInProgress()
+        self._log = _WatchedLog(self.work)
         self._progress = Progress()
         self._ready = threading.Event()
         self._failure: str | None = None
@@ -164,9 +168,11 @@ class Server:
         self._ready.set()
 
     def state(self, wait: float) -> StartupState:
-        """Wait up to *wait* seconds for recovery to finish, and return its state."""
-        if not self._ready.wait(wait):
-            return "recovering", self._progress.done
+        """Wait for recovery to finish, and return its state. Return every *wait* seconds while it makes progress."""
+        before = self._progress.done
+        while not self._ready.wait(wait):
+            if self._progress.done != before:
+                return "recovering", self._progress.done
         if self._failure is not None:
             return "failed", self._failure
         return "ready", self._peer.model.largest_timestamp, tuple(self._corruptions)
@@ -312,17 +318,10 @@ class Server:
         with self._lock:
             return tuple(sorted(self._peer.router.reachable()))
 
-    def is_hung(self, limit: float) -> bool:
-        """Return whether a write to the log is stuck. Blocks until the write ends or has taken *limit* seconds."""
-        since = self._log.writing_since
-        if since is None:
-            return False
-        # The write may only look old because the whole run was paused, so it always gets a little more time.
-        deadline = Deadline(max(limit / 8, since + limit - time.monotonic()))
-        if deadline.wait(lambda seconds: self._lock.acquire(timeout=seconds)):
-            self._lock.release()
-            return False
-        return self._log.writing_since == since
+    @property
+    def is_writing(self) -> bool:
+        """Whether a write to the log is in progress."""
+        return self._log.is_writing
 
     # -- anti-entropy --------------------------------------------------------------------------------------
 
@@ -335,7 +334,7 @@ class Server:
     def answer_pull(self, request: bytes) -> bytes | None:
         """Answer a packed `GossipRequest`, or return None if its sender is not a neighbour."""
         unpacked = GossipRequest.from_bytes(request)
-        with self._lock:
+        with self.work, self._lock:
             self._wait_for_release()
             answer = self._peer.answer_pull(unpacked, time.monotonic())
             self._exchanges.wake_up()
@@ -429,11 +428,12 @@ class _Service(transport.Service):
     def exposed_shape(self, neighbours: tuple[tuple[int, float, float, float], ...]) -> None:
         self._server.shape(neighbours)
 
-    def exposed_ping(self) -> None:
-        """Show that the process is alive, without waiting for the lock."""
+    def exposed_ping(self) -> bool:
+        """Show that the process is alive, without waiting for the lock. Return whether it is writing to its log."""
+        return self._server.is_writing
 
-    def exposed_is_hung(self, limit: float) -> bool:
-        return self._server.is_hung(limit)
+    def exposed_await_progress(self) -> None:
+        self._server.work.await_progress()
 
     def exposed_reachable(self) -> tuple[int, ...]:
         return self._server.reachable()

@@ -14,9 +14,11 @@ import socket
 from pathlib import Path
 
 import server
+from formats.limits import DYING_SECONDS
 from formats.wal import StorageError
 from rpc import transport
-from rpc.forking import fork_listening
+from rpc.fair_deadline import FairDeadline
+from rpc.forking import exit_signal_of, fork_listening
 from rpc.server_options import ServerOptions
 from storage import sync_logs
 
@@ -29,6 +31,7 @@ class Watchdog(transport.Service):
         self._run_directory = run_directory
         self._pid = 0
         self._address = ""
+        self._exit_signal = 0
         self._folder_to_sync: Path | None = None
         self.liveness_socket: socket.socket | None = None
         """Becomes readable when the server dies. None while there is no server."""
@@ -57,11 +60,21 @@ class Watchdog(transport.Service):
             self._pid, self._address = started
         return started
 
-    def exposed_kill(self) -> None:
-        """Kill the server, if there is one, and return when it is gone."""
+    def exposed_kill(self, is_dying: bool) -> int:
+        """Kill the server, if there is one, and return when it is gone.
+
+        A server that *is_dying* first gets a moment to do so. Return the signal that killed it in that case, else 0.
+        """
         if self.liveness_socket is not None:
+            poller = select.poll()
+            poller.register(self.liveness_socket, select.POLLIN)
+            deadline = FairDeadline(DYING_SECONDS if is_dying else 0, lambda: [self._pid])
+            is_dying = bool(deadline.wait(lambda seconds: poller.poll(seconds * 1000)))
             os.kill(self._pid, signal.SIGKILL)
             self.reap_server()
+            if is_dying:
+                self.exposed_sync()
+        return self._exit_signal if is_dying else 0
 
     def exposed_sync(self) -> str | None:
         """With `--fsync interval`, sync what the server has logged, even if it is dead. Return any error."""
@@ -75,7 +88,7 @@ class Watchdog(transport.Service):
     def reap_server(self) -> None:
         """Wait for the dying server to exit, and remove its address."""
         assert self.liveness_socket is not None
-        os.waitpid(self._pid, 0)
+        self._exit_signal = exit_signal_of(os.waitpid(self._pid, 0)[1])
         self.liveness_socket.close()
         self.liveness_socket = None
         transport.discard(self._address)
@@ -98,5 +111,5 @@ def main(listener: transport.Listener, server_id: int, run_directory: str) -> No
             if fd in ready:
                 on_readable()
     except EOFError:
-        watchdog.exposed_kill()
+        watchdog.exposed_kill(is_dying=False)
         watchdog.exposed_sync()

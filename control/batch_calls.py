@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import msgpack
 
+from control.concurrent_calls import CallResults, await_answers, send
 from control.membership import Membership
 from control.settings import Settings
 from control.supervisor import Supervisor
@@ -14,7 +15,6 @@ from formats.limits import BATCH_TIMEOUTS
 from formats.wal import StorageError
 from protocol.batch import MemberAnswer
 from rpc import transport
-from rpc.deadline import Deadline
 
 
 class BatchCalls:
@@ -31,25 +31,26 @@ class BatchCalls:
         self._members = members
         self._supervisor = supervisor
         self._warn = warn
-        self._pending: dict[int, transport.Pending] = {}
-        self._deadline = Deadline(BATCH_TIMEOUTS * settings.timeout)
+        self._pending: dict[int, transport.Pending | transport.CallError] = {}
+        self._results: CallResults | None = None
 
     def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
         remote = self._members.clients[client_id].remote
         assert remote is not None
-        try:
-            self._pending[client_id] = remote.send("execute_group", batch_id, members, keys, payload)
-        except transport.CallError:
-            pass  # the client has died, and `wait` will return None
+        self._pending |= send({client_id: (remote, "execute_group", batch_id, members, keys, payload)})
 
     def wait(self, client_id: int) -> MemberAnswer | None:
-        client = self._members.clients[client_id]
-        try:
-            answers, losses = self._pending[client_id].wait(self._deadline)
-        except (KeyError, transport.CallError) as failure:
-            self._supervisor.kill_unreported(client, failure if isinstance(failure, transport.CallError) else None)
-            self._supervisor.postpone_report(client)
+        timeout = BATCH_TIMEOUTS * self._settings.timeout
+        if self._results is None:  # wait for all clients together, so that their timeouts don't add up
+            self._results = await_answers(self._pending, timeout)
+        if client_id in self._results.interrupted:
+            raise transport.CallInterruptedError
+        if client_id not in self._results.answers:
+            failure = self._results.failures.get(client_id, transport.UnresponsiveError(timeout))
+            self._supervisor.fail({client_id: failure})
+            self._supervisor.postpone_report(self._members.clients[client_id])
             return None
+        answers, losses = self._results.answers[client_id]
         _, latest_loss = losses[-1] if losses else (None, None)
         return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
 
@@ -62,12 +63,11 @@ class BatchCalls:
     def _ask_servers(self, server_ids: Collection[int], *call: str | int) -> Collection[int]:
         """Make one call on each server. Kill and return those that don't answer."""
         answers, failures = self._supervisor.try_servers(dict.fromkeys(server_ids, call))
-        for server_id, failure in failures.items():
-            self._supervisor.kill_unreported(self._members.servers[server_id], failure)
+        self._supervisor.fail(failures)
         return [server_id for server_id in server_ids if server_id not in answers]
 
     def kill_server(self, server_id: int, loss: str) -> None:
-        self._supervisor.kill_unreported(self._members.servers[server_id], self._supervisor.diagnose(server_id, loss))
+        self._supervisor.fail(self._supervisor.diagnose({server_id: loss}))
 
     def truncate(self, server_id: int, batch_id: int) -> None:
         server = self._members.servers[server_id]

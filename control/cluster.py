@@ -23,16 +23,17 @@ import msgpack
 
 from control import trace_events
 from control.batch_calls import BatchCalls
+from control.concurrent_calls import gather, send_if_room
 from control.data_directory import DataDirectory
 from control.grammar import CommandError, UncertainPutError
 from control.hosts import EngineError, Hosts, LocalHost
 from control.launcher import Launcher
-from control.membership import ClientEntry, Membership, Overview, ServerEntry, no_usable_server
+from control.membership import ClientEntry, Member, Membership, Overview, ServerEntry, State, no_usable_server
 from control.run_directory import RunDirectory
 from control.script_reader import ScriptStep
 from control.settings import Settings
 from control.stabilize import stabilize_cluster
-from control.supervisor import Supervisor, gather, send
+from control.supervisor import Supervisor
 from formats.causes import Cause
 from formats.limits import MAX_VALUE, PROBE_SECONDS, client_timeout
 from formats.messages import (
@@ -83,7 +84,7 @@ class Cluster:
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._batch_calls: BatchCalls
         self._members = Membership()
-        self._supervisor = Supervisor(self._members, settings.timeout, report)
+        self._supervisor = Supervisor(self._members, settings.timeout, settings.is_timeout_explicit, report)
         self._is_closed = False
         self._gossip: Literal["running", "held", "paused"] = "running"
         if any(settings.shape):
@@ -188,8 +189,7 @@ class Cluster:
 
     def _kill_server(self, command: Command) -> None:
         (server_id,) = command.ids
-        self._members.running_server(server_id)
-        self._supervisor.take_down([server_id])
+        self._supervisor.kill_server(self._members.running_server(server_id))
         self._launcher.secure_stores([self._members.servers[server_id]])
 
     def _join_client(self, command: Command) -> None:
@@ -272,13 +272,13 @@ class Cluster:
         try:
             outcome, losses = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
         except transport.CallError as failure:
-            self._supervisor.lose_client(client, failure, limit)
+            self._supervisor.lose({client_id: failure})
             text = f"client {client_id} is not running"
             if value is not None:
                 raise UncertainPutError(f"{text}; uncertain: the value may still appear later", timestamp) from failure
             raise CommandError(text, Cause("not_running", client_id)) from failure
         if losses:
-            self._supervisor.lose_reported(dict(losses))
+            self._supervisor.lose(self._supervisor.diagnose(dict(losses)))
         match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
@@ -297,11 +297,11 @@ class Cluster:
         """Yield a client's running servers in the order in which it tries them."""
         return (server for server_id in client.connections if (server := self._members.servers[server_id]).running)
 
-    def _used_by(self, client_id: int) -> Iterator[ServerEntry | ClientEntry]:
+    def _used_by(self, client_id: int) -> Iterator[Member]:
         """Yield the members whose death a put or get of this client is certain to notice."""
         if (client := self._members.clients.get(client_id)) is not None:
             yield client
-            yield from takewhile(self._supervisor.is_postponed, self._running_servers(client))
+            yield from takewhile(lambda server: server.state is State.POSTPONED, self._running_servers(client))
 
     def _timestamp(self) -> int:
         try:
@@ -323,8 +323,7 @@ class Cluster:
         """Return where a client's sub-batch goes, or None if its commands must run alone."""
         client = self._members.clients.get(client_id)
         servers = list(self._running_servers(client)) if client is not None and client.running else []
-        is_postponed = self._supervisor.is_postponed
-        if client is None or not servers or is_postponed(client) or is_postponed(servers[0]):
+        if client is None or not servers or State.POSTPONED in (client.state, servers[0].state):
             return None
         shapes = self._members.shapes
         if shapes is not None and shapes.has_shape(client_id, client.connections):
@@ -484,7 +483,9 @@ class Cluster:
         A client that is dead or does not answer within *seconds* is left out, and is not killed.
         """
         clients = [client for client in self._members.clients.values() if client.id in keys]
-        sent = send({client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote})
+        sent = send_if_room(
+            {client.id: (client.remote, "versions", keys[client.id]) for client in clients if client.remote}
+        )
         return {
             client_id: SessionState.unpack(packed)
             for client_id, packed in gather(sent, Deadline(seconds)).answers.items()

@@ -13,7 +13,7 @@ from typing import Protocol
 from control.grammar import CommandError
 from control.run_directory import RunDirectory, check_length
 from formats.limits import EXIT_TIMEOUT_SECONDS
-from rpc import process_table, transport
+from rpc import transport
 from rpc.spawner import ForkServer, Roles
 from storage import cut_batch, folder_of, holds_store
 
@@ -28,6 +28,10 @@ class Host(Protocol):
     @property
     def name(self) -> str:
         """The name shown to users; empty for the local host."""
+
+    @property
+    def is_local(self) -> bool:
+        """Whether this is the master's own machine, whose processes it can sample."""
 
     @property
     def is_lost(self) -> bool:
@@ -48,8 +52,8 @@ class Host(Protocol):
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill a process of this run. Return True if it exits within *timeout* seconds or the host is lost."""
 
-    def activity(self, pid: int) -> tuple[int, bool]:
-        """Return `process_table.activity` for a process, or (0, False) if the host doesn't answer."""
+    def exit_signal(self, pid: int) -> int:
+        """Return the signal that has just killed a watchdog or client, or 0 if none is known."""
 
     def find_network_fault(self, address: str) -> str:
         """Describe which other host can't reach the live server at *address*; return "" if there is none."""
@@ -95,6 +99,7 @@ class LocalHost:
     """The only host of a run without `--hosts` or `--engine`. Implements both `Host` and `Hosts`."""
 
     name = ""
+    is_local = True
     is_lost = False
 
     def __init__(
@@ -128,8 +133,8 @@ class LocalHost:
     def kill(self, pid: int, timeout: float) -> bool:
         return self._fork_server.kill(pid, timeout)
 
-    def activity(self, pid: int) -> tuple[int, bool]:
-        return process_table.activity(pid)
+    def exit_signal(self, pid: int) -> int:
+        return self._fork_server.exit_signal(pid)
 
     def find_network_fault(self, address: str) -> str:
         return ""

@@ -7,15 +7,15 @@ from contextlib import suppress
 
 import msgpack
 
+from control.concurrent_calls import await_answers, send
 from control.grammar import CommandError
 from control.hosts import Host, Hosts
 from control.membership import ClientEntry, Membership, ServerEntry
 from control.settings import Settings
-from control.supervisor import Supervisor, gather, send
+from control.supervisor import Supervisor
 from formats.limits import RECOVERY_TIMEOUTS
 from formats.wal import StorageError
 from rpc import transport
-from rpc.deadline import Deadline
 from rpc.server_options import ServerOptions
 from vector_clock import HybridClock
 
@@ -104,10 +104,11 @@ class Launcher:
     def _await_recovery(self, remote: transport.Remote) -> int:
         """Wait for a server's recovery as long as it makes progress, and return its largest timestamp."""
         interval = min(1.0, self._settings.timeout / 2)
-        progress = 0
-        stalled = 0.0  # counted in intervals, so that a pause of the whole run adds nothing
-        while stalled <= RECOVERY_TIMEOUTS * self._settings.timeout:
-            state, *details = remote.call("state", interval)
+        while True:
+            try:
+                state, *details = remote.call("state", interval, timeout=RECOVERY_TIMEOUTS * self._settings.timeout)
+            except transport.UnresponsiveError:
+                raise CommandError("no progress in reading its store") from None
             if state == "failed":
                 (reason,) = details
                 raise CommandError(reason)
@@ -118,10 +119,6 @@ class Launcher:
                         f"{problem}; the file is set aside, and lost writes will be fetched from servers that have them"
                     )
                 return int(largest)
-            (bytes_done,) = details
-            stalled = stalled + interval if bytes_done == progress else 0.0
-            progress = bytes_done
-        raise CommandError("no progress in reading its store")
 
     def _discard(self, server: ServerEntry) -> None:
         """Roll back a failed start. A server that has run before keeps its watchdog."""
@@ -134,7 +131,7 @@ class Launcher:
         """Sync the last puts of servers that have just been killed or are about to stop, and warn if any are lost."""
         if self._settings.fsync == "interval":
             calls = {server.id: (server.watchdog, "sync") for server in servers if server.watchdog is not None}
-            for server_id, error in gather(send(calls), Deadline(self._settings.timeout)).answers.items():
+            for server_id, error in await_answers(send(calls), self._settings.timeout).answers.items():
                 if error is not None:
                     self._warn(f"{error}; the last puts of server {server_id} may not survive a power loss")
         if self._settings.data_directory is not None:

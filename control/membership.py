@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 from typing import NamedTuple
 
 import msgpack
@@ -15,6 +16,18 @@ from protocol.shaping import Shapes
 from router import MembershipTable
 from rpc import transport
 from vector_clock import Context
+
+
+class State(Enum):
+    """What the master knows about a server or client. control/supervisor.py has the transitions."""
+
+    STOPPED = auto()
+    """It has no process, and there is nothing to report."""
+    RUNNING = auto()
+    FAILED = auto()
+    """Its process is dead, which the next command will report."""
+    POSTPONED = auto()
+    """Its process is dead, which the next command that uses it will report."""
 
 
 class ServerEntry:
@@ -34,14 +47,15 @@ class ServerEntry:
         self.sent_epoch = 0
         """The epoch up to which the master has sent it the membership table."""
         self.remote: transport.Remote | None = None
-        self.loss: transport.CallError | None = None
-        """How it failed during a batch, until that is reported. None if it simply died."""
+        self.state = State.STOPPED
+        self.cause_of_death = ""
         self.pending_rollback: int | None = None
         """A discarded batch that is still in its log because the host was lost. The next start removes it."""
 
     @property
     def running(self) -> bool:
-        return self.remote is not None
+        """Whether commands treat it as running, which they do until its death has been reported."""
+        return self.state is not State.STOPPED
 
 
 class ClientEntry:
@@ -55,15 +69,19 @@ class ClientEntry:
         """The host that runs, or last ran, its process."""
         self.pid = 0
         self.remote: transport.Remote | None = None
-        self.loss: transport.CallError | None = None
-        """How it failed during a batch, until that is reported. None if it simply died."""
+        self.state = State.STOPPED
+        self.cause_of_death = ""
         self.connections: list[int] = []
         self.first_server_was_stale = False
         """Whether its first running server answered ERR_DEP to its last get that ran alone."""
 
     @property
     def running(self) -> bool:
-        return self.remote is not None
+        """Whether commands treat it as running, which they do until its death has been reported."""
+        return self.state is not State.STOPPED
+
+
+Member = ServerEntry | ClientEntry
 
 
 class Membership:
@@ -78,6 +96,10 @@ class Membership:
         """The authoritative membership table, which maps each running server to its neighbours."""
 
     # -- queries -------------------------------------------------------------------------------------------
+
+    def member(self, node_id: int) -> Member:
+        """Return the server or client with a known id."""
+        return self.servers.get(node_id) or self.clients[node_id]
 
     def check_server_may_join(self, server_id: int) -> None:
         """Raise CommandError unless a server with this id may be started. An id keeps its kind for the whole run."""
@@ -109,11 +131,9 @@ class Membership:
             raise CommandError(f"client {client_id} is not running", Cause("not_running", client_id))
         return client
 
-    def ends_of_connection(
-        self, node_ids: Sequence[int]
-    ) -> tuple[ServerEntry | ClientEntry, ServerEntry | ClientEntry]:
+    def ends_of_connection(self, node_ids: Sequence[int]) -> tuple[Member, Member]:
         """Look up both ends of a connection, running or not. Raises CommandError if they cannot be connected."""
-        ends: list[ServerEntry | ClientEntry] = []
+        ends: list[Member] = []
         for node_id in node_ids:
             end = self.servers.get(node_id) or self.clients.get(node_id)
             if end is None:
@@ -164,7 +184,7 @@ class Membership:
         return ""
 
     def _hosts(self) -> dict[int, str]:
-        members: dict[int, ServerEntry | ClientEntry] = {**self.servers, **self.clients}
+        members: dict[int, Member] = {**self.servers, **self.clients}
         hosts = {node_id: member.host for node_id, member in members.items()}
         return {node_id: host.name for node_id, host in hosts.items() if host is not None and host.name}
 

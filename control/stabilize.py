@@ -16,19 +16,21 @@ In a large cluster, gossip is paused until stabilize ends.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Protocol
 
 from control.grammar import CommandError
-from formats.limits import STABILIZE_TIMEOUT_SECONDS
+from formats.limits import PROBE_SECONDS, STABILIZE_TIMEOUT_SECONDS
 from formats.messages import PullProgress
 from router import Graph, centre, find_partitions, spanning_tree
+from rpc.connection import UnresponsiveError
 
 if TYPE_CHECKING:
     from control.membership import Membership
     from control.supervisor import Supervisor
 
 MAX_PARALLEL_PULLS = 32
-"""How many servers pull in one step. If hundreds shared a few cores, healthy ones would time out."""
+"""How many servers pull in one step. If hundreds pulled from one server, it could not answer them all in time."""
 
 
 class Servers(Protocol):
@@ -126,24 +128,30 @@ class RunningServers:
         lost = self._initial_count - running
         limit = STABILIZE_TIMEOUT_SECONDS[min(lost, len(STABILIZE_TIMEOUT_SECONDS) - 1)]
         self._call_timeout = self._timeout if self._busy else limit
-        with self._supervisor.shorter_timeout(self._call_timeout):
+        with self._shorter_timeout():
             calls = {server: ("context", self._members.unsent_changes(server)) for server in self._members.links}
             contexts = self._supervisor.ask_servers(calls)
         return contexts if len(self._members.links) == running else None
 
     def pull(self, step: dict[int, list[int]]) -> bool:
-        with self._supervisor.shorter_timeout(self._call_timeout):
+        with self._shorter_timeout():
             return self._pull_all(step)
+
+    def _shorter_timeout(self) -> AbstractContextManager[None]:
+        busy_seconds = max(self._call_timeout, STABILIZE_TIMEOUT_SECONDS[0])
+        return self._supervisor.shorter_timeout(self._call_timeout, busy_seconds)
 
     def _pull_all(self, step: dict[int, list[int]]) -> bool:
         while step:
             timeout = self._supervisor.limit * 0.75
             calls = {server: ("pull_from", tuple(neighbours), timeout) for server, neighbours in step.items()}
-            reports = {server: PullProgress(*reply) for server, reply in self._supervisor.ask_servers(calls).items()}
+            replies = self._supervisor.ask_servers(calls, depends_on=step)
+            reports = {server: PullProgress(*reply) for server, reply in replies.items()}
             suspects = {server for report in reports.values() for server in report.unreachable}
             faulty = {server: error for report in reports.values() for server, error in report.faulty}
-            self._supervisor.lose_reported(faulty)
-            self._probe(suspects)
+            self._supervisor.lose(self._supervisor.diagnose(faulty))
+            if suspects:
+                self._probe(suspects, timeout)
             if suspects or faulty or reports.keys() != step.keys():
                 return False
             for server, report in reports.items():
@@ -160,13 +168,16 @@ class RunningServers:
         self._supervisor.notice_deaths()
         return len(self._members.links) < running
 
-    def _probe(self, suspects: set[int]) -> None:
-        """Probe the servers that a neighbour could not reach, and kill those that do not answer.
+    def _probe(self, suspects: set[int], waited: float) -> None:
+        """Probe the servers that a neighbour could not reach within *waited* seconds, and kill those that fail.
 
-        A server that answers may just have a lot to send, so later calls get the full timeout. If it is reported again,
+        A server that passes may just have a lot to send, so later calls get the full timeout. If it is reported again,
         it is killed without another probe.
         """
+        self._supervisor.notice_deaths()
         suspects = {server for server in suspects if self._members.servers[server].running}
-        alive = self._supervisor.probe(suspects - self._busy)
-        self._busy |= alive
-        self._supervisor.lose_reported(dict.fromkeys(sorted(suspects - alive), "silent"))
+        with_probe = min(waited + PROBE_SECONDS, self._supervisor.limit)
+        failures = self._supervisor.probe(suspects - self._busy, with_probe)
+        failures |= dict.fromkeys(suspects & self._busy, UnresponsiveError(waited))
+        self._busy |= suspects - failures.keys()
+        self._supervisor.lose(self._supervisor.diagnose({server: failures[server] for server in sorted(failures)}))

@@ -1,141 +1,108 @@
 """Failure detection: the master's calls to servers and clients, and what happens when one doesn't answer.
 
-Every wait has a timeout, which excludes time during which the master was paused (rpc/deadline.py). A server that times
-out is probed on a new connection. If it is only busy, it gets more time. Otherwise its watchdog kills it, and from then
-on it is treated like a server that crashed. Clients also probe a server before they report it (rpc/probe.py).
+Theory of operation
+-------------------
+Every wait has a timeout, which counts only the time in which the process could have answered (rpc/fair_deadline.py). A
+server that times out is probed (rpc/probe.py). If it is only busy, it gets more time. Otherwise its watchdog kills it,
+and from then on it is treated like a server that crashed.
+
+Each member is in one `State`, and only this module changes it:
+
+    STOPPED --watch--> RUNNING --fail--> FAILED --postpone_report--> POSTPONED
+       ^                  |                |                             |
+       +---kill_server----+                +-----------_report-----------+---> STOPPED
+
+`fail` makes sure that the process is dead, and records why. `_report` tells the user, the neighbours and the clients.
+Usually one follows the other at once (`lose`). A member that fails in a batch is reported by a later command, as it
+would be without batches.
 """
 
 from __future__ import annotations
 
 import selectors
+import signal
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import Any, NamedTuple
+from typing import Any
 
-from control.membership import ClientEntry, Membership, ServerEntry
-from formats.limits import EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
+from control.concurrent_calls import Call, await_answers, gather, send, send_if_room
+from control.membership import ClientEntry, Member, Membership, ServerEntry, State
+from formats.limits import DYING_SECONDS, EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
 from rpc import tracing, transport
 from rpc.deadline import Deadline
 
-FEW_SERVERS = 20
-"""Up to this many healthy servers answer a probe in time, however few cores they share."""
-
-
-# -- concurrent calls --------------------------------------------------------------------------------------
-
-
-Call = tuple[transport.Remote, str, *tuple[Any, ...]]
-"""A connection, a method name and the arguments."""
-
-PendingCalls = Mapping[int, transport.Pending | transport.CallError]
-"""By server id: the call in flight, or the reason why it couldn't be sent."""
-
-
-class CallResults(NamedTuple):
-    """The results of calls, by server id. Each id is in exactly one of these collections."""
-
-    answers: dict[int, Any]
-    unresponsive: set[int]
-    """Servers that missed the deadline. Their calls can be gathered again."""
-    failures: dict[int, transport.CallError]
-    interrupted: set[int]
-    """Servers whose calls were sent, but not waited for because of Ctrl-C."""
-
-
-def send(calls: Mapping[int, Call]) -> PendingCalls:
-    """Send all these calls, without waiting for answers."""
-    sent: dict[int, transport.Pending | transport.CallError] = {}
-    for server_id, (remote, name, *args) in calls.items():
-        try:
-            sent[server_id] = remote.send(name, *args)
-        except transport.CallError as failure:
-            sent[server_id] = failure
-    return sent
-
-
-def gather(calls: PendingCalls, deadline: Deadline) -> CallResults:
-    """Wait for all these calls until the deadline. Failures are returned, not raised."""
-    results = CallResults({}, set(), {}, set())
-    for server_id, call in calls.items():
-        if isinstance(call, transport.CallError):
-            results.failures[server_id] = call
-            continue
-        try:
-            results.answers[server_id] = call.wait(deadline)
-        except transport.UnresponsiveError:
-            results.unresponsive.add(server_id)
-        except transport.CallError as failure:
-            results.failures[server_id] = failure
-        except transport.CallInterruptedError:
-            results.interrupted.add(server_id)
-    return results
-
-
-# -- the supervisor ----------------------------------------------------------------------------------------
+Failures = dict[int, transport.CallError]
+"""By server or client id."""
 
 
 class Supervisor:
     """Calls servers and clients, and makes sure that those that fail are dead."""
 
-    def __init__(self, members: Membership, timeout: float, report: Callable[[int, str], None]) -> None:
-        """Supervise *members* with a *timeout* in seconds. *report* receives the id and a description of each death."""
+    def __init__(
+        self, members: Membership, timeout: float, is_timeout_explicit: bool, report: Callable[[int, str], None]
+    ) -> None:
+        """Supervise *members* with a *timeout* in seconds. *report* receives the id and a description of each death.
+
+        If the user has chosen the timeout, it applies to disk writes even within `shorter_timeout`.
+        """
         self.limit = timeout
         """The current server timeout in seconds."""
+        self._busy_limit = timeout  # a server that has been awaited for longer gets no further extension
+        self._disk_limit = timeout if is_timeout_explicit else 0.0
         self._members = members
         self._timeout = timeout
-        self._report = report
+        self._report_death = report
         self._open = selectors.DefaultSelector()  # unlike poll, its cost doesn't grow with the cluster
-        self._closed: dict[transport.Remote, ServerEntry | ClientEntry] = {}  # closed locally by a failed call
-        self._postponed: set[ServerEntry | ClientEntry] = set()  # see `postpone_report`
+        self._closed: dict[transport.Remote, Member] = {}  # watched connections that were closed at this end
 
     @contextmanager
-    def shorter_timeout(self, seconds: float) -> Iterator[None]:
-        """Lower the server timeout to *seconds* within a block."""
-        previous, self.limit = self.limit, min(seconds, self.limit)
+    def shorter_timeout(self, seconds: float, busy_seconds: float) -> Iterator[None]:
+        """Lower the server timeout to *seconds* within a block, and extend no wait that exceeds *busy_seconds*."""
+        previous = self.limit, self._busy_limit
+        self.limit, self._busy_limit = min(seconds, self.limit), min(busy_seconds, self._busy_limit)
         try:
             yield
         finally:
-            self.limit = previous
+            self.limit, self._busy_limit = previous
 
     # -- servers -------------------------------------------------------------------------------------------
 
-    def ask_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> dict[int, Any]:
+    def ask_servers(
+        self, calls: Mapping[int, tuple[Any, ...]], depends_on: Mapping[int, Iterable[int]] | None = None
+    ) -> dict[int, Any]:
         """Call running servers concurrently, and return the answers by server id.
 
-        *calls* maps a server id to a method name and its arguments. Servers that are unreachable, time out or fail are
-        reported and killed. Raises CallInterruptedError only after all calls have been sent, and then reports only the
-        servers that are known to be dead.
+        *calls* maps a server id to a method name and its arguments, and *depends_on* to the servers that it will call
+        in turn. Servers that are unreachable, time out or fail are reported and killed. Raises CallInterruptedError
+        only after all calls have been sent, and then reports only the servers that are known to be dead.
         """
-        lost: dict[int, transport.CallError] = {}
+        lost: Failures = {}
         try:
-            return self._call_servers(calls, lost)
+            return self._call_servers(calls, depends_on or {}, lost)
         finally:
             self.lose(lost)
 
-    def try_servers(
-        self, calls: Mapping[int, tuple[Any, ...]]
-    ) -> tuple[dict[int, Any], dict[int, transport.CallError]]:
+    def try_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> tuple[dict[int, Any], Failures]:
         """Call servers as `ask_servers` does, but return the failures too, and leave them to the caller."""
-        lost: dict[int, transport.CallError] = {}
-        return self._call_servers(calls, lost), lost
+        lost: Failures = {}
+        return self._call_servers(calls, {}, lost), lost
 
     def _call_servers(
-        self, calls: Mapping[int, tuple[Any, ...]], lost: dict[int, transport.CallError]
+        self, calls: Mapping[int, tuple[Any, ...]], depends_on: Mapping[int, Iterable[int]], lost: Failures
     ) -> dict[int, Any]:
         """Return the answers, and add the failures to *lost*, where they outlast a CallInterruptedError."""
         answers: dict[int, Any] = {}
         sent = send(self._to_running(calls))
         waited = 0.0
         while sent:
-            results = gather(sent, Deadline(self.limit))
+            results = await_answers(sent, self.limit, lambda one: self._server_pids(depends_on.get(one, ())))
             answers |= results.answers
             lost |= results.failures
             if results.interrupted:
                 raise transport.CallInterruptedError
             waited += self.limit
-            busy = self.probe(results.unresponsive) if results.unresponsive and waited <= self._timeout else set()
-            lost |= dict.fromkeys(results.unresponsive - busy, transport.UnresponsiveError())
-            sent = {server_id: sent[server_id] for server_id in busy}
+            lost |= self.probe(results.unresponsive, waited) if results.unresponsive else {}
+            sent = {server_id: sent[server_id] for server_id in results.unresponsive - lost.keys()}
         return answers
 
     def ask_without_killing(
@@ -148,7 +115,7 @@ class Supervisor:
         """
         deadline = Deadline(seconds)
         calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in requests]
-        sent = [send(self._to_running(each)) for each in calls]
+        sent = [send_if_room(self._to_running(each)) for each in calls]
         all_results = [gather(calls, deadline) for calls in sent]
         self.lose({server_id: failure for results in all_results for server_id, failure in results.failures.items()})
         return [results.answers for results in all_results]
@@ -163,69 +130,53 @@ class Supervisor:
         found = {server_id: self._members.servers[server_id].remote for server_id in calls}
         return {server_id: (remote, *calls[server_id]) for server_id, remote in found.items() if remote is not None}
 
-    def probe(self, server_ids: Collection[int]) -> set[int]:
-        """Return those of the servers that are alive, though perhaps busy. Raises CallInterruptedError.
+    def _server_pids(self, server_ids: Iterable[int]) -> list[int]:
+        servers = (self._members.servers[server_id] for server_id in server_ids)
+        return [pid for server in servers for pid in _local(server, server.pid)]
 
-        A server is alive if it answers a ping on a new connection (even with a ResourceLimitError) and no write to its
-        log exceeds the timeout. If a write is in progress, this waits to find out. With more than `FEW_SERVERS`, a
-        server that doesn't answer is also considered alive if it is using or waiting for a CPU.
+    # -- probes --------------------------------------------------------------------------------------------
+
+    def probe(self, server_ids: Collection[int], waited: float) -> Failures:
+        """Probe servers that have kept a caller waiting for *waited* seconds. Return those that get no more time.
+
+        A server that is out of threads or descriptors counts as busy. Raises CallInterruptedError.
         """
-        activities = (
-            {server_id: self._activity(server_id) for server_id in server_ids} if self._has_many_servers() else {}
-        )
+        may_be_busy, disk_seconds = waited <= self._busy_limit, self._disk_limit - waited
+        failures: Failures = dict.fromkeys(server_ids, transport.UnresponsiveError(waited))
+        if not may_be_busy and disk_seconds <= 0:
+            return failures
         limit = min(PROBE_SECONDS, self.limit / 2)
         remotes: dict[int, transport.Remote] = {}
-        alive: set[int] = set()
-        for server_id in server_ids:
-            try:
+        busy: set[int] = set()
+
+        def ask(asked: Iterable[int], name: str, seconds: float) -> dict[int, Any]:
+            results = await_answers(send({server_id: (remotes[server_id], name) for server_id in asked}), seconds)
+            if results.interrupted:
+                raise transport.CallInterruptedError
+            failures.update(results.failures)
+            return results.answers
+
+        try:
+            for server_id in server_ids:
                 server = self._members.servers[server_id]
                 assert server.host is not None
-                remotes[server_id] = server.host.connect(server.address, limit)
-            except transport.ResourceLimitError:
-                alive.add(server_id)
-            except transport.CallError:
-                pass
-        try:
-            answers = self._ask_probes(remotes, limit, "ping")
-            answering = {server_id: remotes[server_id] for server_id in answers}
-            answers |= self._ask_probes(answering, self.limit + limit, "is_hung", self.limit)
+                try:
+                    remotes[server_id] = server.host.connect(server.address, limit)
+                except transport.UnresponsiveError:
+                    pass
+                except transport.CallError as failure:
+                    failures[server_id] = failure
+            is_writing = ask(remotes, "ping", limit)
+            writers = {server_id for server_id in is_writing if is_writing[server_id] and disk_seconds > 0}
+            if may_be_busy:
+                busy.update(ask(is_writing.keys() - writers, "await_progress", limit))
+            failures.update(dict.fromkeys(writers, transport.UnresponsiveError(self._disk_limit)))
+            busy.update(ask(writers, "await_progress", max(limit, disk_seconds)))
         finally:
             for remote in remotes.values():
                 remote.close()
-        alive |= {server_id for server_id, is_hung in answers.items() if not is_hung}
-        return alive | {
-            server_id for server_id in activities.keys() - answers.keys() if self._is_active(server_id, activities)
-        }
-
-    def _has_many_servers(self) -> bool:
-        return len(self._members.links) > FEW_SERVERS
-
-    def _is_active(self, server_id: int, before: Mapping[int, tuple[int, bool]]) -> bool:
-        """Check whether a server is runnable or has used CPU time since the sample in *before*."""
-        (earlier, _), (cpu_time, is_runnable) = before[server_id], self._activity(server_id)
-        return is_runnable or cpu_time > earlier
-
-    def _activity(self, server_id: int) -> tuple[int, bool]:
-        server = self._members.servers[server_id]
-        return server.host.activity(server.pid) if server.host is not None and server.pid else (0, False)
-
-    def _ask_probes(
-        self, remotes: Mapping[int, transport.Remote], limit: float, name: str, *args: Any
-    ) -> dict[int, Any]:
-        """Make one call on each probe connection, and return the answers by server id.
-
-        A ResourceLimitError counts as the answer None. Servers that raise another error are reported and killed.
-        """
-        sent = send({server_id: (remote, name, *args) for server_id, remote in remotes.items()})
-        results = gather(sent, Deadline(limit))
-        if results.interrupted:
-            raise transport.CallInterruptedError
-        failures = results.failures
-        exhausted = {
-            server_id for server_id, failure in failures.items() if isinstance(failure, transport.ResourceLimitError)
-        }
-        self.lose({server_id: how for server_id, how in failures.items() if isinstance(how, transport.RemoteError)})
-        return results.answers | dict.fromkeys(exhausted)
+        busy.update(server_id for server_id, how in failures.items() if isinstance(how, transport.ResourceLimitError))
+        return {server_id: failure for server_id, failure in failures.items() if server_id not in busy}
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -235,7 +186,7 @@ class Supervisor:
             try:
                 client.remote.call(name, *args)
             except transport.CallError as failure:
-                self.lose_client(client, failure)
+                self.lose({client.id: failure})
 
     def notify_clients(self, server: int, name: str, *args: Any) -> None:
         """Call all clients of *server* without waiting. Each client runs this call before any later one."""
@@ -244,27 +195,34 @@ class Supervisor:
                 try:
                     client.remote.notify(name, *args)
                 except transport.CallError as failure:
-                    self.lose_client(client, failure)
+                    self.lose({client.id: failure})
 
-    # -- closed connections --------------------------------------------------------------------------------
+    # -- connections ---------------------------------------------------------------------------------------
 
-    def watch(self, remote: transport.Remote, member: ServerEntry | ClientEntry) -> None:
-        """Make `notice_deaths` report *member* when this connection to it or to its watchdog closes."""
+    def watch(self, remote: transport.Remote, member: Member) -> None:
+        """Supervise a new connection to a member or to its watchdog. When it closes, `notice_deaths` reports that."""
+
+        def awaited() -> list[int]:
+            if isinstance(member, ClientEntry):
+                return _local(member, member.pid) + self._server_pids(member.connections)
+            return _local(member, member.pid, member.watchdog_pid if remote is member.watchdog else 0)
 
         def closing() -> None:  # a selector doesn't report a closed descriptor
             self._open.unregister(remote.descriptor)
             self._closed[remote] = member
 
         self._open.register(remote.descriptor, selectors.EVENT_READ, (remote, member))
-        remote.on_close = closing
+        remote.awaited, remote.on_close = awaited, closing
+        if remote is member.remote:
+            member.state = State.RUNNING
 
     def _unwatch(self, remote: transport.Remote) -> None:
         """Close a connection, and forget it."""
         remote.close()
         self._closed.pop(remote, None)
 
-    def _disconnected(self) -> set[ServerEntry | ClientEntry]:
-        """Return the members with a closed connection, without blocking."""
+    def _disconnected(self) -> set[Member]:
+        """Return the members with a closed connection, without blocking. That includes all that have failed."""
         readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
         return {*(member for remote, member in readable if not remote.alive), *self._closed.values()}
 
@@ -278,117 +236,131 @@ class Supervisor:
 
     # -- deaths --------------------------------------------------------------------------------------------
 
-    def notice_deaths(self, used: Iterable[ServerEntry | ClientEntry] | None = None) -> None:
+    def notice_deaths(self, used: Iterable[Member] | None = None) -> None:
         """Report the servers and clients that have crashed, and treat them as killed from now on.
 
         If the members that the next command uses are given as *used*, postponed reports about others keep waiting.
         """
-        dead = self._disconnected() | self._postponed
-        if used is not None and self._postponed:
-            dead -= self._postponed.difference(used)
+        dead = self._disconnected()
+        if used is not None and dead:
+            dead -= {member for member in dead if member.state is State.POSTPONED}.difference(used)
         for member in sorted(dead, key=lambda member: member.id):
+            self.lose({member.id: _disconnect_reason(member)})
+            if isinstance(member, ServerEntry) and member.watchdog is not None and not member.watchdog.alive:
+                self.drop_watchdog(member)
+
+    def lose(self, failures: Mapping[int, transport.CallError]) -> None:
+        """Make sure that failed members are dead, and report them."""
+        if failures:  # it is empty for nearly every command
+            self.fail(failures)
+            self._report([self._members.member(node_id) for node_id in failures])
+
+    def diagnose(self, losses: Mapping[int, str | transport.CallError]) -> Failures:
+        """Turn the losses of servers that another process could not use into errors, naming any fault behind them.
+
+        A loss is an error, or as a client reports it: "died", "silent" (timed out) or an error message.
+        """
+        failures: Failures = {}
+        for server_id, loss in losses.items():
+            server = self._members.servers[server_id]
+            known = {"died": transport.CallError(), "silent": transport.UnresponsiveError(self._timeout)}
+            failures[server_id] = known.get(loss, transport.RemoteError(loss)) if isinstance(loss, str) else loss
+            if server.state is State.RUNNING and not isinstance(failures[server_id], transport.RemoteError):
+                assert server.host is not None
+                if fault := server.host.find_network_fault(server.address):
+                    failures[server_id] = transport.RemoteError(fault)
+        return failures
+
+    def fail(self, failures: Mapping[int, transport.CallError]) -> None:
+        """Make sure that members are dead, and record why. `notice_deaths` reports them, if nothing else does."""
+        members = [member for member in map(self._members.member, failures) if member.state is State.RUNNING]
+        # Describe these before the kill, which may take an unresponsive host along.
+        causes = {member: _describe_failure(member, failures[member.id]) for member in members}
+        dying = {member.id for member in members if not causes[member]}
+        exits = self.kill([member for member in members if isinstance(member, ServerEntry)], dying)
+        for member in members:
+            assert member.host is not None and member.remote is not None
             if isinstance(member, ClientEntry):
-                self.lose_client(member, _disconnect_reason(member))
-            else:
-                self.lose({member.id: _disconnect_reason(member)})
-                if member.watchdog is not None and not member.watchdog.alive:
-                    self.drop_watchdog(member)
+                if member.id in dying:
+                    exits[member.id] = _describe_exit(member.host.exit_signal(member.pid))
+                self.kill_client(member)
+            last_error = member.remote.close_after_hangup()  # the process may have sent a close reason
+            cause = causes[member] or _describe_failure(member, last_error) or exits.get(member.id, "died")
+            member.state, member.cause_of_death = State.FAILED, cause
 
-    def kill_unreported(self, member: ServerEntry | ClientEntry, failure: transport.CallError | None) -> None:
-        """Kill a member that failed in a batch, and leave the report to `notice_deaths`."""
-        if not member.running:
-            return
-        if isinstance(member, ClientEntry):
-            member.loss = failure
-            self.kill_client(member)
-        else:
-            member.loss = None if type(failure) is transport.CallError else failure
-            self.kill([member])
-
-    def postpone_report(self, member: ServerEntry | ClientEntry) -> None:
+    def postpone_report(self, member: Member) -> None:
         """Report a member that failed in a discarded batch only when a command uses it, as a serial run would.
 
         The processes of a lost host are all reported together, so they are not postponed.
         """
-        if member.running and not (member.host is not None and member.host.is_lost):
-            self._postponed.add(member)
+        if member.state is State.FAILED and not (member.host is not None and member.host.is_lost):
+            member.state = State.POSTPONED
 
-    def is_postponed(self, member: ServerEntry | ClientEntry) -> bool:
-        """Return whether a member is dead, and the report waits for a command that uses it."""
-        return member in self._postponed
+    def _report(self, members: Iterable[Member]) -> None:
+        """Report those of the members that have failed, and remove them from the cluster."""
+        failed = [member for member in members if member.state in (State.FAILED, State.POSTPONED)]
+        for member in failed:
+            self._report_death(member.id, f"{member.kind} {member.id} {member.cause_of_death}")
+            if isinstance(member, ClientEntry):
+                self.forget_process(member)
+                member.connections = []
+        self._remove([member for member in failed if isinstance(member, ServerEntry)])
 
-    def lose(self, failures: Mapping[int, transport.CallError]) -> None:
-        """Report failed servers, and make sure that they are dead."""
-        lost = [server_id for server_id in failures if self._members.servers[server_id].running]
-        for server_id in lost:
-            server = self._members.servers[server_id]
-            self._report(server_id, _describe_loss(server, server.loss or failures[server_id], self.limit))
-        if lost:  # it is empty for nearly every command
-            self.take_down(lost)
+    def kill_server(self, server: ServerEntry) -> None:
+        """Kill a running server on the user's command."""
+        self.kill([server])
+        self._remove([server])
 
-    def lose_reported(self, losses: Mapping[int, str]) -> None:
-        """Report and kill the servers that another process found to have failed.
-
-        *losses* maps each server to the cause: "died", "silent" (timed out) or an error message.
-        """
-        self.lose({server_id: self.diagnose(server_id, how) for server_id, how in losses.items()})
-
-    def diagnose(self, server_id: int, loss: str) -> transport.CallError:
-        """Turn another process's report of a lost server into an error, naming any network fault behind it."""
-        if loss not in ("died", "silent"):
-            return transport.RemoteError(loss)
-        server = self._members.servers[server_id]
-        if server.running and server.host is not None and (fault := server.host.find_network_fault(server.address)):
-            return transport.RemoteError(fault)
-        return transport.CallError() if loss == "died" else transport.UnresponsiveError()
-
-    def take_down(self, server_ids: Iterable[int]) -> None:
-        """Kill servers, remove their neighbours' links to them, and notify their clients."""
+    def _remove(self, gone: Collection[ServerEntry]) -> None:
+        """Remove the links of dead servers from their neighbours, and notify their clients."""
         servers, links = self._members.servers, self._members.links
-        gone = [servers[server_id] for server_id in server_ids]
-        self.kill(gone)
         lost: dict[int, list[int]] = {}  # server -> those of its neighbours that are gone
         for server in gone:
-            was_running = server.running
             self.forget_process(server)
-            if was_running:
-                tracing.event("killed", server=server.id)
+            tracing.event("killed", server=server.id)
             for other in links.get(server.id, ()):
                 lost.setdefault(other, []).append(server.id)
             if server.id in links:
                 links.kill(server.id)
         neighbours = sorted(server_id for server_id in lost if servers[server_id].running)
-        try:
+        with suppress(transport.CallInterruptedError):  # all of them have been called
             self.ask_servers(
                 {
                     server_id: ("unlink", tuple(lost[server_id]), self._members.unsent_changes(server_id))
                     for server_id in neighbours
                 }
             )
-        except transport.CallInterruptedError:
-            pass  # all of them have been called
         for server in gone:
             self.notify_clients(server.id, "server_down", server.id)
 
-    def kill(self, servers: Iterable[ServerEntry]) -> None:
-        """Ask the watchdogs to kill their servers, concurrently.
+    def forget_process(self, member: Member) -> None:
+        """Record that a member's process is gone."""
+        member.state, member.pid = State.STOPPED, 0
+        if member.remote is not None:
+            self._unwatch(member.remote)
+            member.remote = None
+
+    # -- killing processes ---------------------------------------------------------------------------------
+
+    def kill(self, servers: Iterable[ServerEntry], dying: Collection[int] = ()) -> dict[int, str]:
+        """Ask the watchdogs to kill their servers, concurrently. Return how the *dying* ones ended, if that is known.
 
         A watchdog that doesn't answer is killed along with its server. After Ctrl-C, the master kills the servers
         itself, and their watchdogs reap them later.
         """
         by_id = {server.id: server for server in servers}
-        watchdogs = {server_id: server.watchdog for server_id, server in by_id.items()}
-        sent = send(
-            {server_id: (watchdog, "kill") for server_id, watchdog in watchdogs.items() if watchdog is not None}
-        )
-        results = gather(sent, Deadline(self.limit / 2))
-        for server_id in sent:
+        sent = send({one.id: (one.watchdog, "kill", one.id in dying) for one in by_id.values() if one.watchdog})
+        results = await_answers(sent, self.limit / 2 + (DYING_SECONDS if dying else 0))
+        exits = {server_id: _describe_exit(signum) for server_id, signum in results.answers.items()}
+        for server_id in sent.keys() - results.answers.keys():
             server = by_id[server_id]
-            by_force = server_id in results.interrupted and server.pid
-            if by_force and _kill(server, server.pid):
+            assert server.host is not None
+            if server_id in results.interrupted and server.pid and _kill(server, server.pid):
                 continue
-            if server_id not in results.answers:
-                self.drop_watchdog(server)  # also stops any call that it is still running
+            if server_id in results.failures and server_id in dying:
+                exits[server_id] = _describe_exit(server.host.exit_signal(server.watchdog_pid), " with its watchdog")
+            self.drop_watchdog(server)  # also stops any call that it is still running
+        return exits
 
     def drop_watchdog(self, server: ServerEntry) -> None:
         """Kill a watchdog, together with its server. The next joinServer starts another watchdog."""
@@ -400,25 +372,6 @@ class Supervisor:
             _kill(server, server.pid)
         _kill(server, server.watchdog_pid)
 
-    def forget_process(self, server: ServerEntry) -> None:
-        """Record that a server's process is gone."""
-        server.pid, server.loss = 0, None
-        self._postponed.discard(server)
-        if server.remote is not None:
-            self._unwatch(server.remote)
-            server.remote = None
-
-    def lose_client(self, client: ClientEntry, failure: transport.CallError, limit: float | None = None) -> None:
-        """Report a failed client, and make sure that it is dead. *limit* is the timeout that applied, if unusual."""
-        if client.remote is None:
-            return
-        self._report(client.id, _describe_loss(client, client.loss or failure, limit or self._timeout))
-        self._unwatch(client.remote)
-        client.remote = None
-        client.connections = []
-        self._postponed.discard(client)
-        self.kill_client(client)
-
     def kill_client(self, client: ClientEntry) -> None:
         """Kill a client's process, if there is one."""
         pid, client.pid = client.pid, 0  # kill only once, because the id may be reused
@@ -426,25 +379,34 @@ class Supervisor:
             _kill(client, pid)
 
 
-def _kill(member: ServerEntry | ClientEntry, pid: int) -> bool:
+def _local(member: Member, *pids: int) -> list[int]:
+    """Return those of a member's process ids that the master can sample."""
+    return [pid for pid in pids if pid] if member.host is not None and member.host.is_local else []
+
+
+def _kill(member: Member, pid: int) -> bool:
     """Kill one of a member's processes, and return whether it is gone or its host is unreachable."""
     assert member.host is not None
     return member.host.kill(pid, EXIT_TIMEOUT_SECONDS)
 
 
-def _disconnect_reason(member: ServerEntry | ClientEntry) -> transport.CallError:
+def _disconnect_reason(member: Member) -> transport.CallError:
     """Return the error that explains why a member's connection closed."""
-    if member.loss is not None:
-        return member.loss
     return transport.CallError() if member.remote is None or member.remote.alive else member.remote.close_after_hangup()
 
 
-def _describe_loss(member: ServerEntry | ClientEntry, failure: transport.CallError, limit: float) -> str:
-    """Describe a loss for the user. *limit* is the timeout that applied, in seconds."""
+def _describe_failure(member: Member, failure: transport.CallError) -> str:
+    """Say what happened to a member, or return "" if all that is known is that its connection broke."""
     if member.host is not None and member.host.is_lost:
-        return f"{member.kind} {member.id} died with its host, {member.host.name}"
+        return f"died with its host, {member.host.name}"
     if isinstance(failure, transport.UnresponsiveError):
-        return f"{member.kind} {member.id} made no progress for {limit:g} s, and was killed"
+        return f"made no progress for {round(failure.seconds, 1):g} s, and was killed"
     if isinstance(failure, transport.RemoteError):
-        return f"{member.kind} {member.id} failed, and was killed: {failure}"
-    return f"{member.kind} {member.id} died"
+        return f"failed, and was killed: {failure}"
+    return ""
+
+
+def _describe_exit(signum: int, detail: str = "") -> str:
+    """Describe the death of a process by this signal, which is 0 if there was none."""
+    names = {int(known): known.name for known in signal.Signals}
+    return f"died{detail} ({names.get(signum, f'signal {signum}')})" if signum else "died"

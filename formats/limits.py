@@ -22,12 +22,15 @@ SHORTEST_TIMEOUT_SECONDS = 0.1
 STABILIZE_TIMEOUT_SECONDS = (2.0, 0.8, 0.5)
 """The server timeout during stabilize, after no, one, and several servers have been lost.
 
-These values keep stabilize within 5 s even if five servers freeze one after another. A server that answers a probe gets
+These values keep stabilize within 5 s even if five servers freeze one after another. A server that passes a probe gets
 more time.
 """
 
 PROBE_SECONDS = 0.5
 """The timeout of a probe. It is also limited to half the current server timeout."""
+
+DYING_SECONDS = 0.1
+"""How long a parent waits for the exit of a child whose connection has closed, to learn which signal killed it."""
 
 HOST_TIMEOUT_SECONDS = 5.0
 """The default --host-timeout: how long another machine may be unreachable before it is considered lost."""

@@ -95,7 +95,7 @@ def listen(address: str) -> Listener:
     try:
         with _path_of(address) as path:
             listener.bind(path)
-        listener.listen(128)
+        listener.listen(socket.SOMAXCONN)
     except OSError:
         listener.close()
         raise
@@ -129,9 +129,25 @@ def allow_master(master: int | None, sentinel: int) -> None:
     _master, _master_sentinel = master, sentinel
 
 
+def _peer_pid(sock: socket.socket) -> int:
+    return int(struct.unpack("i", sock.getsockopt(*PEER_PID_OPTION, 4))[0])
+
+
+def peer_pids(sock: socket.socket) -> list[int]:
+    """Return the id of the other process at the end of a Unix socket, if it is known, and otherwise nothing.
+
+    At the connecting end, this is the process that last called `listen`.
+    """
+    try:
+        pid = _peer_pid(sock) if sock.family == socket.AF_UNIX else 0
+    except OSError:
+        return []
+    return [pid] if pid > 0 and pid != os.getpid() else []
+
+
 def _belongs_to_run(sock: socket.socket) -> bool:
     try:
-        (pid,) = struct.unpack("i", sock.getsockopt(*PEER_PID_OPTION, 4))
+        pid = _peer_pid(sock)
     except OSError as error:  # the peer is gone, or the option is unsupported and the private directory must suffice
         return error.errno != errno.ENOTCONN
     try:

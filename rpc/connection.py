@@ -3,8 +3,8 @@
 It differs from a stock connection in these ways:
 
 - RPyC's stream waits forever in the middle of a message, and takes time quadratic in the message's length. Ours is
-  linear, and drops a peer that stalls. It also refuses oversized messages, and compressed ones, which could expand to
-  gigabytes. A wait between messages can be interrupted (`set_interrupt_fd`).
+  linear, and collects a message as it arrives, so a wait can time out or be interrupted (`set_interrupt_fd`) at any
+  byte and continue later. It refuses oversized messages, and compressed ones, which could expand to gigabytes.
 - A method is called by name, in one round trip. (RPyC would first fetch the service, its method list and the method.)
   It runs only if the arguments match its annotations. No other request has any effect.
 - Only values cross the connection: bytes, numbers, strings, None and tuples of these. Callers pack anything else with
@@ -66,6 +66,11 @@ class UnreachableError(CallError):
 class UnresponsiveError(CallError):
     """Sending the call or waiting for its answer timed out. It may still run."""
 
+    def __init__(self, seconds: float) -> None:
+        super().__init__("no answer in time")
+        self.seconds = seconds
+        """How long the peer had to answer."""
+
 
 class ResourceLimitError(UnreachableError):
     """The call didn't run for lack of a thread, process or descriptor. It may succeed later."""
@@ -119,22 +124,25 @@ def clear_interrupt() -> None:
 
 
 class StalledError(EOFError):
-    """The peer stalled in the middle of a message, and the connection was closed."""
+    """The peer stopped reading in the middle of a message, and the connection was closed."""
+
+
+_HEADER = RpycChannel.FRAME_HEADER
+_TRAILER_BYTES = len(RpycChannel.FLUSHER)
 
 
 class SocketStream(Stream):  # type: ignore[misc]
-    """A buffered RPyC stream that never blocks forever in the middle of a message."""
+    """An RPyC stream that buffers what it receives until a message is complete."""
 
     MAX_IO_CHUNK = 64 << 10
     """Larger messages are sent in several writes."""
 
-    def __init__(self, sock: socket.socket, stall_timeout: float) -> None:
-        """Wrap a socket. The peer may pause for *stall_timeout* seconds in the middle of a message."""
+    def __init__(self, sock: socket.socket) -> None:
         sock.setblocking(False)
-        self.stall_timeout = stall_timeout
+        self.new_deadline: Callable[[], Deadline] | None = None
+        """Returns the time that the peer has to make room for a write. With None, a write waits without limit."""
         self._sock: socket.socket | None = sock
-        self._buffer, self._start = b"", 0
-        """The received bytes, and the offset of the first unread one."""
+        self._buffer = bytearray()
         self._hangup, self._readable = select.poll(), select.poll()
         self._hangup.register(sock, HANGUP)
         self._readable.register(sock, select.POLLIN)
@@ -173,14 +181,48 @@ class SocketStream(Stream):  # type: ignore[misc]
         """Check without blocking whether either end has closed the connection."""
         return self._sock is None or bool(self._hangup.poll(0))
 
+    @property
+    def has_input(self) -> bool:
+        """Whether `poll` would find new bytes, a complete message or an error."""
+        try:
+            return self.closed or self._await_bytes(0) or not self._missing_bytes()
+        except EOFError:
+            return True
+
+    @property
+    def has_room(self) -> bool:
+        """Whether a short write would succeed or fail at once."""
+        if self._sock is None:
+            return True
+        poller = select.poll()
+        poller.register(self._sock, select.POLLOUT)
+        return bool(poller.poll(0))
+
     def poll(self, timeout: float | None) -> bool:
-        """Wait up to *timeout* seconds for data, and return whether there is any.
+        """Wait until a message is complete. Return False once nothing has arrived for *timeout* seconds.
 
         Raises CallInterruptedError, unless the timeout is zero.
         """
-        if self._start < len(self._buffer):
-            return True
-        self._open()
+        while missing := self._missing_bytes():
+            self._open()
+            if not self._await_bytes(timeout):
+                return False
+            self._receive(missing)
+        return True
+
+    def _missing_bytes(self) -> int:
+        """Return how many more bytes the next message needs at least."""
+        if len(self._buffer) < _HEADER.size:
+            return 1
+        length, compressed = _HEADER.unpack_from(self._buffer)
+        if compressed:
+            self.fail("a compressed message")
+        if length + _TRAILER_BYTES > MAX_MESSAGE:
+            self.fail("a message exceeds the size limit")
+        missing: int = _HEADER.size + length + _TRAILER_BYTES - len(self._buffer)
+        return max(0, missing)
+
+    def _await_bytes(self, timeout: float | None) -> bool:
         events = self._readable.poll(None if timeout is None else timeout * 1000)
         for fd, _ in events:
             if fd != self._interrupt_fd:
@@ -189,43 +231,25 @@ class SocketStream(Stream):  # type: ignore[misc]
             raise CallInterruptedError
         return False
 
-    def read(self, count: int) -> bytes:
-        if count > MAX_MESSAGE:
-            self.fail("a message exceeds the size limit")
-        if self._start == len(self._buffer):
-            self._buffer, self._start = self._receive(count), 0
-        end = self._start + count
-        if end > len(self._buffer):
-            return self._gather(count)
-        data = self._buffer[self._start : end]
-        self._start = end
-        if end == len(self._buffer):
-            self._buffer, self._start = b"", 0  # it may be large
-        return data
+    def _receive(self, count: int) -> None:
+        """Append what has arrived to the buffer. *count* is the number of bytes still needed."""
+        try:
+            data = self._open().recv(max(RECEIVE_BYTES, min(count, 4 << 20)))
+        except BlockingIOError:  # only part of a TLS record
+            return
+        except OSError as error:
+            self.fail(str(error))
+        if not data:
+            self.fail("connection closed by peer")
+        self._buffer += data
 
-    def _gather(self, count: int) -> bytes:
-        """Read *count* bytes, of which only some are buffered."""
-        gathered = bytearray(self._buffer[self._start :])
-        self._buffer, self._start = b"", 0
-        while len(gathered) < count:
-            gathered += self._receive(count - len(gathered))
-        with memoryview(gathered) as view:
-            self._buffer = bytes(view[count:])
-            return bytes(view[:count])
-
-    def _receive(self, count: int) -> bytes:
-        """Wait for data and return it. *count* is the number of bytes still needed."""
-        while True:
-            try:
-                data = self._open().recv(max(RECEIVE_BYTES, min(count, 4 << 20)))
-            except BlockingIOError:
-                self._wait_in_message(select.POLLIN)
-                continue
-            except OSError as error:
-                self.fail(str(error))
-            if not data:
-                self.fail("connection closed by peer")
-            return data
+    def take_message(self) -> bytes:
+        """Remove and return the message that `poll` has found complete."""
+        end = _HEADER.size + _HEADER.unpack_from(self._buffer)[0]
+        with memoryview(self._buffer) as view:
+            message = bytes(view[_HEADER.size : end])
+        del self._buffer[: end + _TRAILER_BYTES]
+        return message
 
     def write(self, data: bytes | memoryview) -> None:
         done = self._send(data)
@@ -239,18 +263,27 @@ class SocketStream(Stream):  # type: ignore[misc]
         try:
             return self._open().send(data)
         except BlockingIOError:
-            self._wait_in_message(select.POLLOUT)
+            self._await_room()
             return 0
         except OSError as error:  # stay open: data that arrived earlier can still be read
             raise EOFError(str(error)) from error
 
-    def _wait_in_message(self, event: int) -> None:
-        """Wait until the socket is ready. This can't be interrupted, or the rest of the message would be lost."""
+    def _await_room(self) -> None:
+        """Wait until the peer has read something. An interrupt is ignored, or the rest of the message would be lost."""
         poller = select.poll()
-        poller.register(self._open(), event)
-        if not Deadline(self.stall_timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
+        if self.new_deadline is None:
+            poller.register(self._open(), select.POLLOUT)
+            poller.poll()
+            return
+        poller.register(self._open(), select.POLLOUT | select.POLLIN)
+        events = self.new_deadline().wait(lambda seconds: poller.poll(seconds * 1000))
+        if not events:
             self.close()
             raise StalledError("timed out in the middle of a message")
+        if self.is_disconnected():
+            raise EOFError("connection closed by peer")
+        if events[0][1] & select.POLLIN:  # the peer may be unable to read until it has sent an earlier answer
+            self._receive(1)
 
     def fail(self, reason: str) -> NoReturn:
         """Close, and raise EOFError."""
@@ -272,13 +305,6 @@ class Channel(RpycChannel):  # type: ignore[misc]
             self.stream.write(header + view[:first])
             self.stream.write(view[first:])
         self.stream.write(self.FLUSHER)
-
-    def recv(self) -> bytes:
-        length, compressed = self.FRAME_HEADER.unpack(self.stream.read(self.FRAME_HEADER.size))
-        if compressed:
-            self.stream.fail("a compressed message")
-        data: bytes = self.stream.read(length + len(self.FLUSHER))[: -len(self.FLUSHER)]
-        return data
 
 
 # -- listening ---------------------------------------------------------------------------------------------
@@ -341,10 +367,10 @@ class Reply:
 class Connection(rpyc.Connection):  # type: ignore[misc]
     """An RPyC connection that answers only calls of exposed methods, and carries only values."""
 
-    def __init__(self, sock: socket.socket, service: Service, timeout: float) -> None:
-        """Offer *service* on a connected socket. *timeout* is the stream's stall timeout."""
+    def __init__(self, sock: socket.socket, service: Service) -> None:
+        """Offer *service* on a connected socket."""
         self._closed = True  # RPyC's destructor reads this, even if the next line fails
-        self.stream = SocketStream(sock, timeout)
+        self.stream = SocketStream(sock)
         super().__init__(service, Channel(self.stream, compress=False))
         self._request_callbacks[_CLOSE_REASON] = _raise_close_reason
 
@@ -367,7 +393,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         """
         if not self.stream.poll(timeout):
             return False
-        data = self._channel.recv()
+        data = self.stream.take_message()
         self._recvlock.acquire()  # `_dispatch` releases it
         self._dispatch(data)
         return True

@@ -3,6 +3,8 @@
 The monotonic clock keeps running while a container or virtual machine is paused. A plain timeout would expire the
 moment the run resumes, and a healthy peer that was paused too would be declared dead. So a `Deadline` waits in short
 steps. If a step takes far longer than requested, this process wasn't running, and only the requested time counts.
+
+A timeout that can kill a process must also allow for that process being starved: see rpc/fair_deadline.py.
 """
 
 from __future__ import annotations
@@ -23,8 +25,14 @@ class Deadline:
     """A budget of waiting time, which consecutive waits of one thread can share. Only time in `wait` counts."""
 
     def __init__(self, seconds: float) -> None:
+        self.seconds = seconds
         self.remaining = max(0.0, seconds)
         self._step = min(max(seconds / STEPS, MIN_STEP_SECONDS), MAX_STEP_SECONDS)
+
+    @property
+    def next_step(self) -> float:
+        """The seconds for which the next attempt may block; 0 once the budget is spent."""
+        return min(self._step, self.remaining)
 
     def wait(self, attempt: Callable[[float], T]) -> T:
         """Call `attempt(seconds)` until its result is true or the budget is spent, and return the last result.
@@ -32,7 +40,7 @@ class Deadline:
         *attempt* blocks for up to that many seconds, like `threading.Event.wait`. It is called at least once.
         """
         while True:
-            step = min(self._step, self.remaining)
+            step = self.next_step
             start = time.monotonic()
             result = attempt(step)
             elapsed = time.monotonic() - start

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import resource
 import signal
+import socket
 import sys
 from collections.abc import Callable, Iterable
 
@@ -87,12 +88,12 @@ def fork_listening(
     listener = None
     try:
         listener = bound = transport.listen(address)
-        pid = fork(
-            title,
-            (bound.fileno(), *keep),
-            lambda: main(bound),
-            lambda error: transport.refuse_first_caller(bound, error),
-        )
+
+        def serve() -> None:
+            bound.listen(socket.SOMAXCONN)  # again, so that callers see this process as their peer, not its parent
+            main(bound)
+
+        pid = fork(title, (bound.fileno(), *keep), serve, lambda error: transport.refuse_first_caller(bound, error))
         return pid, bound.address
     except (OSError, MemoryError) as error:
         if listener is not None:
@@ -101,6 +102,11 @@ def fork_listening(
     finally:
         if listener is not None:
             listener.close()
+
+
+def exit_signal_of(wait_status: int) -> int:
+    """Return the signal that killed a child, given its status from `waitpid`, or 0 if it exited by itself."""
+    return os.WTERMSIG(wait_status) if os.WIFSIGNALED(wait_status) else 0
 
 
 def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:

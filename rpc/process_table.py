@@ -70,21 +70,16 @@ def states(pid: int) -> str:
     return "".join(stat.state for thread in _threads(pid) if (stat := _stat(f"{pid}/task/{thread}")))
 
 
-def activity(pid: int) -> tuple[int, bool]:
-    """Return the CPU time of a process in nanoseconds, and whether any of its threads is runnable.
+def activity(pid: int) -> tuple[float, bool]:
+    """Return the CPU seconds that a process has used, and whether any of its threads is running or waiting for a CPU.
 
     The result is (0, False) if there is no such visible process.
     """
     if not HAS_PROC:
-        return _nanoseconds(_ps(["-p", str(pid)], "time")), "R" in states(pid)
-    total = 0
-    for thread in _threads(pid):
-        try:
-            with open(f"/proc/{pid}/task/{thread}/schedstat", "rb") as file:
-                total += int(file.read().split()[0])
-        except (OSError, IndexError):
-            pass  # the thread has exited
-    return total, "R" in states(pid)
+        cpu_time, _, state = _ps(["-p", str(pid)], "time", "stat").partition(" ")
+        return _seconds(cpu_time), state.lstrip().startswith("R")
+    stat = _stat(pid)  # this includes the time of threads that have exited
+    return (stat.cpu_ticks / os.sysconf("SC_CLK_TCK"), "R" in states(pid)) if stat else (0.0, False)
 
 
 def commands(*pids: int, user: int | None = None) -> dict[int, list[str]]:
@@ -167,6 +162,7 @@ def descriptors(pid: int) -> list[int]:
 class _ProcessStat(NamedTuple):
     state: str
     parent: int
+    cpu_ticks: int
     start_time: str
 
 
@@ -177,7 +173,9 @@ def _stat(process: int | str) -> _ProcessStat | None:
             fields = file.read().rpartition(")")[2].split()  # the name in parentheses may contain anything
     except OSError:
         return None
-    return _ProcessStat(state=fields[0], parent=int(fields[1]), start_time=fields[19]) if fields else None
+    if not fields:
+        return None
+    return _ProcessStat(fields[0], parent=int(fields[1]), cpu_ticks=sum(map(int, fields[11:13])), start_time=fields[19])
 
 
 def _named_fields(path: str) -> dict[str, str]:
@@ -224,10 +222,10 @@ def _ps(selection: list[str], *columns: str) -> str:
     return os.fsdecode(result.stdout).strip()
 
 
-def _nanoseconds(cpu_time: str) -> int:
+def _seconds(cpu_time: str) -> float:
     """Parse a time from `ps`: [[days-]hours:]minutes:seconds, with optional hundredths."""
     days, _, clock = cpu_time.rpartition("-")
     seconds = 0.0
     for part in clock.split(":"):
         seconds = 60 * seconds + float(part or 0)
-    return int((int(days or 0) * 86400 + seconds) * 1e9)
+    return int(days or 0) * 86400 + seconds

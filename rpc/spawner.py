@@ -28,10 +28,11 @@ from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Literal, NoReturn
 
-from formats.limits import END_TIMEOUT_SECONDS
+from formats.limits import DYING_SECONDS, END_TIMEOUT_SECONDS, PROBE_SECONDS
 from rpc import process_table, transport
 from rpc.deadline import Deadline
-from rpc.forking import fork, fork_listening, inherit, raise_descriptor_limit
+from rpc.fair_deadline import FairDeadline
+from rpc.forking import exit_signal_of, fork, fork_listening, inherit, raise_descriptor_limit
 
 GC_THRESHOLDS = (100_000, 20, 100)
 """A store consists of many small, long-lived tuples. The default thresholds would double the run time."""
@@ -57,6 +58,8 @@ class ForkService(transport.Service):
         self._listen_at = listen_at or run_directory
         self._children: dict[str, tuple[int, str]] = {}
         """The process id and address of each child, by name."""
+        self._exit_signals: dict[int, int] = {}
+        """The signal that killed each reaped child, or 0, by process id."""
 
     def exposed_start(self, role: Literal["watchdog", "client"], node_id: int, name: str) -> tuple[int, str] | str:
         """Start a process under a *name* unique in the run. Return its id and address, or an error message."""
@@ -70,6 +73,7 @@ class ForkService(transport.Service):
         )
         if not isinstance(started, str):
             self._children[name] = started
+            self._exit_signals.pop(started[0], None)
         return started
 
     def exposed_abandon(self, name: str) -> None:
@@ -80,13 +84,31 @@ class ForkService(transport.Service):
             os.waitpid(pid, 0)
             transport.discard(address)
 
+    def exposed_exit_signal(self, pid: int) -> int:
+        """Wait briefly for a child that seems to be dying. Return the signal that killed it, or 0."""
+        names = [name for name, (child, _) in self._children.items() if child == pid]
+
+        def has_exited(seconds: float) -> bool:
+            return Deadline(seconds).poll(lambda: self._try_reap(names[0]), process_table.EXIT_POLL_SECONDS)
+
+        if names:
+            FairDeadline(DYING_SECONDS, lambda: [pid]).wait(has_exited)
+        return self._exit_signals.pop(pid, 0)
+
     def _reap(self) -> None:
         """Reap killed children. Each call checks only a few, in rotation, so that a start takes constant time."""
         for name in [*islice(self._children, REAP_LIMIT)]:
-            pid, address = self._children.pop(name)
-            exited, _ = os.waitpid(pid, os.WNOHANG)
-            if not exited:
-                self._children[name] = pid, address  # to the back of the queue
+            self._try_reap(name)
+
+    def _try_reap(self, name: str) -> bool:
+        """Reap a child if it has exited, or else move it to the back of the queue."""
+        pid, address = self._children.pop(name)
+        exited, status = os.waitpid(pid, os.WNOHANG)
+        if exited:
+            self._exit_signals[pid] = exit_signal_of(status)
+        else:
+            self._children[name] = pid, address
+        return bool(exited)
 
     def shut_down(self, remove_folders: Callable[[], None]) -> NoReturn:
         """Wait up to `END_TIMEOUT_SECONDS` for the children, remove the run's directories, and kill the group."""
@@ -161,6 +183,14 @@ def start(
     return pid, address
 
 
+def exit_signal(remote: transport.Remote, pid: int) -> int:
+    """Ask a `ForkService` which signal has killed its child. Return 0 if none has, or the service doesn't answer."""
+    try:
+        return int(remote.call("exit_signal", pid, timeout=PROBE_SECONDS))
+    except (transport.CallError, transport.CallInterruptedError):
+        return 0
+
+
 def kill_in_session(leader: int, pid: int, timeout: float) -> bool:
     """Kill a process if it is in the session of *leader*. Return whether it is gone within *timeout* seconds."""
     return process_table.kill(pid, timeout, lambda pid: os.getsid(pid) == leader)
@@ -205,12 +235,17 @@ class ForkServer:
         os.close(children_alive)
         os.close(master_sentinel)
         self._remote = transport.Remote(ours, timeout)
+        self._remote.awaited = lambda: [self.pid]
         self._was_used = False
 
     def start(self, role: str, node_id: int, name: str) -> tuple[int, str]:
         """Start a watchdog or client; see the function `start`."""
         self._was_used = True
         return start(self._remote, "the fork server", role, node_id, name, "; restart Daadkvs")
+
+    def exit_signal(self, pid: int) -> int:
+        """Return the signal that has killed a watchdog or client, or 0."""
+        return exit_signal(self._remote, pid)
 
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill any process of this run, and return whether it is gone within *timeout* seconds.

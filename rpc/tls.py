@@ -292,7 +292,7 @@ def connect(address: str, timeout: float) -> socket.socket:
         sock.settimeout(timeout)
     except TimeoutError as error:
         sock.close()
-        raise UnresponsiveError("no answer in time") from error
+        raise UnresponsiveError(timeout) from error
     except (OSError, ValueError) as error:
         sock.close()
         raise UnreachableError(describe_error(error)) from error

@@ -6,7 +6,8 @@ Theory of operation
 A connection belongs to one thread at each end: RPyC lets threads share one, but they can then miss each other's
 replies. A service never calls back over the connection that it serves.
 
-Every call has a timeout, which excludes time during which the caller was paused (rpc/deadline.py).
+Every call has a timeout, which counts only the time in which the peer could have answered (rpc/fair_deadline.py). A
+service has none: it waits for a stopped caller, even in the middle of a message, for as long as the connection lasts.
 
 A process that runs out of threads or memory sends a *close reason* before it closes a connection. The caller raises
 that error for every call in flight and every later one.
@@ -20,7 +21,16 @@ from collections.abc import Callable
 from typing import Any, NoReturn
 
 from rpc import tracing
-from rpc.addresses import accept_only, allow_master, check_socket_directory, connect, discard, listen, new_address
+from rpc.addresses import (
+    accept_only,
+    allow_master,
+    check_socket_directory,
+    connect,
+    discard,
+    listen,
+    new_address,
+    peer_pids,
+)
 from rpc.connection import (
     HANGUP,
     MAX_MESSAGE,
@@ -43,6 +53,7 @@ from rpc.connection import (
     set_interrupt_fd,
 )
 from rpc.deadline import Deadline
+from rpc.fair_deadline import Awaited, FairDeadline
 
 __all__ = [  # re-exported, so that other layers need only this module
     "HANGUP",
@@ -70,9 +81,6 @@ __all__ = [  # re-exported, so that other layers need only this module
 
 # -- serving -----------------------------------------------------------------------------------------------
 
-
-STALL_SECONDS = 3600.0
-"""How long a caller may stall in the middle of a message. Generous, because it may be stopped or busy."""
 
 NO_THREAD = (
     "can't start a thread: the system's limit on processes or on memory is reached (ulimit -u, ulimit -v, pids.max)"
@@ -121,7 +129,7 @@ def refuse_first_caller(listener: Listener, error: BaseException) -> None:
 def serve(sock: socket.socket, service: Service) -> None:
     """Run the calls that arrive on *sock*, in order, until it is closed."""
     try:
-        connection = Connection(sock, service, timeout=STALL_SECONDS)
+        connection = Connection(sock, service)
         try:
             while True:
                 connection.receive(None)
@@ -138,7 +146,7 @@ def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[
 
     The function raises EOFError once the connection is closed.
     """
-    connection = Connection(sock, service, timeout=STALL_SECONDS)
+    connection = Connection(sock, service)
 
     def on_readable() -> None:
         try:
@@ -158,7 +166,7 @@ class Pending:
     """A call in flight."""
 
     def __init__(self, remote: Remote, reply: Reply, name: str, traced: bool) -> None:
-        self._remote = remote
+        self.remote = remote
         self._reply = reply
         self._name = name
         self._traced = traced
@@ -168,7 +176,7 @@ class Pending:
     def wait(self, timeout: float | Deadline | None = None) -> Any:
         """Wait for the answer, by default for the connection's timeout. Raises CallError, CallInterruptedError.
 
-        After a timeout or an interrupt, the caller may wait again, unless the peer stalled in the middle of a message.
+        After a timeout or an interrupt, the caller may wait again.
         """
         answer = self.receive(timeout)
         self.arrived()
@@ -177,11 +185,20 @@ class Pending:
     def receive(self, timeout: float | Deadline | None = None) -> Any:
         """Wait like `wait`, but leave it to the caller to call `arrived` after a simulated delay."""
         if not isinstance(timeout, Deadline):
-            timeout = Deadline(self._remote.timeout if timeout is None else timeout)
-        answer = self._remote.wait_for(self._reply, timeout)
+            timeout = self.remote.new_deadline(timeout)
+        answer = self.remote.wait_for(self._reply, timeout)
         if self._traced:
             self.stamp, answer = answer
         return answer
+
+    def poll(self, seconds: float) -> bool:
+        """Read until the answer is there, or nothing has come for *seconds*. Return whether `wait` would not block."""
+        return self.remote.read_until(self._reply, seconds)
+
+    @property
+    def has_input(self) -> bool:
+        """Whether the answer is there, or `poll` would find something to read."""
+        return self._reply.has_arrived or self.remote.has_input
 
     def arrived(self) -> None:
         """Record the arrival of the answer in the trace."""
@@ -207,11 +224,18 @@ class Remote:
         sock = connect(address, timeout) if isinstance(address, str) else address
         self.descriptor = sock.fileno()
         """The descriptor to poll for a hangup; valid until the connection is closed."""
-        self._connection = Connection(sock, Service(), timeout)
+        self.awaited: Awaited = peer_pids(sock).copy
+        """The processes that an answer depends on. By default, this is the listener of a Unix socket."""
+        self._connection = Connection(sock, Service())
         self._stream = self._connection.stream
+        self._stream.new_deadline = self.new_deadline
         self._close_reason: CallError | None = None
         self.on_close: Callable[[], None] | None = None
         """Called once when this end is closed, including by a failed call."""
+
+    def new_deadline(self, seconds: float | None = None) -> FairDeadline:
+        """Return a deadline for the peer, by default with the connection's timeout."""
+        return FairDeadline(self.timeout if seconds is None else seconds, self.awaited)
 
     def call(self, name: str, *args: Any, timeout: float | None = None) -> Any:
         """Call the peer's exposed method *name*, and wait for the answer as `Pending.wait` does."""
@@ -224,7 +248,6 @@ class Remote:
         """
         traced = self._traced and tracing.on
         passed = (stamp or tracing.stamp("call", name), *args) if traced else args
-        self._stream.stall_timeout = self.timeout
         try:
             reply = self._connection.call(name, passed)
         except EOFError as error:
@@ -263,18 +286,24 @@ class Remote:
     def _close_with_error(self, error: EOFError) -> CallError:
         self.close()
         if self._close_reason is None:
-            kind = UnresponsiveError if isinstance(error, StalledError) else CallError
-            self._close_reason = error.reason if isinstance(error, ClosedByPeerError) else kind(str(error))
+            failure = UnresponsiveError(self.timeout) if isinstance(error, StalledError) else CallError(str(error))
+            self._close_reason = error.reason if isinstance(error, ClosedByPeerError) else failure
         return self._close_reason
 
     def wait_for(self, reply: Reply, deadline: Deadline) -> Any:
         """Receive messages until *reply* has arrived, and return its value. Raises as `Pending.wait` does."""
-        self._stream.stall_timeout = deadline.remaining
+        if not deadline.wait(lambda seconds: self.read_until(reply, seconds)):
+            raise UnresponsiveError(deadline.seconds)
+        if reply.has_failed:
+            raise reply.value
+        return reply.value
+
+    def read_until(self, reply: Reply, seconds: float) -> bool:
+        """Receive messages until *reply* has arrived, or nothing has for *seconds*. Return whether it has arrived."""
         self.waiting = True
         try:
-            while not reply.has_arrived:
-                if not deadline.wait(self._connection.receive):
-                    raise UnresponsiveError("no answer in time")
+            while not reply.has_arrived and self._connection.receive(seconds):
+                pass
         except EOFError as error:
             raise self._close_with_error(error) from error
         except MemoryError:
@@ -282,9 +311,17 @@ class Remote:
             raise
         finally:
             self.waiting = False
-        if reply.has_failed:
-            raise reply.value
-        return reply.value
+        return reply.has_arrived
+
+    @property
+    def has_input(self) -> bool:
+        """Whether there is something to read, if only the end of the connection."""
+        return self._stream.has_input
+
+    @property
+    def has_room(self) -> bool:
+        """Whether a short call can be sent without waiting for the peer."""
+        return self._stream.has_room
 
     @property
     def alive(self) -> bool:
@@ -300,4 +337,5 @@ class Remote:
         on_close, self.on_close = self.on_close, None
         if on_close is not None:
             on_close()
+        self._stream.new_deadline = None  # a reference cycle would keep the buffers until the next collection
         self._connection.close()

@@ -194,7 +194,7 @@ def test_deaths_and_uncertain_put() -> None:
         send_signal(pids[1], signal.SIGKILL, "server 1")
         answer = run.get(5, "colour")
         assert answer.value == "red"
-        assert answer.events == (daadkvs.Event("died", "server 1 died", (1,)),)
+        assert answer.events == (daadkvs.Event("died", "server 1 died (SIGKILL)", (1,)),)
         send_signal(pids[0], signal.SIGSTOP, "server 0")
         with pytest.raises(Uncertain, match="uncertain: the server was lost"):
             run.put(5, "colour", "blue")
@@ -224,7 +224,7 @@ def test_snapshots(daadkvs_run: Run) -> None:
     assert run.snapshot(before["number"])["stores"] == [{"id": 0, "entries": [["colour", "red", put.timestamp, 3]]}]
     os.kill(run.status().servers[0].pid or 0, signal.SIGKILL)
     wait_until(lambda: bool(run.snapshot() and run.events), "the death")
-    assert run.events == [daadkvs.Event("died", "server 0 died", (0,))]
+    assert run.events == [daadkvs.Event("died", "server 0 died (SIGKILL)", (0,))]
     with pytest.raises(DaadkvsError, match="not one command"):
         run.command("snapshot 0")
 

@@ -355,7 +355,7 @@ def test_watchdog_rejects_bad_options(tmp_path: Path, options: bytes) -> None:
     with served(watchdog.Watchdog(3, str(tmp_path))) as caller:
         with pytest.raises(transport.RemoteError, match="message"):
             caller.call("start", transport.new_address(str(tmp_path), "server"), options)
-        assert caller.call("kill") is None
+        assert caller.call("kill", False) == 0
     assert list(tmp_path.iterdir()) == []
 
 
@@ -375,7 +375,7 @@ def test_spawner_rejects_bad_arguments(tmp_path: Path, arguments: tuple[Any, ...
         with pytest.raises(transport.RemoteError, match="wrong arguments"):
             caller.call("start", *arguments)
         with pytest.raises(transport.RemoteError, match="no such method"):
-            caller.call("kill")
+            caller.call("kill", False)
         reason = caller.call("start", "client", 1, "nowhere/x")
         assert reason == "can't start a process: No such file or directory"
 

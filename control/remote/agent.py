@@ -89,10 +89,6 @@ class AgentService(ForkService):
         """Kill a process of the run. Return whether it exited within *timeout* seconds."""
         return kill_in_session(os.getpid(), pid, timeout)
 
-    def exposed_activity(self, pid: int) -> tuple[int, bool]:
-        """Return `process_table.activity` for a process."""
-        return process_table.activity(pid)
-
     def exposed_has_store(self, server_id: int) -> bool:
         """Return whether a server's folder has any files."""
         return holds_store(folder_of(self._stores, server_id))

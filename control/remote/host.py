@@ -24,7 +24,7 @@ from formats.limits import EXIT_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import tls, transport
 from rpc.deadline import Deadline
-from rpc.spawner import start
+from rpc.spawner import exit_signal, start
 from storage import folder_of
 
 UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENETDOWN)
@@ -37,6 +37,8 @@ PROBE_SECONDS = 0.5
 
 class RemoteHost:
     """A `Host` that is controlled through an agent."""
+
+    is_local = False
 
     def __init__(
         self,
@@ -155,12 +157,8 @@ class RemoteHost:
         except transport.CallError:
             return True  # the agent is gone, and so are its children
 
-    def activity(self, pid: int) -> tuple[int, bool]:
-        try:
-            cpu_time, is_runnable = self._agent.call("activity", pid, timeout=PROBE_SECONDS)
-            return cpu_time, is_runnable
-        except (transport.CallError, transport.CallInterruptedError):
-            return 0, False
+    def exit_signal(self, pid: int) -> int:
+        return exit_signal(self._agent, pid)
 
     def kill_agent(self) -> bool:
         """Kill the agent and its children. Return whether they are known to be gone. Blocks."""

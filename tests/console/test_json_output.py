@@ -213,7 +213,7 @@ def test_deaths_and_uncertain_put() -> None:
         master.do(line)
     master.driver.signal("server 2", signal.SIGKILL)
     died, listed = master.do("printStore 1")
-    assert without_times(died) == {"type": "died", "line": 7, "ids": [2], "error": "server 2 died"}
+    assert without_times(died) == {"type": "died", "line": 7, "ids": [2], "error": "server 2 died (SIGKILL)"}
     assert (listed["type"], listed["store"]) == ("ok", [])
     master.driver.signal("server 0", signal.SIGSTOP)
     died, put = master.do("put 5 a 2")

@@ -114,7 +114,7 @@ def test_truncation_keeps_whole_characters(chain: Observer) -> None:
 def test_death_is_noticed_without_a_command(chain: Observer) -> None:
     os.kill(chain.after()["status"]["servers"][0]["pid"], signal.SIGKILL)
     wait_until(lambda: "status" in chain.after(), "the death")
-    assert chain.run.events == [("died", "server 0 died", (0,))]
+    assert chain.run.events == [("died", "server 0 died (SIGKILL)", (0,))]
 
 
 def test_large_changes_arrive_whole(chain: Observer) -> None:

@@ -72,7 +72,7 @@ def test_notices_dead_server(tmp_path: Path) -> None:
         os.kill(pid, signal.SIGKILL)
         wait_until(lambda: not Path(f"/proc/{pid}").exists(), "its end")
         shown = terminal.do("status")
-        assert shown[0] == "error: status: server 0 died"
+        assert shown[0] == "error: status: server 0 died (SIGKILL)"
         assert status_rows(shown)["0"] == "killed"
         assert status_rows(shown)["5"].endswith("0 (killed)")
         assert not any("died" in line for line in terminal.do("status"))

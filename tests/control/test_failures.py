@@ -133,7 +133,7 @@ def test_death_is_noticed_before_timeout() -> None:
             master.signal("server 0", signal.SIGKILL)
             output = master.do()
             assert output.stdout == printed
-            assert sum("server 0 died" in error for error in output.errors) == 1, output
+            assert sum("server 0 died (SIGKILL)" in error for error in output.errors) == 1, output
             assert master.do("joinServer 0").errors == []
 
 
@@ -141,7 +141,7 @@ def test_death_is_reported_once() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do(CLUSTER).errors == []
         master.signal("server 0", signal.SIGKILL)
-        assert master.do("get 5 k") == (b"k:v\n", ["get: server 0 died"])
+        assert master.do("get 5 k") == (b"k:v\n", ["get: server 0 died (SIGKILL)"])
         assert master.do("get 5 k") == (b"k:v\n", [])
         output = master.do("printStore 0")
         assert output == (b"", ["printStore: server 0 is not running"])
@@ -295,7 +295,7 @@ def test_failover_loses_no_put() -> None:
             time.sleep(rng.random() * 0.1)  # any moment will do
             master.signal(f"server {victim}", signal.SIGKILL)
             output = master.do("get 5 k00")
-            assert [error.partition(": ")[2] for error in output.errors] == [f"server {victim} died"]
+            assert [error.partition(": ")[2] for error in output.errors] == [f"server {victim} died (SIGKILL)"]
             output = master.do(f"joinServer {victim}\nstabilize\nprintStore 0\nprintStore 1")
             assert output.errors == []
             assert output.lines == 2 * [f"{key}:{expected[key]}" for key in sorted(expected)]
@@ -313,7 +313,7 @@ def test_random_scripts_with_crashes(seed: int) -> None:
                 victim = rng.choice(sorted(oracle.topology.running))
                 master.signal(f"server {victim}", signal.SIGKILL)
                 oracle.topology.kill(victim)
-                died.append(f"server {victim} died")
+                died.append(f"server {victim} died (SIGKILL)")
             output = master.do(line)
             oracle.answers.extend(output.stdout.split(b"\n")[:-1])
             reported = [error.partition(": ")[2] for error in output.errors]
@@ -421,7 +421,7 @@ def test_busy_server_answers_ping() -> None:
     busy = Server(ServerOptions(3, 1, "unused", 0.0, "never", 5.0, False))
     service = _Service(busy)
     with busy._lock, ThreadPoolExecutor(1) as pool:
-        assert pool.submit(service.called, "ping", ()).result(LIMIT_SECONDS) is None
+        assert pool.submit(service.called, "ping", ()).result(LIMIT_SECONDS) is False
 
 
 def test_unsent_put_is_not_uncertain(tmp_path: Path) -> None:
@@ -436,7 +436,7 @@ def test_shutdown_after_client_crash() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do("joinServer 0\njoinClient 5 0\njoinClient 6 0\nput 6 k v").errors == []
         master.signal("client 5", signal.SIGKILL)
-        assert master.do("get 5 k").errors == ["get: client 5 died", "get: client 5 is not running"]
+        assert master.do("get 5 k").errors == ["get: client 5 died (SIGKILL)", "get: client 5 is not running"]
         master.process.kill()
         master.process.wait()
         wait_until(lambda: not master.pids(), "the end of all")

@@ -202,7 +202,7 @@ def test_failover(tmp_path: Path) -> None:
         master.signal("server 0", signal.SIGKILL)
         master.do("put 5 k w\nget 5 k\njoinServer 0\nget 5 k\nstabilize\nget 5 k")
     lines = completions(read(path))[5:]
-    assert lines[0] == ("info", "master", "died", [0], {"error": "server 0 died"})
+    assert lines[0] == ("info", "master", "died", [0], {"error": "server 0 died (SIGKILL)"})
     assert lines[1:3] == [
         ("ok", 5, "put", ["k", "w"], {"server": 1}),
         ("ok", 5, "get", ["k", "w"], {"server": 1}),
@@ -230,7 +230,7 @@ def test_client_death(tmp_path: Path) -> None:
         master.do(f"{PAIR}put 5 k v")
         master.signal("client 5", signal.SIGKILL)
         master.do("put 5 k w\nget 5 k\njoinClient 5 1\nget 5 k\nprintStore 0")
-    assert ("info", "master", "died", [5], {"error": "client 5 died"}) in completions(read(path))
+    assert ("info", "master", "died", [5], {"error": "client 5 died (SIGKILL)"}) in completions(read(path))
     assert check(path).verdict == "valid"
 
 

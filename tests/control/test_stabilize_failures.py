@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import time
 from pathlib import Path
@@ -14,7 +15,6 @@ from random import Random
 import pytest
 from support.faults import assert_clear, master_with_hanging_disks
 
-from control.supervisor import FEW_SERVERS
 from tools.dev.driver import MasterProcess
 
 OPTIONS = ("--gossip-interval", "0", "--timeout", "3600")
@@ -163,8 +163,8 @@ def test_everything_frozen() -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("hung", [(1,), (0,), (1, 3), (0, 2, 4)])
 def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
-    """These servers answer pings. Waiting for the full timeout would fail the test."""
-    with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
+    """These servers answer pings. Without --timeout, they get no more time than frozen ones."""
+    with master_with_hanging_disks(tmp_path, "--gossip-interval", "0") as master:
         joins = "".join(f"joinServer {server}\n" for server in range(5))
         master.do(f"{joins}joinClient 9 0\nput 9 k v\njoinClient 8 3\nput 8 l w\nput 8 k x\n")
         for server in hung:
@@ -173,18 +173,7 @@ def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
         assert_clear(output)
         reported = {error.partition("server ")[2].partition(" ")[0] for error in output.errors}
         assert reported <= {str(server) for server in hung}, output
-        assert all("made no progress" in error for error in output.errors), output
+        assert all(re.search(r"made no progress for (2|0\.\d) s", error) for error in output.errors), output
         left = [server for server in range(5) if str(server) not in reported]
         stores = [master.do(f"printStore {server}").lines for server in left]
         assert all(store == stores[0] for store in stores), output
-
-
-@pytest.mark.long
-def test_frozen_server_in_large_cluster() -> None:
-    """A missed probe is excused here if the server is waiting for a CPU, which a frozen one is not."""
-    with MasterProcess(*OPTIONS) as master:
-        warm_up(master, FEW_SERVERS + 1)
-        master.signal("server 3", signal.SIGSTOP)
-        errors = master.do("put 50 k v\nstabilize").errors
-        assert [error.partition(" made no progress")[0] for error in errors] == ["stabilize: server 3"]
-        assert master.do(f"printStore {FEW_SERVERS}").lines == ["k:v", "warm:v"]

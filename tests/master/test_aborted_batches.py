@@ -298,7 +298,7 @@ def test_last_put_wins_after_slow_client(signum: int) -> None:
         master.signal("client 7", signum)
         output = master.do(LAST)
         assert output.lines[-4:] == ["k:new", "k:new", "k:new", "x:x"]
-        died = ["client 7 died", "client 7 is not running"] if signum == signal.SIGKILL else []
+        died = ["client 7 died (SIGKILL)", "client 7 is not running"] if signum == signal.SIGKILL else []
         assert [error.partition(": ")[2] for error in output.errors] == died
 
 

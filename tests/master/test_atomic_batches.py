@@ -104,8 +104,8 @@ def test_two_deaths_leave_nothing(tmp_path: Path) -> None:
         master.signal("server 1", signal.SIGKILL)
         master.signal("server 0", signal.SIGKILL)
         assert master.do().errors == [
-            "put: server 0 died",
-            "put: server 1 died",
+            "put: server 0 died (SIGKILL)",
+            "put: server 1 died (SIGKILL)",
             "put: none of the servers of client 10 is running: 0, 1",
             "put: client 11 has only server 1, which is not running",
         ]
@@ -124,7 +124,7 @@ def test_server_that_dies_after_preparing_keeps_a_committed_batch(tmp_path: Path
         master.signal("server 0", signal.SIGKILL)
         master.signal("server 1", signal.SIGCONT)
         output = master.do("joinServer 0\nprintStore 0\nprintStore 1")
-        assert output == (b"a:1\na:1\nb:2\n", ["joinServer: server 0 died"])
+        assert output == (b"a:1\na:1\nb:2\n", ["joinServer: server 0 died (SIGKILL)"])
 
 
 def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
@@ -134,7 +134,7 @@ def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
         await_answers(tmp_path, 10)
         master.signal("client 11", signal.SIGKILL)
         output = master.do("stabilize\nprintStore 1")
-        assert output == (b"a:ERR_KEY\na:once\n", ["put: client 11 died", "put: client 11 is not running"])
+        assert output == (b"a:ERR_KEY\na:once\n", ["put: client 11 died (SIGKILL)", "put: client 11 is not running"])
         assert (tmp_path / "server-0" / "log.0").read_bytes().count(b"once") == 1
 
 

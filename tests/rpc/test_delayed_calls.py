@@ -137,7 +137,7 @@ def test_server_death_wakes_client(tmp_path: Path) -> None:
         master.send("put 5 k v\n")
         wait_until_in_flight(tmp_path, "client-5")
         master.signal("server 0", signal.SIGKILL)
-        assert master.do().errors == ["put: server 0 died"]
+        assert master.do().errors == ["put: server 0 died (SIGKILL)"]
         assert master.do("printStore 1\n").stdout == b"k:v\n"
 
 
@@ -149,7 +149,7 @@ def test_server_death_wakes_stabilize(tmp_path: Path) -> None:
             lambda: events(tmp_path, "server-0", "delayed") or events(tmp_path, "server-1", "delayed"), "a message"
         )
         master.signal("server 1", signal.SIGKILL)
-        assert master.do().errors == ["stabilize: server 1 died"]
+        assert master.do().errors == ["stabilize: server 1 died (SIGKILL)"]
         assert master.do("printStore 2\n").stdout == b"k:v\n"
 
 

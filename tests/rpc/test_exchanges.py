@@ -90,7 +90,7 @@ def test_death_that_nobody_has_noticed(size: int, tmp_path: Path) -> None:
             master.signal(f"server {server}", signal.SIGCONT)
         traces = [tmp_path / f"server-{server}.trace" for server in range(1, size - 1)]
         wait_until(lambda: all("learnt" in (event.name for event in tracing.read(path)) for path in traces), "gossip")
-        assert master.do("printStore 2") == (b"k:v\n", ["printStore: server 0 died"])
+        assert master.do("printStore 2") == (b"k:v\n", ["printStore: server 0 died (SIGKILL)"])
 
 
 def test_many_faults_and_their_end() -> None:
@@ -145,7 +145,7 @@ def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
             sock = stack.enter_context(stalled.admit())
             assert select.select([sock], [], [], LIMIT_SECONDS)[0], "the request"
         if step == "send":
-            connection = stack.enter_context(closing(Connection(sock, UninformedNeighbour(), LIMIT_SECONDS)))
+            connection = stack.enter_context(closing(Connection(sock, UninformedNeighbour())))
             assert connection.receive(LIMIT_SECONDS)
             assert select.select([sock], [], [], LIMIT_SECONDS)[0], "the start of the introduction"
         if step == "receive":
@@ -203,7 +203,7 @@ def test_pause_cancels_an_exchange_in_flight(tmp_path: Path) -> None:
         source.call_with_table("join", True)
         source.put(b"k", b"v", 1)
         host.call_with_table("join", False)
-        connection = stack.enter_context(closing(Connection(relay.admit(), Relay(source), LIMIT_SECONDS)))
+        connection = stack.enter_context(closing(Connection(relay.admit(), Relay(source))))
         assert connection.stream.poll(LIMIT_SECONDS), "the request"
         host.call("pause_gossip")
         assert connection.receive(LIMIT_SECONDS)

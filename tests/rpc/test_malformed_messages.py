@@ -19,7 +19,7 @@ import pytest
 import rpyc
 from rpyc.core import brine, consts, netref
 from rpyc.utils.factory import unix_connect
-from support.lone_server import GET, MIB, Host, connect, hosted, used
+from support.lone_server import GET, MIB, Host, connect, used
 
 from formats.messages import Operation, Reply, pack_operation
 from rpc import transport
@@ -241,23 +241,21 @@ def test_idle_connections(host: Host) -> None:
 
 
 @pytest.mark.parametrize("part", [frame(bytes(1000))[:500], b"\0", struct.pack("!LB", 10, 0) + b"123"])
-def test_stalled_sender_is_dropped(tmp_path: Path, part: bytes) -> None:
-    with hosted(tmp_path, stall_seconds=0.2) as host:
-        with closing(connect(host.path)) as peer:
-            peer.sendall(part)
-            host.put(b"k", b"v", 2)
-            assert is_dropped(peer)
-        host.wait_until_at_rest()
+def test_stalled_sender_holds_up_nobody(host: Host, part: bytes) -> None:
+    with closing(connect(host.path)) as peer:
+        peer.sendall(part)
+        host.put(b"k", b"v", 2)
+    host.wait_until_at_rest()
 
 
-def test_stalled_reader_is_dropped(tmp_path: Path) -> None:
-    with hosted(tmp_path, stall_seconds=0.2) as host:
-        host.put(b"k", b"x" * MIB, 2)
-        ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3)))))
-        with closing(connect(host.path)) as peer:
-            send_all(peer, ask * 50)
-            host.wait_until_at_rest()
-            host.put(b"k", b"y", 4)
+def test_stalled_reader_holds_up_nobody(host: Host) -> None:
+    host.put(b"k", b"x" * MIB, 2)
+    ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3, None)))))
+    with closing(connect(host.path)) as peer:
+        send_all(peer, ask * 50)
+        assert peer.recv(1)
+        host.put(b"k", b"y", 4)
+    host.wait_until_at_rest()
 
 
 def test_fragmented_message(host: Host) -> None:

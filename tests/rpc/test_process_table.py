@@ -64,10 +64,10 @@ def test_activity() -> None:
         subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy,
         subprocess.Popen(["sleep", "1000"]) as waiting,
     ):
-        wait_until(lambda: process_table.activity(busy.pid)[0] >= 1e9, "a second of processor time")
+        wait_until(lambda: process_table.activity(busy.pid)[0] >= 1, "a second of processor time")
         assert process_table.activity(busy.pid)[1]
         used, is_runnable = process_table.activity(waiting.pid)
-        assert used < 1e9 and not is_runnable
+        assert used < 1 and not is_runnable
         for process in (busy, waiting):
             process.kill()
     assert process_table.activity(busy.pid) == (0, False)
@@ -78,7 +78,7 @@ def test_activity() -> None:
     [("0:00.53", 0.53), ("12:01.00", 721), ("00:00:02", 2), ("1-02:03:04", 93784), ("", 0)],
 )
 def test_ps_time_formats(written: str, seconds: float) -> None:
-    assert process_table._nanoseconds(written) == int(seconds * 1e9)
+    assert process_table._seconds(written) == pytest.approx(seconds)
 
 
 def test_descendants(parent: subprocess.Popen[str]) -> None:

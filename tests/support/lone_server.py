@@ -48,8 +48,8 @@ HOST = """
 import socket, sys
 import server
 from rpc import transport
-address, folder, transport.STALL_SECONDS = sys.argv[1], sys.argv[2], float(sys.argv[3])
-options = server.ServerOptions(int(sys.argv[5]), 1, folder, 0.01, "never", float(sys.argv[4]), False)
+address, folder, timeout, server_id = sys.argv[1:]
+options = server.ServerOptions(int(server_id), 1, folder, 0.01, "never", float(timeout), False)
 server.main(transport.listen(address), socket.socket(fileno=0), options)
 """
 
@@ -57,13 +57,13 @@ server.main(transport.listen(address), socket.socket(fileno=0), options)
 class Host:
     """A server process for which the test acts as master, watchdog and client."""
 
-    def __init__(self, folder: Path, stall_seconds: float, timeout: float = 5.0, server: int = 3) -> None:
+    def __init__(self, folder: Path, timeout: float = 5.0, server: int = 3) -> None:
         self.links = MembershipTable()
         """The membership table to send to the server."""
         self.address = transport.new_address(str(folder), "host")
         self.path = self.address.removeprefix("unix:")
         Path(self.path).unlink(missing_ok=True)
-        options = (self.address, folder / "store", stall_seconds, timeout, server)
+        options = (self.address, folder / "store", timeout, server)
         arguments = [sys.executable, "-c", HOST, *map(str, options)]
         ours, theirs = socket.socketpair()
         self._watchdog_socket = ours
@@ -120,8 +120,8 @@ class Host:
 
 
 @contextmanager
-def hosted(folder: Path, stall_seconds: float = 10.0, timeout: float = 5.0, server: int = 3) -> Iterator[Host]:
-    host = Host(folder, stall_seconds, timeout, server)
+def hosted(folder: Path, timeout: float = 5.0, server: int = 3) -> Iterator[Host]:
+    host = Host(folder, timeout, server)
     try:
         yield host
         host.end()
