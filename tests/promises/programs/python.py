@@ -84,7 +84,7 @@ with Run(gossip_interval=0) as run:
     os.kill(pid, signal.SIGKILL)
     run.create_connection(5, 0)
     print(run.get(5, "colour").value, run.events)
-    print(run.events == [daadkvs.Event(type="died", text="server 1 died", ids=(1,))])
+    print(run.events == [daadkvs.Event(type="died", text="server 1 died (SIGKILL)", ids=(1,))])
 
 try:
     run.get(5, "colour")
