@@ -11,9 +11,9 @@ import os
 from typing import NamedTuple
 
 from console.command_runner import CommandRunner
-from console.player import line_formatter
 from console.progress import ProgressBar, progress_bar_for
 from console.streams import hidden_when_writing, write_all
+from console.text_output import line_formatter
 from control import grammar
 from control.script_reader import RawLines, Script, ScriptStep
 from control.settings import Arguments
