@@ -279,9 +279,9 @@ class Supervisor:
         dying = {member.id for member in members if not causes[member]}
         exits = self.kill([member for member in members if isinstance(member, ServerEntry)], dying)
         for member in members:
-            assert member.host is not None and member.remote is not None
+            assert member.remote is not None
             if isinstance(member, ClientEntry):
-                if member.id in dying:
+                if member.id in dying and member.host is not None:
                     exits[member.id] = _describe_exit(member.host.exit_signal(member.pid))
                 self.kill_client(member)
             last_error = member.remote.close_after_hangup()  # the process may have sent a close reason

@@ -18,15 +18,15 @@ def deaths():
 
 @pytest.fixture
 def supervisor(deaths):
-    with closing(Supervisor(Membership(), 10, lambda node_id, _: deaths.append(node_id))) as instance:
+    with closing(Supervisor(Membership(), 10, False, lambda node_id, _: deaths.append(node_id))) as instance:
         yield instance
 
 
 def connected(supervisor, node_id):
-    """Return both ends of a watched client connection."""
+    """Return both ends of a watched connection to a client that has no process."""
     ours, theirs = socket.socketpair()
-    client = ClientEntry(node_id)
-    client.remote = transport.Remote(ours, 10)
+    client = supervisor._members.clients[node_id] = ClientEntry(node_id)
+    client.remote = transport.Remote(ours, 0)
     supervisor.watch(client.remote, client)
     return client.remote, theirs
 
@@ -42,11 +42,10 @@ def test_deaths_are_reported_once_in_order(supervisor, deaths):
     assert deaths == [5, 7]
 
 
-def test_stalled_answer_closes_connection(supervisor, deaths):
+def test_stalled_call_closes_connection(supervisor, deaths):
     remote, peer = connected(supervisor, 5)
-    peer.send(b"\0")
     with peer, pytest.raises(transport.UnresponsiveError):
-        remote.call("ping", timeout=0)
+        remote.send("ping", bytes(4 << 20))
     _, other = connected(supervisor, 6)
     with other:
         supervisor.notice_deaths()

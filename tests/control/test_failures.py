@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import resource
 import signal
 import threading
@@ -20,7 +21,7 @@ from formats.wal import pack_record
 from protocol.session import ServerLostError
 from rpc import transport
 from server import Server, ServerOptions, _Service
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Output, run, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Output, run, states, wait_until
 from tools.dev.oracle import Oracle
 from tools.dev.random_scripts import random_script
 
@@ -458,3 +459,20 @@ def test_accept_recovers_from_descriptor_limit() -> None:
         time.sleep(0.3)  # no event signals the failed accept
         resource.prlimit(server, resource.RLIMIT_NOFILE, usual)
         assert master.do() == (b"k:v\nk:v\n", [])
+
+
+@pytest.mark.parametrize(
+    ("victim", "report"),
+    [
+        ("server 0", "server 0 died (SIGUSR1)"),
+        ("watchdog 0", "server 0 died with its watchdog (SIGUSR1)"),
+        ("client 5", "client 5 died (SIGUSR1)"),
+    ],
+)
+def test_death_names_the_signal(victim: str, report: str) -> None:
+    with MasterProcess(*NO_GOSSIP) as master:
+        assert master.do("joinServer 0\njoinClient 5 0").errors == []
+        pid = master.pids()[victim]
+        os.kill(pid, signal.SIGUSR1)
+        wait_until(lambda: set(states(pid)) <= set("ZX"), "its death")
+        assert master.do("stabilize").errors == [f"stabilize: {report}"]

@@ -1,6 +1,6 @@
 """stabilize with frozen processes and hung disks.
 
---timeout is an hour, so a stabilize that waited for it would fail these tests. scripts/bench.py checks the 5 s bound.
+Most set --timeout to an hour, so a stabilize that waited for it would fail. scripts/bench.py checks the 5 s bound.
 """
 
 from __future__ import annotations
@@ -8,14 +8,15 @@ from __future__ import annotations
 import os
 import re
 import signal
+import sys
 import time
 from pathlib import Path
 from random import Random
 
 import pytest
-from support.faults import assert_clear, master_with_hanging_disks
+from support.faults import assert_clear, master_with_hanging_disks, wait_until_read
 
-from tools.dev.driver import MasterProcess
+from tools.dev.driver import ROOT, MasterProcess
 
 OPTIONS = ("--gossip-interval", "0", "--timeout", "3600")
 
@@ -177,3 +178,57 @@ def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
         left = [server for server in range(5) if str(server) not in reported]
         stores = [master.do(f"printStore {server}").lines for server in left]
         assert all(store == stores[0] for store in stores), output
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("slow", [0, 1])
+def test_explicit_timeout_applies_to_a_slow_disk(slow: int, tmp_path: Path) -> None:
+    with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
+        warm_up(master, 2)
+        assert master.do("put 50 k v\nput 51 l w").errors == []
+        (tmp_path / f"server-{slow}").touch()
+        master.send("stabilize")
+        wait_until_read(master)
+        time.sleep(3.5)  # the duration of the write: more than the timeout of stabilize and a probe
+        (tmp_path / f"server-{slow}").unlink()
+        assert master.do(f"printStore {slow}") == (b"k:v\nl:w\nwarm:v\n", [])
+
+
+STUCK = """
+import sys, threading
+sys.path.insert(0, {root!r})
+import master, protocol.peer, server
+
+def spin():
+    while True:
+        pass
+
+def deadlock():
+    threading.Event().wait()
+
+real = {method}
+def stuck(self, *args):
+    if getattr(self, "_peer", self).router.server == 1:
+        {fault}()
+    return real(self, *args)
+{method} = stuck
+sys.exit(master.main())
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("method", "fault", "seconds"),
+    [
+        ("server.Server.context", "deadlock", 4),
+        ("server.Server.context", "spin", 4),
+        ("protocol.peer.Peer.answer_pull", "deadlock", 2),
+        ("protocol.peer.Peer.answer_pull", "spin", 2),
+    ],
+)
+def test_stuck_server_that_answers_pings(method: str, fault: str, seconds: int) -> None:
+    """It gets at most one extension, and the neighbour that waits for it survives."""
+    program = STUCK.format(root=str(ROOT), method=method, fault=fault)
+    with MasterProcess(*OPTIONS, begin=(sys.executable, "-c", program)) as master:
+        output = master.do("joinServer 0\njoinServer 1\njoinClient 5 1\nput 5 k v\nstabilize")
+        assert output.errors == [f"stabilize: server 1 made no progress for {seconds} s, and was killed"]

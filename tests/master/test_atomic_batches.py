@@ -145,5 +145,6 @@ def test_death_is_reported_by_first_command_that_uses_the_process(tmp_path: Path
     with two_servers(tmp_path, timeout="1.5") as master:
         master.signal(frozen, signal.SIGSTOP)
         output = master.do("put 10 a 1\n" * earlier + "get 11 a\nget 10 a")
-        assert output.errors[0] == f"get: {frozen} made no progress for 1.5 s, and was killed"
+        waited = 1.5 if frozen == "server 1" else 3
+        assert output.errors[0] == f"get: {frozen} made no progress for {waited} s, and was killed"
         assert (output.stdout, master.numbers) == (b"a:1\n", [earlier + 1] * 2)
