@@ -7,7 +7,8 @@ Theory of operation
 -------------------
 A *schedule* is a list of steps, each a word and two small numbers. It determines the run completely. Initially servers
 0 to 2 are running and fully linked. Clients 100 and 103 are connected to server 0, client 101 to server 1, and client
-102 to server 2. Arguments that are out of range wrap around, so a schedule stays valid when steps are removed, and
+102 to server 2. The copy of the data directory is empty.
+Arguments that are out of range wrap around, so a schedule stays valid when steps are removed, and
 failures shrink well.
 
 | step            | effect                                                                                      |
@@ -18,7 +19,10 @@ failures shrink well.
 | wipe S          | the server crashes and loses its directory                                                  |
 | damage S WHERE  | the server crashes and one byte of its files is corrupted                                   |
 | full S          | toggle whether the server's disk is full                                                    |
-| restart BACK    | restart the whole run with the wall clock set back by BACK ms                               |
+| restart BACK N  | restart the run with the wall clock set back by BACK ms; after an orderly exit if N is odd  |
+| backup N        | restart the run likewise, and copy the data directory in between                            |
+| restore MASK N  | restart with that copy's clock and time, and its folders of the servers in the bit MASK     |
+| switch N        | restart in the copy; the directory that was in use becomes the copy                         |
 | connect C S     | createConnection between a client and a server                                              |
 | disconnect C S  | breakConnection between a client and a server                                               |
 | link S T        | createConnection between two servers                                                        |
@@ -189,8 +193,24 @@ class Simulation(World):
                 self.ghost.forget_disk(server.id)
                 self.causality.may_forget(server.id)
 
-    def _step_restart(self, back: int, _: int) -> None:
-        self.restart(back * 1000)
+    # -- steps about the data directory --------------------------------------------------------------------
+
+    def _step_restart(self, back: int, orderly: int) -> None:
+        with self.between_runs(bool(orderly % 2)):
+            self.set_wall_clock_back(back * 1000)
+
+    def _step_backup(self, orderly: int, _: int) -> None:
+        with self.between_runs(bool(orderly % 2)):
+            self.backup = self.back_up()
+
+    def _step_restore(self, mask: int, orderly: int) -> None:
+        with self.between_runs(bool(orderly % 2)):
+            self.restore(self.backup, [server for server in self.servers.values() if mask >> server.id & 1])
+
+    def _step_switch(self, orderly: int, _: int) -> None:
+        with self.between_runs(bool(orderly % 2)):
+            other, self.backup = self.backup, self.back_up()
+            self.restore(other, self.servers.values())
 
     # -- steps about connections ---------------------------------------------------------------------------
 
@@ -437,7 +457,7 @@ def small_limits() -> Iterator[None]:
     """Lower the size limits within this block, to get chunked answers, compaction and the gossip overlay."""
     limits: dict[Any, dict[str, int]] = {
         model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "MANY_WRITES": 2},
-        storage: {"SLACK_BYTES": 700},
+        storage: {"SLACK_BYTES": 700, "TIMESTAMP_BYTES": 300},
         router: {"FEW_NEIGHBOURS": 2, "MAX_CHILDREN": 2},
     }
     original = {module: {name: getattr(module, name) for name in names} for module, names in limits.items()}

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
+from random import Random
 
 import router
+from checking.simulator.backups import Backup
 from checking.simulator.causality import CausalHistory
 from checking.simulator.cluster import GOSSIP_INTERVAL, SimulatedCluster
 from checking.simulator.ghost_state import GhostState, InvariantError
@@ -18,11 +23,12 @@ from checking.simulator.nodes import (
     SimulatedClient,
     SimulatedServer,
 )
+from control.data_directory import DataDirectory
 from formats.wal import StorageError
 from protocol.gossip_loop import RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
-from storage import Storage
+from storage import Storage, folder_of
 from vector_clock import HybridClock, Replica, Version
 
 SERVERS = 4
@@ -38,6 +44,13 @@ SHAPES = (NO_SHAPE, Shape(0.4), Shape(1.0, 0.6), Shape(0.3, 0.1, 0.2), Shape(3.0
 TIMEOUT = 5.0
 """How many seconds a server waits for an answer that was lost."""
 
+COPY_MICROSECONDS = 1_000_000
+"""How long it takes to copy the data directory."""
+
+
+def _unexpected_warning(text: str) -> None:
+    raise InvariantError(f"the master warns about intact files: {text}")
+
 
 class World(SimulatedCluster):
     """A simulated cluster with faults. Any method raises InvariantError if an invariant does not hold."""
@@ -49,8 +62,10 @@ class World(SimulatedCluster):
         self.invariants = Invariants(self.ghost)
         self.causality = CausalHistory(self.ghost.writes)
         self.now = 1000.0
+        self._folder = folder
+        self._data_path = folder / "data"
         self.servers = {
-            server_id: SimulatedServer(server_id, folder / f"server-{server_id}") for server_id in range(SERVERS)
+            server_id: SimulatedServer(server_id, folder_of(self._data_path, server_id)) for server_id in range(SERVERS)
         }
         self.clients: dict[int, SimulatedClient] = {}
         self.network: list[GossipMessage] = []
@@ -60,22 +75,29 @@ class World(SimulatedCluster):
         self.corrupted: set[int] = set()
         """The servers whose files have been corrupted since they last ran."""
         self._wall_clock = 1_000_000_000
-        self._bound = 0
+        self._random = Random(0)
         self._last_timestamp = 0
-        self._clock = self._new_clock()
+        self._issued: set[int] = set()  # in any copy of the data directory
         self._numbers = 0
         self._link_numbers: dict[frozenset[int], int] = {}
         self.shapes: dict[frozenset[int], Shape] = {}
-        self._start_all()
+        self._data = DataDirectory(self._data_path)
+        self._data.write_clock(0)
+        self.backup = self.back_up()
+        """The second copy of the data directory."""
+        self._start_run()
 
-    def _new_clock(self) -> HybridClock:
-        def reserve(bound: int) -> None:
-            self._bound = bound
+    # -- runs and their data directory ---------------------------------------------------------------------
 
-        return HybridClock(lambda: self._wall_clock, self._bound, reserve)
-
-    def _start_all(self) -> None:
-        """Start all servers but the last, and all clients, each connected to one of these servers."""
+    def _start_run(self) -> None:
+        """Start a master, all servers but the last, and all clients, each connected to one of these servers."""
+        self._data.close()
+        self._data = DataDirectory(self._data_path, self._random.randrange)
+        bound = self._data.recover_clock(lambda: self._wall_clock, _unexpected_warning)
+        self._clock = HybridClock(lambda: self._wall_clock, bound, self._data.write_clock)
+        self._incarnation_offset = self._data.next_incarnation_offset()
+        self._earlier_writes = set(self.ghost.writes)
+        self._first_timestamp = self._tick_clock()
         for server_id in range(SERVERS - 1):
             self.join(self.servers[server_id])
         for number in range(CLIENTS):
@@ -83,19 +105,55 @@ class World(SimulatedCluster):
             self.clients[client.id] = client
             self.connect(client, number % (SERVERS - 1))
 
-    def restart(self, back: int) -> None:
-        """Stop the whole run, set the wall clock *back* by that many microseconds, and start a new run."""
+    @contextmanager
+    def between_runs(self, orderly: bool) -> Iterator[None]:
+        """Stop the whole run, by an *orderly* exit or a crash, and start a new one after the block."""
         for server in self.servers.values():
             self.kill(server)
-        self._wall_clock -= back
-        self._clock = self._new_clock()
+        if orderly:
+            self._clock.release()
         for client in self.clients:
             self.ghost.forget_session(client)
             self.causality.forget(client)
-        self._start_all()
+        yield
+        self._start_run()
+
+    def set_wall_clock_back(self, microseconds: int) -> None:
+        self._wall_clock -= microseconds
+
+    def back_up(self) -> Backup:
+        """Copy the data directory between two runs."""
+        oracles = {
+            server.folder: [self.ghost.save_disk(server.id), self.causality.save_disk(server.id), self._save(server.id)]
+            for server in self.servers.values()
+        }
+        self._numbers += 1
+        self._wall_clock += COPY_MICROSECONDS
+        return Backup(self._data_path, self._folder / f"copy-{self._numbers}", self._wall_clock, oracles)
+
+    def _save(self, server: int) -> Callable[[], None]:
+        """Return a function that restores whether a server's files are corrupted."""
+        return partial(self.corrupted.add if server in self.corrupted else self.corrupted.discard, server)
+
+    def restore(self, backup: Backup, servers: Iterable[SimulatedServer]) -> None:
+        """Restore the master's files and these servers' folders between two runs, and the wall clock too."""
+        backup.restore(server.folder for server in servers)
+        self._wall_clock = backup.wall_clock
+        self._last_timestamp = 0  # only the stores limit the next one, as `join` checks
 
     def next_timestamp(self, count: int = 1) -> int:
-        """Issue *count* consecutive timestamps and return the first."""
+        """Issue *count* consecutive timestamps and return the first.
+
+        Those that another copy of the data directory has issued are skipped, since the checks identify puts by them.
+        """
+        while True:
+            first = self._tick_clock(count)
+            timestamps = range(first, first + count)
+            if self._issued.isdisjoint(timestamps):
+                self._issued.update(timestamps)
+                return first
+
+    def _tick_clock(self, count: int = 1) -> int:
         timestamp = self._clock.next(count)
         if timestamp <= self._last_timestamp:
             raise InvariantError(f"the clock has issued {timestamp} after {self._last_timestamp}")
@@ -107,12 +165,13 @@ class World(SimulatedCluster):
         for server in self.servers.values():
             if server.disk is not None:
                 server.disk.end(0)
+        self._data.close()
 
     # -- servers, links and connections --------------------------------------------------------------------
 
     def join(self, server: SimulatedServer) -> None:
         """Start or restart a server, as joinServer does."""
-        incarnation = self.next_timestamp()
+        incarnation = self._tick_clock() + self._incarnation_offset
         peer = Peer(Replica(server.id, incarnation), GOSSIP_INTERVAL, BATCH_LIMIT)
         background = Background()
         log = Storage(
@@ -125,6 +184,9 @@ class World(SimulatedCluster):
         deltas = list(recovery.deltas)
         self.invariants.check_files(server, deltas)
         peer.recover(deltas, bool(recovery.corruptions))
+        for write in peer.model.siblings():
+            if write.dot in self._earlier_writes and write.timestamp >= self._first_timestamp:
+                raise InvariantError(f"this run began at {self._first_timestamp}, but an earlier one stored {write}")
         log.start(peer.model)
         server.peer, server.crash_point = peer, None
         server.disk = FaultyDisk(server, log, background, self.ghost, self.causality)

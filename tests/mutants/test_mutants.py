@@ -15,7 +15,18 @@ import sys
 from pathlib import Path
 
 import pytest
-from mutants import batches, checkers, clocks, explanations, gossip, grading, replication, runtime, siblings
+from mutants import (
+    batches,
+    checkers,
+    clocks,
+    explanations,
+    gossip,
+    grading,
+    persistence,
+    replication,
+    runtime,
+    siblings,
+)
 from mutants.mutant import SIMULATOR, Mutant, pytest_run
 from support.sources import FOLDERS
 
@@ -32,6 +43,7 @@ MUTANTS = [
     *clocks.MUTANTS,
     *siblings.MUTANTS,
     *runtime.MUTANTS,
+    *persistence.MUTANTS,
     *explanations.MUTANTS,
     *checkers.MUTANTS,
     *grading.MUTANTS,
