@@ -35,6 +35,7 @@ from checking.simulator import exhaustive, measurements
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, STEPS, check_seeds, run_in_memory
 from checking.simulator.simulation import ScheduleStep
+from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, clean, read_file
 from scripts.shared import at_least, need, run_main, show_progress
 
@@ -166,6 +167,10 @@ def main() -> int:
     options = parser.parse_args()
     if (options.topology or options.writes) and (options.plot or not options.servers):
         parser.error("--topology and --writes require --servers, and cannot be used with --plot")
+    try:
+        check_outputs([options.plot, options.plot_delay])
+    except OutputError as error:
+        parser.error(str(error))
     if options.plot:
         need("matplotlib", "requirements-plots.txt")
         measurements.plot(options.plot, options.servers or 200)
