@@ -12,8 +12,12 @@ FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 
 
 def copy_sources(folder: Path) -> None:
-    """Copy all modules and their data files into a folder."""
+    """Copy all modules and their data files into a folder.
+
+    Compiled modules are copied too: compiling them again would take longer than most tests.
+    """
     for source in ROOT.glob("*.py"):
         shutil.copy2(source, folder)
-    for name in FOLDERS:
-        shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
+    unfinished = shutil.ignore_patterns("*.pyc.*")  # another process is about to rename these
+    for source in [*ROOT.glob("__pycache__"), *(ROOT / name for name in FOLDERS)]:
+        shutil.copytree(source, folder / source.name, ignore=unfinished)
