@@ -22,6 +22,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
+from formats.output_paths import OutputError, check_outputs
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
 from tools.grading.explain import explain
@@ -45,7 +46,9 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     options = parser.parse_args(argv)
     try:
         suite = read_suite(options.tests)
-    except SuiteError as error:
+        inputs = [path for path in options.tests.rglob("*") if path.suffix != ".zip"]  # not an earlier output
+        check_outputs([options.output], inputs=[options.requirements, options.tests, *inputs])
+    except (SuiteError, OutputError) as error:
         _report("error", str(error).splitlines())
         return 2
     _report("error", suite.problems)
@@ -65,7 +68,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     show_progress("")
     try:
         requirements = read_file(options.requirements) if options.requirements else None
-        pack(options.output, explained, rules, suite.exceptions, _limits(options), requirements)
+        pack(options.output, explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
     except OSError as error:
         parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
     points = total_points(cases)
@@ -84,7 +87,6 @@ def _report(severity: str, messages: Sequence[str]) -> None:
 def _limits(options: argparse.Namespace) -> Limits:
     container = options.container_memory or max(_CONTAINER_MIB, options.memory * 3 // 2)
     return Limits(
-        overtime=0,  # Gradescope's own timeout leaves no slack.
         memory=options.memory * MIB,
         processes=options.processes,
         total_memory=(container - _GRADER_MIB) * MIB,

@@ -31,10 +31,11 @@ from typing import Any, NamedTuple, NoReturn
 from setproctitle import setproctitle
 from tqdm import tqdm
 
+from formats.output_paths import OutputError
 from formats.text import printable
 from scripts.shared import at_least, between, make_parser, run_main
 from scripts.short_scripts import short_scripts
-from tools.grading.bug_search.report import describe, save
+from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.case import Case
@@ -74,11 +75,13 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     signal.signal(signal.SIGTERM, _terminate)
     try:
         setup = _read_setup(options)
+        if not options.replay:
+            check_folder(options.output, options.tests.glob("*") if options.tests else ())
         options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
         with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
             runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
             search, interrupted = _search(options, setup, runner)
-    except (SuiteError, SettingError, SubmissionError) as error:
+    except (SuiteError, SettingError, SubmissionError, OutputError) as error:
         return _fail(str(error))
     except CannotRunError as error:
         summary, *output = str(error).split("\n")
@@ -186,7 +189,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         type=Path,
         default=Path("failures"),
         metavar="DIR",
-        help="where to save failing scripts and their pages (default: failures)",
+        help="where to save failing scripts, their output and their pages (default: failures)",
     )
     return parser
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 import venv
@@ -101,7 +100,11 @@ def test_shell_syntax(project: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "command", ["go run *.go", "X=1 ./master", "cd bin", "./master 2>log", '"$HOME/master"', "python3 ~/master.py"]
+    "command",
+    [
+        *("go run *.go", "X=1 ./master", "cd bin", "./master 2>log", '"$HOME/master"', "python3 ~/master.py"),
+        *('./master -store "$TMPDIR"', 'python3 master.py -c "$CONFIG"'),
+    ],
 )
 def test_command_that_needs_a_shell(command: str) -> None:
     assert shell_command(command)[1:] == ("-c", command)
@@ -117,42 +120,89 @@ def test_command_that_needs_a_shell(command: str) -> None:
         './master "a;b" \\&',
         "./cd a~",
         'sh -c "a=1; echo $a"',
+        '/bin/bash --norc -ec "echo $a"',
     ],
 )
 def test_command_that_needs_no_shell(command: str) -> None:
     assert shell_command(command) == ()
 
 
-@pytest.fixture
-def port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+def test_own_sitecustomize_runs(project: Path, tmp_path: Path) -> None:
+    site = hand_in(tmp_path / "site", {"sitecustomize.py": "import builtins; builtins.customized = True"})
+    master(project, "import sitecustomize; assert customized and sitecustomize.builtins")
+    run_test(project, PYTHONPATH=str(site))
 
 
-LEAVES_TIME_WAIT = """\
-import {module} as socket, time
-listener = socket.socket()
-listener.bind(("127.0.0.1", {port}))
-listener.listen(1)
-client = socket.socket()
-client.connect(listener.getsockname())
-socket.socket(fileno=listener._accept()[0]).close()
-client.close()
-time.sleep(0.3)"""
+def test_old_state_can_be_removed(project: Path, tmp_path: Path, mode: list[str]) -> None:
+    """The build and the runs remove only their own view of it."""
+    real = ["course/state/0/log", "course/out/notes", "home/.state/0/log", "course/project/logs/old"]
+    hand_in(tmp_path, dict.fromkeys(real, "mine"))
+    (project / "latest").symlink_to(project / "logs")
+    code = """\
+import os, shutil
+assert os.listdir("logs") == [] and os.listdir("../out") == ["built"]
+for state in "../state", os.path.expanduser("~/.state"):
+    assert open(state + "/0/log").read() == "mine"
+    shutil.rmtree(state)"""
+    master(project, code)
+    run_test(project, *mode, "--build", "rm ../out/* latest/*; touch ../out/built", HOME=str(tmp_path / "home"))
+    assert all((tmp_path / path).exists() for path in real)
 
 
-def test_fixed_port_without_namespaces(project: Path, port: int) -> None:
-    master(project, LEAVES_TIME_WAIT.format(module="socket", port=port))
-    done = run_test(project, "--no-namespaces")
-    assert (done.stdout.count("They ran one at a time"), done.stderr) == (int(os.cpu_count() != 1), "")
+def test_error_mentions_links(project: Path) -> None:
+    hand_in(project.parent / "large", dict.fromkeys(map(str, range(100)), ""))
+    master(project, "import shutil; shutil.rmtree('../large')")
+    assert "may be symbolic links" in run_test(project, status=2).stderr
 
 
-@pytest.mark.long
-def test_port_in_time_wait_is_waited_for(project: Path, port: int) -> None:
-    """`_socket` stands for a program in C, for which nobody sets SO_REUSEADDR."""
-    master(project, LEAVES_TIME_WAIT.format(module="_socket", port=port))
-    (project / "suite" / "two.txt").unlink()
-    assert run_test(project, "--no-namespaces").stderr.count("TIME_WAIT") == 1
+def test_socket_in_a_long_tmpdir(project: Path, tmp_path: Path, mode: list[str]) -> None:
+    master(project, "import os, socket; socket.socket(socket.AF_UNIX).bind(os.environ['TMPDIR'] + '/' + 'x' * 50)")
+    run_test(project, *mode, TMPDIR=str(hand_in(tmp_path / ("t" * 60), {})))
+
+
+@pytest.mark.skipif(not process_table.HAS_PROC, reason="needs Linux")
+def test_setuid_programs_work_as_in_a_shell(project: Path) -> None:
+    (line,) = [line for line in Path("/proc/self/status").read_text().splitlines() if "NoNewPrivs" in line]
+    master(project, f"assert {line!r} in open('/proc/self/status').read()")
+    run_test(project, "--no-namespaces")
+
+
+def test_virtual_environment_is_copied_only_for_a_build(project: Path) -> None:
+    venv.create(project / ".venv", symlinks=True)
+    packages = hand_in(next(project.glob(".venv/lib/*/site-packages")), {"installed.py": ""})
+    with (packages / "large").open("wb") as file:
+        file.truncate(501 << 20)
+    master(project, "import installed, os; assert os.path.islink('.venv')")
+    assert not run_test(project, "--master", ".venv/bin/python master.py").stderr
+    (packages / "large").unlink()
+    done = run_test(project, "--build", "rm -r .venv/*; exit 1", status=2)
+    assert (packages / "installed.py").exists() and "note" not in done.stderr
+
+
+def test_large_copy_is_announced(project: Path) -> None:
+    data = hand_in(project / "data", {"0": ""})
+    for number in range(1, 5_000):
+        (data / str(number)).hardlink_to(data / "0")
+    assert run_test(project, status=2).stderr.startswith("note: copying data, which is large\n")
+
+
+def test_crash_is_saved_with_its_output(project: Path) -> None:
+    code = """\
+import sys, store
+print("bind: Address already in use", "." * 100_000, sep="\\n", file=sys.stderr)
+raise ConnectionRefusedError"""
+    hand_in(project, {"master.py": code}, executable=False)
+    report = run_test(project, status=1).stdout
+    assert "First error on stderr: bind: Address already in use. End of stderr: ConnectionRefusedError;" in report
+    assert (project / "failures" / "crash.stdout.log").read_text() == "a:b\n"
+    stderr = (project / "failures" / "crash.stderr.log").read_text()
+    assert stderr.startswith(f"bind: Address already in use\n{'.' * 100_000}\nTraceback")
+
+
+def test_output_must_not_replace_a_test(project: Path) -> None:
+    hand_in(project, {"suite/crash.txt": SCRIPT})
+    error = "error: suite/crash.txt: the output would overwrite an input of this run\n"
+    assert run_test(project, "--output", "suite", status=2).stderr == error
 
 
 def test_build_cannot_signal_other_processes(project: Path) -> None:
@@ -172,6 +222,7 @@ def test_failed_build_shows_its_output(project: Path) -> None:
 def test_usage_message_means_that_it_cannot_run(project: Path) -> None:
     master(project, "print('usage: master CONFIG'); raise SystemExit(1)")
     done = run_test(project, status=2)
+    assert "The script comes on stdin" in done.stderr
     assert "usage: master CONFIG" in done.stderr and "--pattern" not in done.stdout + done.stderr
 
 
@@ -194,7 +245,7 @@ def start_hanging(project: Path, temporary: Path, checkout: Path = ROOT) -> subp
     variables = os.environ | {"TMPDIR": str(hand_in(temporary, {}))}
     command = [sys.executable, checkout / "scripts" / "test.py", *OPTIONS]
     process = subprocess.Popen(command, cwd=project, env=variables, start_new_session=True)
-    assert Deadline(LIMIT_SECONDS).poll(lambda: any(temporary.glob("*/*/submission/started")), 0.01)
+    assert Deadline(LIMIT_SECONDS).poll(lambda: any(temporary.glob("*/*/submission/project/started")), 0.01)
     return process
 
 
@@ -215,9 +266,10 @@ def test_cleanup_removes_only_an_abandoned_folder(project: Path, tmp_path: Path,
 
     with start_hanging(project, temporary, checkout) as process:
         (folder,) = temporary.iterdir()
+        shortcut = next(link for link in Path("/tmp").glob("daadkvs-grade-*/*") if link.resolve().parent == folder)
         assert cleanup() == ""
         os.killpg(process.pid, signal.SIGSTOP)  # Otherwise a worker might see its parent die, and clean up.
         os.killpg(process.pid, signal.SIGKILL)
     foreign = hand_in(temporary / "daadkvs-grade-other", {"checkout": "/another/checkout"})
-    assert cleanup() == f"removed {folder}\n"
+    assert {*cleanup().splitlines()} == {f"removed {folder}", f"removed {shortcut.parent.resolve()}"}
     assert [*temporary.iterdir()] == [foreign]

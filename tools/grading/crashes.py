@@ -23,7 +23,7 @@ import signal
 from tools.grading.case import Case
 from tools.grading.sandbox import RunResult
 
-_TRACEBACK = "Traceback (most recent call last):\n"
+_TRACEBACK = "Traceback (most recent call last):"
 
 _FAILURE = re.compile(
     r"Exception in thread |panic: |fatal error: |thread '.*panicked at |terminate called |"
@@ -31,6 +31,7 @@ _FAILURE = re.compile(
     r"\S+:\d+:.* error: |\S+\.go:\d+:\d+: |error(\[E\d+\])?: "
 )
 _IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
+_PORT_IN_USE = re.compile(r"[Aa]ddress (already )?in use|EADDRINUSE")
 
 _FRAME = re.compile(r'(\s+File "(?!.*/lib/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
 _STACK_LINE = re.compile(
@@ -73,6 +74,7 @@ _START_ERRORS = {
 }
 
 _MAX_LINE_LENGTH = 200
+_MAX_SCANNED_LENGTH = 2_000
 
 
 def crash_of(case: Case, result: RunResult) -> str:
@@ -114,37 +116,77 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
 
 
 def notes_of_stderr(result: RunResult) -> list[str]:
-    """Quote the most informative part of stderr, if there is any."""
-    lines = failure_lines(result.stderr)
-    return [f"End of stderr: {'; '.join(lines)}"] if lines else []
+    """Name a likely cause, and quote the first error on stderr and the last, if they differ."""
+    lines, errors = _find_errors(result.full_stderr)
+    first = _quote(lines, errors, 0) if errors else []
+    has_fatal_error = errors and not _is_only_logged(lines, errors[-1])
+    last = _quote(lines, errors, len(errors) - 1) if has_fatal_error else _last_line(lines)
+    notes = [result.hint] if result.hint else []
+    if _PORT_IN_USE.search(" ".join(first + last)):
+        notes.append("A server that restarts on the same port must set SO_REUSEADDR before it calls bind.")
+    if first and first[0] != last[0]:
+        notes.append(f"First error on stderr: {'; '.join(first).removesuffix('.')}.")
+    return [*notes, f"End of stderr: {'; '.join(last)}"] if last else notes
 
 
 def environment_cause(result: RunResult) -> str:
     """Return the note about a failure that the grading machine may have caused, or ""."""
     if result.ending in ("failed", "lost"):
         return notes_of_ending(result, "")[0]
-    return notes_of_stderr(result)[0] if any(map(_ENVIRONMENT.search, failure_lines(result.stderr))) else ""
+    return " ".join(note for note in notes_of_stderr(result) if _ENVIRONMENT.search(note) or note == result.hint)
 
 
 def failure_lines(stderr: bytes) -> list[str]:
-    """Return the lines that explain a failure, or else the last line, if there is one."""
-    text = _VOLATILE.sub("", stderr.decode("utf-8", "replace"))
-    _, traceback, text = text.rpartition(_TRACEBACK)
-    lines = [line.rstrip() for line in text.splitlines() if line.strip()]
-    message = re.compile(r"\S") if traceback else _FAILURE
-    index = next((index for index, line in enumerate(lines) if message.match(line)), None)
-    if index is None:
-        return [line.strip()[:_MAX_LINE_LENGTH] for line in lines[-1:]]
-    found = [lines[index]]
-    if _IN_TWO_LINES.match(lines[index]):
-        found += [line for line in lines[index + 1 : index + 2] if not line.startswith("note: ")]
-    else:
-        frames = [match[1] for match in map(_FRAME.match, lines[:index]) if match]
-        stack = [match[1] for match in map(_STACK_LINE.match, lines[index:]) if match]
-        causes = [line for line in lines[index:] if line.startswith("Caused by: ")]
-        found += frames[-1:] or stack[:1]
-        found += causes[-1:]
-    return [line.rstrip("{ ").strip()[:_MAX_LINE_LENGTH] for line in found]
+    """Return the lines that explain a failure, or else the last line, if there is one.
+
+    That is Python's last traceback, or else the first error, because a compiler's later ones may follow from it.
+    """
+    lines, errors = _find_errors(stderr[max(0, stderr.rfind(_TRACEBACK.encode())) :])
+    errors = [index for index in errors if not _is_only_logged(lines, index)]
+    return _quote(lines, errors[:1], 0) if errors else _last_line(lines)
+
+
+def _find_errors(stderr: bytes) -> tuple[list[str], list[int]]:
+    """Return the non-empty lines of stderr, and the indexes of those that begin an error message."""
+    lines = [line.rstrip() for line in stderr.decode("utf-8", "replace").splitlines() if line.strip()]
+    errors = []
+    in_traceback = continues = False
+    for index, line in enumerate(lines):
+        if line.endswith(_TRACEBACK):
+            in_traceback = True
+        elif not (continues or line[0].isspace() or line.startswith("Caused by: ")) and (
+            in_traceback or _FAILURE.match(line[:_MAX_SCANNED_LENGTH]) or _PORT_IN_USE.search(line)
+        ):
+            errors.append(index)
+            in_traceback = False
+        continues = _IN_TWO_LINES.match(line) is not None
+    return lines, errors
+
+
+def _is_only_logged(lines: list[str], index: int) -> bool:
+    """Check whether an error is an ordinary line, such as perror prints, that need not have ended the program."""
+    return not _FAILURE.match(lines[index]) and not any(line.endswith(_TRACEBACK) for line in lines[:index])
+
+
+def _quote(lines: list[str], errors: list[int], number: int) -> list[str]:
+    """Return the message of one of the *errors*, with its location."""
+    start, index, end = [-1, *errors, len(lines)][number : number + 3]
+    before, rest = lines[start + 1 : index], lines[index:end]
+    if _IN_TWO_LINES.match(rest[0]):
+        return _shorten([line for line in rest[:2] if not line.startswith("note: ")])
+    frames = [match[1] for match in map(_FRAME.match, before) if match]
+    stack = [match[1] for match in map(_STACK_LINE.match, rest) if match]
+    causes = [line for line in rest if line.startswith("Caused by: ")]
+    return _shorten([rest[0], *(frames[-1:] or stack[:1]), *causes[-1:]])
+
+
+def _last_line(lines: list[str]) -> list[str]:
+    return _shorten(lines[-1:])
+
+
+def _shorten(lines: list[str]) -> list[str]:
+    cleaned = (_VOLATILE.sub("", line[:_MAX_SCANNED_LENGTH]) for line in lines)
+    return [line.removesuffix(" {").strip()[:_MAX_LINE_LENGTH] for line in cleaned]
 
 
 def shows_failure(stderr: bytes) -> bool:

@@ -60,6 +60,7 @@ def enter_private_root(view: View, size: int) -> list[str]:
         root.replace_file(path, content)
     root.switch()
     for alias in view.aliases:
+        alias.parent.mkdir(parents=True, exist_ok=True)
         alias.symlink_to(view.folder)
     return sorted(root.shared)
 

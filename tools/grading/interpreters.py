@@ -19,7 +19,9 @@ _IMPORT = re.compile(rb"^[ \t]*(?:from[ \t]+(\w+)|import[ \t]+([\w., \t]+))", re
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\$`])*\"""", re.DOTALL)
 """Quoted text in which a shell expands nothing."""
 
-_INLINE_SCRIPT = re.compile(r'''(?<=\s)-[a-z]*[ce]\s+"(?:\\.|[^"\\])*"''', re.DOTALL)
+_INLINE_SCRIPT = re.compile(
+    r'''(?<![\w.-])(\w{0,2}sh|python[\d.]*|perl|ruby|node)(\s+-\S+)*\s+-[a-zA-Z]*[ce]\s+"(?:\\.|[^"\\])*"''', re.DOTALL
+)
 """The `$` in `sh -c "..."` is meant for that interpreter."""
 
 _CLASS_PATH = re.compile(r"(?<=\s)(-cp|-classpath|--class-path)\s+[^\s$`~|&;<>()]+")

@@ -148,7 +148,7 @@ def kill_descendants(session: int = 0) -> None:
         pids = descendants(os.getpid())
         for signum in (signal.SIGSTOP, signal.SIGKILL):
             for pid in pids:
-                with suppress(ProcessLookupError):
+                with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signum)
         has_children(wait=True)
 

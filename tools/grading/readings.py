@@ -17,8 +17,9 @@ are unknown, and violate nothing.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Iterator
-from copy import deepcopy
+from copy import copy, deepcopy
 from typing import NamedTuple
 
 from formats.text import printable
@@ -29,6 +30,9 @@ from tools.grading.patterns import resemble_answers
 
 _MAX_READINGS = 8
 """Per position in the output."""
+
+_MAX_EXAMINED_LINES = 200
+"""How far to look for the first malformed answer."""
 
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
@@ -91,11 +95,11 @@ class _OutputReader:
         unanswered = problem.unanswered if problem else reading.unanswered
         answers_correct = not (problem or violations or unanswered)
         if problem:
-            violations = [problem]  # the answers may be misaligned, so don't blame them
+            violations = [self._earlier_problem(problem) or problem]  # don't blame answers that may be misaligned
         elif self._output.noise:
             if resemble_answers(self._case, self._output.noise):  # a store may only seem incomplete
                 violations = []
-            violations.insert(0, self._noise_problem())
+            violations.insert(0, self._noise_problem(self._output.noise[0]))
         answers = {line: [b":".join(pair) for pair in answer.items()] for line, answer in reading.answers.items()}
         return OutputVerdict(violations, answers, unanswered, answers_correct)
 
@@ -153,28 +157,46 @@ class _OutputReader:
     def _format_problem(self, answered: int, end: int) -> RunViolation | None:
         raw, positions = self._output.raw, self._output.positions
         if answered < len(self._case.questions):
-            question = self._case.questions[answered]
-            start = positions[end - 1] + 1 if end else 0
-            problem = f"Line {question.line} ({printable(question.text)}) has no answer of the form key:value"
-            if start == len(raw):
-                return RunViolation(Kind.FORMAT, 0, f"{problem}; the output ends before it.", unanswered=question.line)
-            problem += f"; the next output is '{printable(raw[start])}'."
-            return _wrong_format(problem, start)._replace(unanswered=question.line)
+            return self._missing_answer(answered, positions[end - 1] + 1 if end else 0)
         if end < len(positions):
             problem = f"It printed more answers than the script asks for, such as '{printable(raw[positions[end]])}'."
             return _wrong_format(problem, positions[end])
         for position, (_, value) in zip(positions, self._pairs, strict=True):
             if value not in self._case.values:
-                reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
-                if longer := [
-                    full for full in self._keys_with if len(value) > _SHOWN_LENGTH and full.startswith(value)
-                ]:
-                    reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
-                return _wrong_format(f"It printed '{printable(raw[position])}', but {reason}.", position)
+                return self._value_problem(position, value)
         return None
 
-    def _noise_problem(self) -> RunViolation:
-        line = self._output.noise[0]
+    def _earlier_problem(self, problem: RunViolation) -> RunViolation | None:
+        """Find a malformed answer before the line at which the reading failed, since later lines took its place."""
+        raw, positions, noise = self._output.raw, self._output.positions, set(self._output.noise)
+        values = dict(zip(positions, (value for _, value in self._pairs), strict=True))
+        for position, line in enumerate(raw[: min((problem.output_line or len(raw) + 1) - 1, _MAX_EXAMINED_LINES)]):
+            if position in values and values[position] not in self._case.values:
+                return self._value_problem(position, values[position])
+            if line in noise and resemble_answers(self._case, [line]):
+                reader = copy(self)
+                reader._pairs = self._pairs[: bisect_left(positions, position)]
+                answered = len(reader._find_spans()[0])
+                is_missing = answered < len(self._case.questions)
+                return self._missing_answer(answered, position) if is_missing else self._noise_problem(line)
+        return None
+
+    def _missing_answer(self, number: int, position: int) -> RunViolation:
+        """Describe a question without an answer. *position* is that of the line in its place."""
+        raw, question = self._output.raw, self._case.questions[number]
+        problem = f"Line {question.line} ({printable(question.text)}) has no answer of the form key:value"
+        if position == len(raw):
+            return RunViolation(Kind.FORMAT, 0, f"{problem}; the output ends before it.", unanswered=question.line)
+        problem += f"; the next output is '{printable(raw[position])}'."
+        return _wrong_format(problem, position)._replace(unanswered=question.line)
+
+    def _value_problem(self, position: int, value: bytes) -> RunViolation:
+        reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
+        if longer := [full for full in self._keys_with if len(value) > _SHOWN_LENGTH and full.startswith(value)]:
+            reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
+        return _wrong_format(f"It printed '{printable(self._output.raw[position])}', but {reason}.", position)
+
+    def _noise_problem(self, line: bytes) -> RunViolation:
         problem = f"It printed a line that is not an answer: '{printable(line)}'."
         entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line)
         if entry and entry[1].lower() not in map(bytes.lower, self._case.keys):

@@ -18,6 +18,8 @@ The worker checks the limits itself, ten times per second, because the kernel's 
 counts all of a user's threads and doesn't apply to root, so it only slows a fork bomb down. RLIMIT_AS and RLIMIT_DATA
 count reserved memory, of which Java takes a fraction of the machine's, and RLIMIT_FSIZE counts the holes of sparse
 files, which .NET needs. Without /proc (on macOS), only time, output and disk space are limited.
+
+Time counts only while the worker runs, since a paused worker neither sends input nor reads output.
 """
 
 from __future__ import annotations
@@ -57,6 +59,12 @@ from tools.grading.view import View
 _CHECK_SECONDS = 0.1
 """The interval between checks of the limits."""
 
+_MAX_STEP_SECONDS = 3 * _CHECK_SECONDS
+"""The most that a program is charged between two readings of the clock."""
+
+_PAUSE_SECONDS = 2.0
+"""A longer gap between two readings means that the worker was paused."""
+
 _EXIT_POLL_SECONDS = 0.002
 """The interval between checks for the exit of a program that has closed its output."""
 
@@ -79,6 +87,7 @@ _MAX_SHARED = 20
 """How many shared folders init reports, so that its message fits into one atomic write."""
 
 _STDERR_TAIL_BYTES = 64 << 10
+_OMISSION = b"\n[... omitted, because stderr exceeded the output limit ...]\n"
 _CHUNK_BYTES = 1 << 16
 
 
@@ -118,6 +127,10 @@ class Program(NamedTuple):
     """Without a `view`, still give it a PID namespace."""
     folder: Path | None = None
     """Where it is expected to write. The disk limit applies to this folder and to its open files."""
+    setuid: bool = False
+    """Whether set-user-ID programs, which snap packages need, may gain privileges."""
+    observer: Callable[[Sequence[int]], None] | None = None
+    """Receives its process ids at each check of the limits."""
 
     @property
     def has_init(self) -> bool:
@@ -160,6 +173,17 @@ class RunResult(NamedTuple):
     """Whether it was killed at a limit with stdout still open, so that its last line or answer may be incomplete."""
     starved: bool = False
     """Whether it timed out while the machine was busy."""
+    paused: bool = False
+    """Whether the worker was paused during the run, for example by Ctrl-Z."""
+    stderr_head: bytes = b""
+    """What it printed on stderr before the tail, up to the output limit."""
+    hint: str = ""
+    """A sentence about a difference between the sandbox and a shell, if its errors point to one."""
+
+    @property
+    def full_stderr(self) -> bytes:
+        """All of stderr that was kept."""
+        return self.stderr_head + self.stderr
 
 
 def run(program: Program, given: Input) -> RunResult:
@@ -189,6 +213,23 @@ def user_problem(user: str) -> str:
 # -- in the worker ------------------------------------------------------------------------------------------
 
 
+class _Clock:
+    """A stopwatch that stands still while this process is paused. It must be read at least once per check."""
+
+    def __init__(self) -> None:
+        self.paused = False
+        self._seconds = 0.0
+        self._last_reading = time.monotonic()
+
+    def now(self) -> float:
+        """Return the seconds since the start."""
+        previous, self._last_reading = self._last_reading, time.monotonic()
+        gap = self._last_reading - previous
+        self.paused |= gap > _PAUSE_SECONDS
+        self._seconds += min(gap, _MAX_STEP_SECONDS)
+        return self._seconds
+
+
 class _RunningProgram:
     """The worker's side of a run."""
 
@@ -196,6 +237,7 @@ class _RunningProgram:
         self._limits = program.limits
         self._helpers = _HELPERS if program.has_init else 0
         self._folder = program.folder
+        self._observer = program.observer
         self._free_space = shutil.disk_usage(self._folder).free if self._folder else 0
         self._started_at = time.time()
         self._session = 0
@@ -204,11 +246,11 @@ class _RunningProgram:
         self._stdin = self._stdout = self._stderr = self._reports = -1
         self._output = bytearray()
         self._output_size = 0  # including what exceeds the limit
-        self._stderr_tail = bytearray()
-        self._started = time.monotonic()
-        self._deadline = self._started + self._limits.seconds
-        self._next_check = self._started + _CHECK_SECONDS
-        self._last_check = self._started
+        self._stderr_head, self._stderr_tail = bytearray(), bytearray()
+        self._clock = _Clock()
+        self._deadline = self._limits.seconds
+        self._next_check = _CHECK_SECONDS
+        self._last_check = 0.0
         self._idle_seconds = 0.0  # during which no thread was runnable, estimated from the checks
         self._cpu_seconds = 0.0
         self._forked = self._cut_off = False
@@ -277,6 +319,7 @@ class _RunningProgram:
         result = RunResult(stdout, stderr, self._ending, self._status, self._seconds, self._left, self._shared)
         waited = self._seconds - self._idle_seconds - self._cpu_seconds
         starved = self._ending == "time" and waited > _STARVED_SHARE * self._limits.seconds
+        result = result._replace(stderr_head=bytes(self._stderr_head), paused=self._clock.paused)
         return result._replace(forked=self._forked, cut_off=self._cut_off, starved=starved)
 
     def _write(self, data: bytes) -> None:
@@ -293,11 +336,11 @@ class _RunningProgram:
 
     def _wait_for_pause(self, pause: float) -> None:
         """Wait until nothing has been printed for *pause* seconds."""
-        until, before = time.monotonic() + pause, self._output_size
-        while time.monotonic() < until and not self._ending:
+        until, before = self._clock.now() + pause, self._output_size
+        while self._clock.now() < until and not self._ending:
             self._poll(min(until, self._deadline))
             if self._output_size != before:
-                until, before = time.monotonic() + pause, self._output_size
+                until, before = self._clock.now() + pause, self._output_size
 
     def _poll(self, until: float, writing: bool = False) -> bool:
         """Wait for events, at most until the given time, and handle them. Return whether stdin is writable."""
@@ -306,7 +349,7 @@ class _RunningProgram:
             poller.register(fd, select.POLLIN)
         if writing:
             poller.register(self._stdin, select.POLLOUT)
-        seconds = min(until, self._next_check) - time.monotonic()
+        seconds = min(until, self._next_check) - self._clock.now()
         if self._output_is_closed():
             seconds = min(seconds, _EXIT_POLL_SECONDS)
         ready = {fd for fd, _ in poller.poll(1000 * max(0.0, seconds) + 1)}
@@ -335,6 +378,10 @@ class _RunningProgram:
                 self._finish("output")
         elif fd == self._stderr:
             self._stderr_tail += data
+            if len(self._stderr_head) < self._limits.output:
+                self._stderr_head += self._stderr_tail[:-_STDERR_TAIL_BYTES]
+            elif not self._stderr_head.endswith(_OMISSION):
+                self._stderr_head += _OMISSION
             del self._stderr_tail[:-_STDERR_TAIL_BYTES]
         else:
             for report in map(json.loads, data.splitlines()):
@@ -348,13 +395,15 @@ class _RunningProgram:
 
     def _check_limits(self) -> None:
         """Check, if it is time to, whether the program has exited or exceeded a limit."""
-        now, limits = time.monotonic(), self._limits
+        now, limits = self._clock.now(), self._limits
         if self._ending or now < min(self._next_check, self._deadline):
             return
         self._reap()
         pids = descendants(os.getpid())
         programs = pids[self._helpers :]
         self._forked |= len(programs) > 1
+        if self._observer:
+            self._observer(programs)
         busy = any(map(is_busy, pids))
         if not busy:  # A late check means that the worker had to wait too, so the gap proves nothing.
             self._idle_seconds += min(now - self._last_check, 2 * _CHECK_SECONDS)
@@ -374,7 +423,7 @@ class _RunningProgram:
             self._finish("total memory")
         elif self._exceeds_disk(programs):
             self._finish("disk")
-        self._next_check = time.monotonic() + _CHECK_SECONDS
+        self._next_check = self._clock.now() + _CHECK_SECONDS
 
     def _exceeds_disk(self, pids: Sequence[int]) -> bool:
         """Check the space that its files take, but only once the disk has lost that much, since that is slow."""
@@ -391,7 +440,7 @@ class _RunningProgram:
         While it is *busy*, only its CPU time counts, so an error in the estimated idle time can't interrupt its work.
         """
         limits = self._limits
-        if time.monotonic() >= self._started + (1 + limits.overtime) * limits.seconds:
+        if self._clock.now() >= (1 + limits.overtime) * limits.seconds:
             return False
         return self._cpu_seconds + (0 if busy else self._idle_seconds) < limits.seconds
 
@@ -410,12 +459,12 @@ class _RunningProgram:
         if not self._ending:
             self._ending, self._status, self._left = ending, status, int(has_leftovers)
             self._cut_off = ending not in ("ended", "failed") and self._stdout in self._open
-            self._seconds = round(time.monotonic() - self._started, 3)
+            self._seconds = round(self._clock.now(), 3)
 
     def _count_leftovers(self) -> int:
         """Count the processes that are still running after the grace period."""
-        until = time.monotonic() + _GRACE_SECONDS
-        while (left := len(descendants(os.getpid())) - self._helpers) > 0 and time.monotonic() < until:
+        until = self._clock.now() + _GRACE_SECONDS
+        while (left := len(descendants(os.getpid())) - self._helpers) > 0 and self._clock.now() < until:
             time.sleep(0.01)
         return max(0, left)
 
@@ -446,6 +495,8 @@ def _become_program(program: Program, rlimits: Mapping[int, int], streams: Seque
         for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(signum, signal.SIG_DFL)
         _drop_privileges(program.user)
+        if not program.setuid:
+            isolation.forbid_new_privileges()
         if program.has_init:
             _enter_namespaces(program.view, program.limits, reports)
         else:
@@ -477,7 +528,6 @@ def _drop_privileges(user: str | None) -> None:
         os.setgid(account.pw_gid)
         os.setuid(account.pw_uid)
         isolation.stay_dumpable()
-    isolation.forbid_new_privileges()
 
 
 def _enter_namespaces(view: View | None, limits: Limits, reports: int) -> None:

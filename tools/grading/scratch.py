@@ -21,9 +21,9 @@ _PREFIX = "daadkvs-grade-"
 
 
 @contextmanager
-def scratch_folder() -> Iterator[Path]:
-    """Create and lock a temporary folder, and remove it afterwards."""
-    folder = Path(tempfile.mkdtemp(prefix=_PREFIX)).resolve()
+def scratch_folder(base: str | None = None) -> Iterator[Path]:
+    """Create and lock a folder in *base* or the temporary folder, and remove it afterwards."""
+    folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base)).resolve()
     fd = os.open(folder, os.O_RDONLY)
     try:
         with suppress(OSError):  # If the file system has no locks, `cleanup` leaves the folder alone.

@@ -9,6 +9,7 @@ import os
 import re
 import shlex
 import shutil
+import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -17,10 +18,11 @@ from glob import glob
 from pathlib import Path
 from typing import TypeVar
 
-from formats.text import listed
+from formats.text import listed, printable
 from tools.grading import folders
 from tools.grading.archives import is_zip
 from tools.grading.crashes import failure_lines
+from tools.grading.hints import noexec_problem
 from tools.grading.interpreters import (
     base_python,
     execution_problem,
@@ -29,7 +31,7 @@ from tools.grading.interpreters import (
     own_packages,
     shell_command,
 )
-from tools.grading.locator import PROGRAMS, Location, Locator, abbreviate, actual_name
+from tools.grading.locator import PROGRAMS, Locator, abbreviate, actual_name
 from tools.grading.platforms import Account
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.settings import SubmissionSettings
@@ -204,9 +206,14 @@ def _needs(submission: Submission) -> list[str]:
     programs = [program, interpreter_of(cwd / program) if "/" in program else ""]
     needs = [name for name in programs if name and (os.path.isabs(name) or "/" not in name)]
     needs += [argument for argument in arguments if os.path.isabs(argument) and os.path.exists(argument)]
-    if submission.folder and imported_packages([*submission.folder.rglob("*.py")], submission.packages):
+    if imported_packages(_python_files(submission), submission.packages):
         needs += submission.packages
     return needs or ["/bin/sh"]
+
+
+def _python_files(submission: Submission) -> list[Path]:
+    """List the files to search for imports. In `daadkvs test`, a missing package needs no note."""
+    return [*submission.folder.rglob("*.py")] if submission.folder and not submission.as_is else []
 
 
 def _attempt(step: Callable[[Submission, T], Submission], submission: Submission, argument: T) -> Submission:
@@ -229,23 +236,21 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         raise SubmissionError("no such submission")
     root = Path(tempfile.mkdtemp(dir=scratch), "copy")
     root.mkdir()
+    if submission.as_is:
+        return _copy_with_neighbours(submission, origin.resolve(), root, scratch)
     if origin.is_dir():
         entries = folders.visible_entries(origin)
         if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # The search doesn't follow links.
             folders.copy(entries[0].resolve(), root / entries[0].name, exclude=scratch)
         else:
             folders.copy(origin.resolve(), root, exclude=scratch)
-        if submission.as_is:
-            folders.anchor_links(root, origin.resolve())
     elif origin.is_file():
         shutil.copy2(origin, root)
-    location = Location(root)
-    if not submission.as_is:
-        locator = Locator(root, rules)
-        if locator.is_empty():
-            raise SubmissionError("the submission is empty", Fault.EMPTY)
-        root, location = locator.root, locator.locate()
-        submission = replace(submission, fault=_fault_of(locator, rules), choice=location.note)
+    locator = Locator(root, rules)
+    if locator.is_empty():
+        raise SubmissionError("the submission is empty", Fault.EMPTY)
+    root, location = locator.root, locator.locate()
+    submission = replace(submission, fault=_fault_of(locator, rules), choice=location.note)
     if location.problem:
         return replace(submission, problem=location.problem)
     cwd = location.folder.relative_to(root)
@@ -255,6 +260,19 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         raise SubmissionError(f"it is missing {listed(missing)}")
     programs = (location.program,) if location.program else PROGRAMS
     return replace(submission, folder=root, cwd=cwd, programs=programs).with_note(location.note)
+
+
+def _copy_with_neighbours(submission: Submission, origin: Path, root: Path, scratch: Path) -> Submission:
+    """Copy a folder into *root*, which stands for its parent, so that paths such as ../lib work."""
+    links_environments = not submission.rules.build  # A build may install packages.
+    for entry in sorted(origin.iterdir()):
+        is_linked = links_environments and folders.is_only_environment(entry)
+        if not is_linked and not scratch.is_relative_to(entry) and folders.is_large(entry):
+            print(f"note: copying {printable(entry.name)}, which is large", file=sys.stderr, flush=True)
+    folders.copy(origin, root / origin.name, scratch, links_environments)
+    folders.anchor_links(root / origin.name, origin)
+    folders.mirror(origin.parent, root)
+    return replace(submission, folder=root, cwd=Path(origin.name))
 
 
 def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
@@ -287,6 +305,8 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     submission = replace(submission, build_failed=True)
     if result.ending == "failed":
         raise SubmissionError(f"the build ({build}) can't be started: {os.strerror(result.status)}", Fault.SETUP)
+    if "Permission denied" in submission.built and (noexec := noexec_problem(submission.folder or Path())):
+        return replace(submission, problem=noexec, fault=Fault.SETUP)
     if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():
         problem = f"the build ({build}) needs {tool[1]}, which is not installed or not accessible"
         return replace(submission, problem=problem, fault=Fault.SETUP)
@@ -297,7 +317,8 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     }
     ending = endings.get(result.ending, f"exceeded the limit on {result.ending}")
     details = "; ".join(failure_lines(result.stdout))
-    return replace(submission, problem=f"its build ({build}) {ending}{details and ': '}{details}")
+    problem = f"its build ({build}) {ending}{details and ': '}{details}"
+    return replace(submission, problem=f"{problem}. {result.hint.removesuffix('.')}" if result.hint else problem)
 
 
 def _choose_command(submission: Submission, python: str | None) -> Submission:
@@ -311,7 +332,7 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
         hint = f"; did you mean ./{argv[0]}?" if submission.as_is and argv[0] in os.listdir(cwd) else ""
         raise SubmissionError(f"there is no program {argv[0]} on this machine{hint}", Fault.SETUP)
     if not python:
-        submission = _lend_packages(submission, [*submission.folder.rglob("*.py")])
+        submission = _lend_packages(submission, _python_files(submission))
     wanted = _files_to_run(argv) if argv else _default_files(cwd, submission.programs)
     if not wanted:
         return replace(submission, command=argv)
@@ -333,6 +354,8 @@ def _choose_command(submission: Submission, python: str | None) -> Submission:
         return replace(submission, command=(python or default, program, *argv[1:]))
     if problem:
         raise SubmissionError(f"{program} can't be started: {problem}")
+    if noexec := noexec_problem(path):
+        raise SubmissionError(noexec, Fault.SETUP)
     if not is_executable and path.resolve().is_relative_to(submission.folder or cwd):
         path.chmod(0o755)
         submission = submission.with_note(f"{program} is not executable, but was started anyway.")

@@ -34,6 +34,9 @@ __all__ = ["ROOT", "Job", "Workers"]
 
 _STOP_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)
 
+_MAX_FOLDER_BYTES = 36
+"""With a longer temporary folder, programs get a TMPDIR in /tmp, because a Unix socket's path has at most 103 bytes."""
+
 _ENABLE_NAMESPACES = (
     "User namespaces would avoid that: on Ubuntu, run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`; "
     "in Docker, use --privileged."
@@ -41,10 +44,10 @@ _ENABLE_NAMESPACES = (
 
 _BOOTSTRAP = """
 import sys
-root, fd, folder, parent = sys.argv[1:]
+root, fd, parent, *temporary = sys.argv[1:]
 sys.path.insert(0, root)
 from tools.grading.workers import serve
-serve(int(fd), folder, int(parent))
+serve(int(fd), int(parent), temporary)
 """
 
 
@@ -86,17 +89,22 @@ class Workers:
         self._number = self.jobs
         self._is_automatic = number is None
         self._cleanup = ExitStack()
-        self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit)
+        self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit, self.folder)
         self._workers: dict[int, _Worker] = {}  # by socket descriptor
         self._shared: set[str] = set()
 
     def __enter__(self) -> Workers:
         with ExitStack() as cleanup:
             self.folder = cleanup.enter_context(scratch_folder())
+            short = self.folder
+            if len(bytes(short)) > _MAX_FOLDER_BYTES:
+                with suppress(OSError):
+                    short = cleanup.enter_context(scratch_folder("/tmp"))
             cleanup.callback(self._stop_workers)
-            self.folder.chmod(0o711)  # Programs of another user must reach their own folders inside.
+            for folder in (self.folder, short):
+                folder.chmod(0o711)  # Programs of another user must reach their own folders inside.
             (self.folder / "root").mkdir()  # Each run assembles its file system here, in its own mount namespace.
-            self._config = self._config._replace(folder=self.folder)
+            self._config = self._config._replace(folder=self.folder, short_folder=short)
             if self._is_automatic and self._shares_network():
                 self.jobs = 1
             self._cleanup = cleanup.pop_all()
@@ -161,7 +169,7 @@ class Workers:
 
     def _start_worker(self) -> int:
         ours, theirs = socket.socketpair()
-        arguments = map(str, (ROOT, theirs.fileno(), self.folder, os.getpid()))
+        arguments = map(str, (ROOT, theirs.fileno(), os.getpid(), self.folder, self._config.short_folder))
         command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
         with theirs, _stop_signals_blocked():  # until the worker has its own handlers
             process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
@@ -187,10 +195,11 @@ def _stop_signals_blocked() -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
-def serve(fd: int, folder: str, parent: int) -> NoReturn:
+def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
     """Run a worker until the process *parent* closes the socket *fd*, terminates the worker or dies.
 
-    The socket carries pickles: a `WorkerConfig`, and then jobs and their results.
+    The socket carries pickles: a `WorkerConfig`, and then jobs and their results. If the parent dies, the worker
+    removes the *temporary* folders.
     """
 
     def shut_down(*_: object) -> NoReturn:
@@ -198,7 +207,8 @@ def serve(fd: int, folder: str, parent: int) -> NoReturn:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         kill_descendants()
         if os.getppid() != parent:
-            folders.remove(Path(folder))  # Nobody else is left to do it.
+            for folder in temporary:
+                folders.remove(Path(folder))
         os._exit(0)
 
     die_with_parent(signal.SIGTERM)

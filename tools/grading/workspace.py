@@ -3,12 +3,11 @@
 PID/submission/    a copy of the submission
 PID/.tmp/          TMPDIR, and HOME in `grade`
 PID/.python/       PYTHONPATH, with a sitecustomize.py
+PID/.ports/        the ports that Python programs bind, if runs share the network
+PID/.home/         HOME in `test`, with links to the files of the real one, unless an overlay protects that
 
 `grade` hides the teacher's environment. `test` inherits the student's, so that a program finds what it finds in a
-shell. It sees the real home folder if an overlay protects that, and PID/ also has:
-
-PID/.home/         HOME otherwise, with a link to each entry of the real one
-PID/NAME           a link to each neighbour of the submission, for paths that start with `..`
+shell.
 """
 
 from __future__ import annotations
@@ -17,14 +16,15 @@ import gc
 import os
 import pwd
 import re
-import sys
 from collections.abc import Sequence
 from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tools.grading import folders, ports
+from tools.grading import folders
+from tools.grading.hints import sandbox_hint
+from tools.grading.ports import SharedPorts
 from tools.grading.process_tree import HAS_PROC
 from tools.grading.sandbox import EntryPoint, Input, Limits, Program, RunResult, run
 from tools.grading.view import TEMPORARY, Rule, View, shebang, system_files, visibility_rules
@@ -44,24 +44,23 @@ _FIXED_CACHES = {"CARGO_HOME": ".cargo", "GOPATH": "go"}
 
 _SITECUSTOMIZE = """\
 import sys
-sys.path += {packages!a}
 if hasattr(sys.stdout, "reconfigure"):
     sys.stdout.reconfigure(line_buffering=True, write_through=False)
+{hook}
+sys.path[:] = [folder for folder in sys.path if folder != {folder!a}]
+this_module = sys.modules.pop("sitecustomize")
+try:
+    import sitecustomize
+finally:
+    sys.modules.setdefault("sitecustomize", this_module)
+    sys.path += {packages!a}
 """
 """PYTHONUNBUFFERED saves the answers of a program that has to be killed. But it also makes `print` write a line in
-several chunks, which could interleave with another process's output, so this puts whole lines back together."""
+several chunks, which could interleave with another process's output, so this puts whole lines back together. It then
+imports the module that it hides. If there is none, Python ignores the error."""
 
-_REUSE_PORTS = """\
-import socket
-def bind(self, address, bind=socket.socket.bind):
-    if self.type == socket.SOCK_STREAM and self.family != socket.AF_UNIX:
-        self.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    bind(self, address)
-socket.socket.bind = bind
-"""
-"""Added to sitecustomize.py if runs share the network; see ports.py."""
-
-_WAITING = "note: waiting up to a minute for a port in TIME_WAIT; a program that sets SO_REUSEADDR needs no such wait"
+_MAX_ATTEMPTS = 3
+"""How often a test is run if the grader is paused each time."""
 
 _JAVA_NOTICE = re.compile(rb"^Picked up JAVA_TOOL_OPTIONS: .*\n", re.MULTILINE)
 
@@ -97,6 +96,8 @@ class WorkerConfig(NamedTuple):
     own: str | None
     hidden: Sequence[str]
     inherit: bool
+    short_folder: Path
+    """Where the workers put links to their folders, for a short TMPDIR. It is `folder` if that is short enough."""
 
 
 class Workspace:
@@ -107,56 +108,76 @@ class Workspace:
         self._folder = config.folder / str(os.getpid())
         self._scratch = self._folder / ".tmp"
         self._python_path = self._folder / ".python"
-        self._private_home = self._folder / ".home" if config.inherit else self._scratch
+        self._shortcut = config.short_folder / self._folder.name
+        self._tmpdir = self._shortcut / self._scratch.name
+        self._port_folder = self._folder / ".ports"
+        self._ports = SharedPorts(self._port_folder)
+        self._home = WorkingCopy(self._folder / ".home")
+        self._home_template: Path | None = None  # made when a run first needs it
+        self._private_home = self._home.path if config.inherit else self._scratch
         self._owner = (self._account.pw_uid, self._account.pw_gid) if config.user and self._account else None
         self._copy = WorkingCopy(self._folder / "submission", self._owner)
         self._view = View(self._folder, config.folder / "root")
         self._latest_view: dict[object, View] = {}  # Consecutive jobs usually run the same submission.
-        self._waiting_helps: dict[object, bool] = {}  # by program
         self._inherited = _inherit_all() if config.inherit else _inherit_toolchains()
 
     def run(self, job: Job) -> RunResult:
         """Run a job. Nothing that it writes reaches the next one."""
         try:
-            self._set_up(job)
             if job.builds:
-                return self._build(job)
-            if job.warm and self._config.own:
-                return self._run_warm(job)
-            result = self._run_isolated(job) if self._has_namespaces else self._run_when_ports_are_free(job)
-            program = self._copy.path / job.cwd / job.command[0]
-            return result._replace(may_buffer="python" not in (shebang(program) or "") + program.name)
+                result = self._build(job)
+            else:
+                for _ in range(_MAX_ATTEMPTS):  # After a pause, the program's own timeouts may have expired.
+                    if not (result := self._run_test(job)).paused:
+                        break
         except OSError as error:
             return RunResult(b"", b"", "failed", error.errno or 1)
+        return result._replace(hint=sandbox_hint(result, self._config.folder, self._config.inherit))
 
-    def _set_up(self, job: Job) -> None:
+    def _run_test(self, job: Job) -> RunResult:
+        if job.warm and self._config.own:
+            return self._run_warm(job)
+        if self._has_namespaces:
+            result = self._run_isolated(job)
+        else:
+            result = self._ports.run((job.command, job.folder), lambda: self._run_shared(job))
+        program = self._copy.path / job.cwd / job.command[0]
+        return result._replace(may_buffer="python" not in (shebang(program) or "") + program.name)
+
+    def _set_up(self, job: Job, hook: str = "") -> None:
+        """Remove all traces of the previous run. *hook* is additional code for sitecustomize.py."""
         self._folder.mkdir(exist_ok=True)
         self._folder.chmod(0o700)
-        for path in {*self._folder.iterdir()} - {self._copy.path}:
+        for path in {*self._folder.iterdir()} - {self._copy.path, self._home.path}:
             folders.remove(path)
-        for folder in {self._scratch, self._python_path, self._private_home}:
+        fresh = (self._scratch, self._python_path, self._port_folder)
+        for folder in fresh:
             folder.mkdir(mode=0o700)
-        (self._python_path / "sitecustomize.py").write_text(_SITECUSTOMIZE.format(packages=job.packages))
+        code = _SITECUSTOMIZE.format(hook=hook, folder=str(self._python_path), packages=job.packages)
+        (self._python_path / "sitecustomize.py").write_text(code)
         if self._owner:
             os.chown(self._folder, *self._owner)
-            for folder in (self._scratch, self._python_path):
+            for folder in fresh:
                 folders.change_owner(folder, *self._owner)
+        if not self._shortcut.exists():
+            self._shortcut.symlink_to(self._folder)
+        self._home.reset(self._home_template)
         self._copy.reset(None if job.builds else job.folder)
-        if self._config.inherit and job.origin:
-            if not os.path.lexists(own_name := self._folder / job.origin.name):
-                own_name.symlink_to(self._copy.path)
-            folders.link_entries(job.origin.parent, self._folder)
 
     def _program(self, job: Job, **extra: str) -> Program:
         cwd = self._copy.path / job.cwd
-        variables = self._inherited | {"HOME": str(self._scratch), "TMPDIR": str(self._scratch)} | extra
+        variables = self._inherited | {"HOME": str(self._scratch), "TMPDIR": str(self._tmpdir)} | extra
         if "PWD" in variables:
             variables["PWD"] = str(cwd)
-        return Program(job.command, cwd, variables, job.limits, user=self._config.user, folder=self._folder)
+        config = self._config
+        return Program(
+            job.command, cwd, variables, job.limits, user=config.user, folder=self._folder, setuid=config.inherit
+        )
 
     def _build(self, job: Job) -> RunResult:
         """Build at the path that the runs will have. A PID namespace keeps a `pkill` in a Makefile away from us."""
         assert job.folder
+        self._set_up(job)
         program = self._program(job, HOME=self._inherited.get("HOME", str(self._scratch)))
         self._copy.discard()
         job.folder.rename(self._copy.path)
@@ -169,39 +190,28 @@ class Workspace:
 
     def _run_warm(self, job: Job) -> RunResult:
         """Run our own master. It needs no isolation, since it opens no port and leaves no file or process behind."""
+        self._set_up(job)
         program = self._program(job, TMPDIR=os.environ.get("TMPDIR", "/tmp"))
         return run(program._replace(entry_point=self._preloaded_master), job.given)
 
     def _run_isolated(self, job: Job) -> RunResult:
+        self._set_up(job)
         protected = self._real_home not in self._trial.shared and self._real_home
         variables = self._test_variables(inherit_home=bool(protected))
         view = self._view_for(job, protected or str(self._private_home))
         return run(self._program(job, **variables)._replace(view=view), job.given)
 
-    def _run_when_ports_are_free(self, job: Job) -> RunResult:
-        """Run on the machine's network, and again if a closed connection was in the way, unless that never helps."""
-        result = self._run_shared(job)
-        key = job.command, job.folder
-        if self._waiting_helps.get(key, True) and ports.may_be_blocked(result):
-            if not self._waiting_helps:
-                print(_WAITING, file=sys.stderr, flush=True)
-            ports.wait_for_ports()
-            self._set_up(job)
-            result = self._run_shared(job)
-            self._waiting_helps.setdefault(key, not ports.may_be_blocked(result))
-        return result
-
     def _run_shared(self, job: Job) -> RunResult:
+        self._set_up(job, self._ports.hook)
         variables = self._test_variables(inherit_home=False)
-        java = f'-Duser.home="{self._private_home}" -Djava.io.tmpdir="{self._scratch}"'  # It ignores HOME and TMPDIR.
+        java = f'-Duser.home="{self._private_home}" -Djava.io.tmpdir="{self._tmpdir}"'  # It ignores HOME and TMPDIR.
         variables["JAVA_TOOL_OPTIONS"] = f"{java} {self._inherited.get('JAVA_TOOL_OPTIONS', '')}".strip()
-        with (self._python_path / "sitecustomize.py").open("a") as file:
-            file.write(_REUSE_PORTS)
-        result = run(self._program(job, **variables), job.given)
+        result = run(self._program(job, **variables)._replace(observer=self._ports.sample), job.given)
         home = ["the existing entries of your home folder"] if self._config.inherit else []
         return result._replace(
             stdout=_JAVA_NOTICE.sub(b"", result.stdout),
             stderr=_JAVA_NOTICE.sub(b"", result.stderr),
+            stderr_head=_JAVA_NOTICE.sub(b"", result.stderr_head),
             shared=(*TEMPORARY, NETWORK, *home, "the rest of the file system"),
         )
 
@@ -214,7 +224,11 @@ class Workspace:
             return variables
         if inherit_home:
             return variables | {"HOME": home}
-        folders.link_entries(Path(home), self._private_home)
+        if not self._home_template:
+            self._home_template = self._folder.with_suffix(".home")
+            self._home_template.mkdir(mode=0o700)
+            folders.mirror(Path(home), self._home_template)
+            self._home.reset(self._home_template)
         for name, folder in _FIXED_CACHES.items():
             if name not in self._inherited and os.path.isdir(cache := os.path.join(home, folder)):
                 variables[name] = cache
@@ -223,17 +237,17 @@ class Workspace:
     def _view_for(self, job: Job, home: str) -> View:
         key = job.command, job.folder, job.origin
         if key not in self._latest_view:
-            hidden = [str(self._config.folder), *self._config.hidden]
+            hidden = [str(self._config.folder), str(self._config.short_folder), *self._config.hidden]
             cwd, needed = self._copy.path / job.cwd, [*self._inherited.values()]
             if self._config.inherit and job.origin:
-                targets = map(os.path.realpath, self._copy.links())
+                targets = (os.path.realpath(link) for link in self._copy.links() if Path(link).is_relative_to(cwd))
                 needed += [str(job.origin.parent), *(path for path in targets if not path.startswith(hidden[0]))]
             # A build may have recorded absolute paths in another worker's folder, as CMake and venv do.
             builders = {marker.with_suffix("") for marker in self._config.folder.glob("*.built")}
             view = self._view._replace(
                 rules=visibility_rules(job.command, cwd, job.origin, needed, hidden, home),
                 files=system_files(self._account, home),
-                aliases=sorted(builders - {self._folder}),
+                aliases=sorted({*builders, self._shortcut} - {self._folder}),
             )
             self._latest_view = {key: view}
         return self._latest_view[key]
@@ -245,6 +259,7 @@ class Workspace:
     @cached_property
     def _trial(self) -> RunResult:
         """Run an empty program, to find out how much isolation the kernel allows the programs' user."""
+        self._folder.mkdir(exist_ok=True)
         view = self._view._replace(rules=[Rule(self._real_home, visible=True)] if self._real_home else [])
         return run(Program([], Path("/"), {}, Limits(), view, self._config.user, lambda _: os._exit(0)), Input(()))
 

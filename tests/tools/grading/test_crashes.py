@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tools.grading.crashes import ended_with_input, failure_lines
+from tools.grading.crashes import ended_with_input, failure_lines, notes_of_stderr
+from tools.grading.sandbox import RunResult
 
 JAVA = """\
 Exception in thread "main" java.lang.RuntimeException: could not
@@ -88,6 +89,14 @@ SAMPLES = {
 def test_failure_lines(source: str) -> None:
     stderr, message = SAMPLES[source]
     assert failure_lines(stderr.encode()) == message
+
+
+@pytest.mark.parametrize("first", ["Java", "Go", "Rust", "Node.js", "C++"])
+@pytest.mark.parametrize("last", ["Java", "Rust", "Node.js"])
+def test_first_and_last_error(first: str, last: str) -> None:
+    notes = notes_of_stderr(RunResult(b"", (SAMPLES[first][0] + SAMPLES[last][0]).encode(), "ended", 1))
+    earlier = [f"First error on stderr: {'; '.join(SAMPLES[first][1])}."] if first != last else []
+    assert notes == [*earlier, f"End of stderr: {'; '.join(SAMPLES[last][1])}"]
 
 
 def python(folder: Path, program: str) -> bytes:

@@ -90,6 +90,14 @@ def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: boo
     assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network") == 1
 
 
+@pytest.mark.parametrize("rule", ["", "build = './master'", "master = 'sh -c ./master'"], ids=["run", "build", "shell"])
+def test_noexec_temporary_folder(tests: Path, tmp_path: Path, rule: str) -> None:
+    hand_in(tests, {"tests.toml": f"[defaults]\n{rule}\n"})
+    wrapper = machine(tmp_path, "mkdir noexec; mount -t tmpfs -o noexec tmpfs noexec; export TMPDIR=$PWD/noexec")
+    done = grade(tests, "--submissions", hand_in(tmp_path / "ann", {"master": SHELL}), wrapper=wrapper)
+    assert f"the temporary folder {tmp_path}/noexec is mounted noexec; set TMPDIR" in done.stdout + done.stderr
+
+
 @pytest.mark.long
 def test_builds_share_their_cache(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'echo built >> $GOCACHE/log'\n"})

@@ -6,6 +6,7 @@ import json
 import shutil
 import subprocess
 import zipfile
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +14,11 @@ import pytest
 from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
+from tools.grading.gradescope.pack import pack
 from tools.grading.interpreters import base_python
+from tools.grading.sandbox import Limits
+from tools.grading.settings import GENERATED_TAG, SubmissionSettings
+from tools.grading.suite import read_suite
 
 
 @pytest.fixture
@@ -67,6 +72,36 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
     assert (two["score"], two["max_score"], two["status"], two["tags"]) == (2, 4, "failed", ["gets"])
     assert two["visibility"] == "after_published"
     assert "Server 0 had no value for the key: ERR_KEY." in two["output"]
+
+
+def test_hidden_tests(tests: Path, tmp_path: Path) -> None:
+    hidden = f"#: visibility = 'hidden'\n{SCRIPT}put 5 secret b\nget 5 secret\n"
+    hand_in(tests, {"own.txt": hidden, "random.txt": f"#: tags = ['{GENERATED_TAG}']\n{hidden}"})
+    _, own, generated = gradescope(tests, hand_in(tmp_path / "ann", {"master": f"{SHELL}tee /dev/stderr\n"}))["tests"]
+    assert (own["visibility"], generated["visibility"]) == ("hidden", "after_published")
+    assert "secret" in own["output"] and "secret" not in str(generated)
+
+
+def test_results_come_before_the_deadline(tests: Path, tmp_path: Path) -> None:
+    """The long timeouts stand for whatever makes a run outlast its share of the time."""
+    hand_in(tests, {"secret.txt": f"#: visibility = 'hidden'\n{SCRIPT}"})
+    cases = [replace(case, settings=replace(case.settings, timeout=1e5)) for case in read_suite(tests).cases]
+    root = tmp_path / "autograder"
+    hand_in(root / "submission", {"master": "#!/bin/sh\nsleep 100000\n"})
+    pack(tmp_path / "packed.zip", cases, SubmissionSettings(), {}, Limits(), total_seconds=1)
+    shutil.unpack_archive(tmp_path / "packed.zip", root / "source")
+    hand_in(root / "source", {"interpreter": base_python()})
+    variables = {"PATH": "/usr/bin:/bin", "AUTOGRADER_ROOT": str(root)}
+    log = subprocess.check_output(["sh", root / "source" / "run_autograder"], env=variables, timeout=LIMIT_SECONDS)
+    found = read_results(tests)
+    assert found["output"].endswith("these tests earned no points: one and tests that are not shown.")
+    assert [test["output"] for test in found["tests"]] == ["The autograder had no time left for this test."] * 2
+    assert b"there was no time for one and secret" in log
+
+
+def test_zip_must_not_replace_a_test(tests: Path) -> None:
+    done = grade(tests, "-o", tests / "one.txt", script="autograder.py")
+    assert (done.returncode, (tests / "one.txt").read_text()) == (2, SCRIPT)
 
 
 def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:

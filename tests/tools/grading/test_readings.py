@@ -38,6 +38,14 @@ def test_truncated_value() -> None:
     assert violation.message.endswith("only the first 1,022 of the value's 2,000 characters.")
 
 
+@pytest.mark.parametrize(("first", "unanswered"), [(b"Client 5 x:a", 5), (b"x: a", 0)])
+def test_first_malformed_line_is_marked(first: bytes, unanswered: int) -> None:
+    """Reading fails only later, at the well-formed y:b."""
+    script = START + b"put 5 x a\nget 5 x\nput 5 y b\nget 5 x\nget 5 x\nprintStore 0"
+    (violation,) = marked(first + b"\nx:a\ny:b\n", script=script, check="guarantees").violations
+    assert (violation.output_line, violation.unanswered) == (1, unanswered)
+
+
 def test_answers_without_keys() -> None:
     settings = {"check": "guarantees", "pattern": "^(?P<value>.*)$"}
     assert marked(b"red\nbig\nbig\nred\nERR_KEY\nred", **settings).correct

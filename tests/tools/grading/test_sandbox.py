@@ -131,22 +131,25 @@ def run_python(code: str, limits: Limits, isolate: bool = True) -> RunResult:
 
 WORKS_AND_SLEEPS = """\
 import time
-for step in range(1, 11):
-    while time.process_time() < step * 0.06:
-        pass
-    time.sleep(0.1)
+start = time.monotonic()
+time.sleep(0.1)
+while time.monotonic() < start + 4:
+    pass
 print("a:b")
 """
 
 
 @pytest.mark.long
 def test_overtime_on_busy_machine() -> None:
-    """The program needs 1.6 s by itself, and more than 2.5 s beside four others."""
+    """The program is runnable for 4 s, of which it gets at most a fifth beside four others. More load only helps."""
     allowed = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
     others = [subprocess.Popen([sys.executable, "-c", "while True: pass"], start_new_session=True) for _ in range(4)]
     try:
-        results = [run_python(WORKS_AND_SLEEPS, Limits(seconds=2.3, overtime=overtime)) for overtime in (0, 1_000)]
+        results = [
+            run_python(code, Limits(seconds=2, overtime=overtime))
+            for code, overtime in (("while True: pass", 0), (WORKS_AND_SLEEPS, 1_000))
+        ]
         hanging = run_python("import time; time.sleep(100)", Limits(seconds=0.5, overtime=1_000))
     finally:
         os.sched_setaffinity(0, allowed)
@@ -156,6 +159,18 @@ def test_overtime_on_busy_machine() -> None:
     outcomes = [(result.ending, result.stdout, result.starved) for result in results]
     assert outcomes == [("time", b"", True), ("ended", b"a:b\n", False)]
     assert hanging.ending == "time"
+
+
+def test_pause_costs_no_points(tests: Path, tmp_path: Path) -> None:
+    """The program stops its worker for longer than its time limit, as Ctrl-Z would, and needs the rest of its input."""
+    program = f"""\
+#!/bin/sh
+if mkdir {tmp_path}/paused; then kill -STOP $PPID; sleep 3; kill -CONT $PPID; fi
+cat > /dev/null; echo a:b
+"""
+    master = hand_in(tmp_path, {"master": program}) / "master"
+    options = ["--master", str(master), "--timeout", "2", "--per-line", "0.01", "--no-namespaces"]
+    assert scores(tests, *options) == {"master": 1}
 
 
 @pytest.mark.parametrize("isolate", [True, False], ids=["namespaces", "no-namespaces"])

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from formats.output_paths import check_outputs
 from formats.text import printable
-from tools.grading.bug_search.search import Finding
+from tools.grading.bug_search.search import STDIN_HINT, Finding
 from tools.grading.feedback import failure_page
 from tools.grading.guarantees import Kind
 from tools.grading.output import ParsedOutput, read_lines
+from tools.grading.patterns import resemble_answers
 from tools.grading.verdict import check_run
 
 _MAX_RAW_LINES = 12
@@ -27,7 +29,9 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     violation, (case, run, _) = finding.violation, finding.trial
     frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.kind.headline}{frequency}{location}"
-    yield printable(violation.message, 1000)
+    yield printable(violation.message, 2000)
+    if finding.repetitions > 1 and not finding.reproduced:
+        yield "The script failed once but passed when it was repeated, so this is probably a race condition."
     if violation.kind is Kind.MISSING_ERR_DEP:
         yield "If your course accepts ERR_KEY here, add --allow-err-key."
     yield ""
@@ -37,6 +41,8 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
         yield from _excerpt("Its output:", output.raw, violation.output_line)
         yield ""
         yield _EXPECTED_FORM
+        if not output.answers and not resemble_answers(case, output.raw + read_lines(run.stderr)):
+            yield STDIN_HINT
     if violation.kind is Kind.FORMAT or violation.unanswered:
         stderr = read_lines(run.stderr)
         if len(stderr) > 1:  # the explanation quotes a single line
@@ -79,15 +85,29 @@ def _excerpt(title: str, lines: Sequence[bytes], marked: int = 0) -> Iterator[st
         yield "      ..."
 
 
+def check_folder(folder: Path, inputs: Iterable[Path]) -> None:
+    """Raise OutputError unless any finding can be saved without replacing one of the *inputs*."""
+    scripts = [_script_path(folder, kind) for kind in Kind]
+    others = [script.with_suffix(suffix) for script in scripts for suffix in (".out", ".html")]
+    logs = [script.with_suffix(suffix) for script in scripts for suffix in (".stdout.log", ".stderr.log")]
+    check_outputs(others, scripts=scripts + logs, folders=[folder], inputs=inputs)  # A program may echo its script.
+
+
+def _script_path(folder: Path, kind: Kind) -> Path:
+    return folder / f"{re.sub('[ _]', '-', kind.value.lower())}.txt"
+
+
 def save(finding: Finding, folder: Path) -> Path:
-    """Save the script, its expected output if it has one, and a page. Return the script's path. Raises OSError."""
-    kind, (case, _, mark) = finding.violation.kind, finding.trial
+    """Save the script, its expected output if any, what was printed, and a page. Return the first. Raises OSError."""
+    kind, (case, run, mark) = finding.violation.kind, finding.trial
     folder.mkdir(parents=True, exist_ok=True)
-    path = folder / f"{re.sub('[ _]', '-', kind.value.lower())}.txt"
+    path = _script_path(folder, kind)
     path.write_bytes(b"".join(line + b"\n" for line in case.script))
     if case.expected_output is None:
         path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
     else:
         path.with_suffix(".out").write_bytes(case.expected_output + b"\n")
+    path.with_suffix(".stdout.log").write_bytes(run.stdout)
+    path.with_suffix(".stderr.log").write_bytes(run.full_stderr)
     path.with_suffix(".html").write_text(failure_page(kind.headline, case, mark), "utf-8")
     return path

@@ -17,7 +17,14 @@ from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.case import Case
-from tools.grading.crashes import crash_of, ended_with_input, notes_of_ending, notes_of_stderr, shows_failure
+from tools.grading.crashes import (
+    crash_of,
+    ended_with_input,
+    environment_cause,
+    notes_of_ending,
+    notes_of_stderr,
+    shows_failure,
+)
 from tools.grading.expected import ExpectationError
 from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.output import ParsedOutput, read_lines
@@ -30,6 +37,8 @@ _REPETITIONS = 10
 _MAX_SHRINKS_PER_KIND = 3
 _SHORT_LINES = 15
 _MAX_QUOTED_LINES = 10
+
+STDIN_HINT = "The script comes on stdin, not as a file argument."
 
 _SMOKE_TEST = (
     b"joinServer 0",
@@ -157,7 +166,8 @@ class BugSearch:
                 run, crash_of(case, run) or (f"It exited with status {run.status}." if refused else "")
             )
             output = [printable(line, 200) for line in lines[-_MAX_QUOTED_LINES:]]
-            summary = " ".join(notes + notes_of_stderr(run))
+            hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
+            summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
 
     def _adopt_pattern(self, trials: list[Trial]) -> list[Trial]:

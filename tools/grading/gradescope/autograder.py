@@ -8,12 +8,15 @@ from __future__ import annotations
 import json
 import os
 import pwd
+import signal
+import time
 import unicodedata
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
-from formats.text import printable
+from formats.text import listed, printable
 from tools.grading.attention import concerns
 from tools.grading.case import Case
 from tools.grading.reporters import failure_details, summary
@@ -29,6 +32,13 @@ PREPARED = "prepared.json"
 _STUDENT = "student"
 """Submissions run as this user, if it exists, and then can't read the cases or the results."""
 
+_KILLED = "The autograder was stopped before this test finished, possibly because it ran out of memory."
+_NO_TIME = "The autograder had no time left for this test."
+
+
+class _DeadlineError(Exception):
+    """Gradescope's timeout is near. It would discard all results."""
+
 
 def main(source: Path, root: Path) -> int:
     """Grade the submission in Gradescope's folder *root*, and return the exit status.
@@ -36,6 +46,7 @@ def main(source: Path, root: Path) -> int:
     results.json is replaced after every test, so the points so far survive if the autograder is killed. It reveals the
     answers of hidden tests, as do the earlier results in the metadata, so both are made private before anything runs.
     """
+    started = time.monotonic()
     results, metadata = root / "results" / "results.json", root / "submission_metadata.json"
     results.parent.mkdir(parents=True, exist_ok=True)
     results.parent.chmod(0o700)
@@ -54,15 +65,38 @@ def main(source: Path, root: Path) -> int:
     finished: dict[int, CaseResult] = {}
     _save(results, submission, cases, finished)
     with Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata]) as workers:
-        (submission,) = prepare([submission], workers, limits, python)
-        _save(results, submission, cases, finished)
-        for _, result in Grader(cases, workers, limits).grade([submission]):
-            finished[result.number] = result
+        with suppress(_DeadlineError), _time_limit(started + prepared["deadline"] - time.monotonic()):
+            (submission,) = prepare([submission], workers, limits, python)
             _save(results, submission, cases, finished)
+            for _, result in Grader(cases, workers, limits).grade([submission]):
+                finished[result.number] = result
+                _save(results, submission, cases, finished)
+        _save(results, submission, cases, finished, is_final=True)
     attention = [f"Needs your attention: {concern}" for concern in concerns(submission, [*finished.values()])]
+    if not submission.problem and (skipped := _unfinished(cases, finished)):
+        attention.append(f"Needs your attention: there was no time for {listed(case.name for case in skipped)}")
     for line in filter(None, [workers.sharing, *attention]):
-        print(printable(line, 1000))  # Only instructors see stdout.
+        print(printable(line, 10_000))  # Only instructors see stdout.
     return 0
+
+
+@contextmanager
+def _time_limit(seconds: float) -> Iterator[None]:
+    """Interrupt the body with _DeadlineError after this time."""
+
+    def interrupt(*_: object) -> NoReturn:
+        raise _DeadlineError
+
+    signal.signal(signal.SIGALRM, interrupt)
+    signal.setitimer(signal.ITIMER_REAL, max(seconds, 0.001))
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def _unfinished(cases: Sequence[Case], finished: Mapping[int, CaseResult]) -> list[Case]:
+    return [case for number, case in enumerate(cases, 1) if number not in finished]
 
 
 def _submitters(metadata: Path) -> set[str]:
@@ -78,18 +112,27 @@ def _student_user() -> str | None:
         return None
 
 
-def _save(path: Path, submission: Submission, cases: Sequence[Case], finished: Mapping[int, CaseResult]) -> None:
+def _save(
+    path: Path,
+    submission: Submission,
+    cases: Sequence[Case],
+    finished: Mapping[int, CaseResult],
+    is_final: bool = False,
+) -> None:
     """Replace results.json atomically. Gradescope adds up the scores of the tests."""
     output = [*submission.notes, submission.problem]
     if submission.fault is Fault.SETUP:
         output.append("This is a problem with the autograder, not with your program. Please tell your instructor.")
+    if is_final and not submission.problem and (skipped := _unfinished(cases, finished)):
+        output.append(_describe_skipped(skipped))
+    missing = _NO_TIME if is_final else _KILLED
     results = {
         "execution_time": round(sum(result.seconds for result in finished.values()), 3),
         "output": "\n".join(output).strip(),
         "output_format": "text",
         "visibility": "visible",
         "stdout_visibility": "hidden",
-        "tests": [_test(number, case, finished.get(number)) for number, case in enumerate(cases, 1)],
+        "tests": [_test(number, case, finished.get(number), missing) for number, case in enumerate(cases, 1)],
     }
     if submission.problem:
         results |= {"tests": [], "score": 0}
@@ -98,9 +141,21 @@ def _save(path: Path, submission: Submission, cases: Sequence[Case], finished: M
     draft.replace(path)
 
 
-def _test(number: int, case: Case, result: CaseResult | None) -> dict[str, Any]:
+def _describe_skipped(cases: Sequence[Case]) -> str:
+    """List the tests for which there was no time. Students see this, so it names only the visible ones."""
+    names = [printable(case.name, 500) for case in cases if case.settings.visibility == "visible"]
+    names += ["tests that are not shown"] if len(names) < len(cases) else []
+    return f"The autograder ran out of time, so these tests earned no points: {listed(names)}."
+
+
+def _test(number: int, case: Case, result: CaseResult | None, missing: str) -> dict[str, Any]:
+    """Describe one test. *missing* says why it may have no result."""
+    # With a "hidden" test, Gradescope would never show the student's total.
+    is_secret = case.settings.is_generated_hidden
     if result is None:
-        output = ["The autograder was stopped before this test finished, possibly because it ran out of memory."]
+        output = [missing]
+    elif is_secret:
+        output = ["This is a hidden test, so its script and output are not shown."]
     else:
         output = [summary(result), *(() if result.passed else failure_details(result))]
     return {
@@ -112,5 +167,5 @@ def _test(number: int, case: Case, result: CaseResult | None) -> dict[str, Any]:
         "output": "\n".join(output),
         "output_format": "text",
         "tags": list(case.settings.tags),
-        "visibility": case.settings.visibility,
+        "visibility": "after_published" if is_secret else case.settings.visibility,
     }

@@ -27,6 +27,9 @@ _EPOCH = (1980, 1, 1, 0, 0, 0)
 _TIME_BUDGET = 0.9
 """The fraction of Gradescope's timeout that the build and the tests may use."""
 
+_DEADLINE = 0.95
+"""The fraction after which the autograder stops, because runs can be repeated, wait for ports or get overtime."""
+
 
 def time_for_tests(total: float, rules: Iterable[SubmissionSettings]) -> float:
     """Return how many of Gradescope's *total* seconds remain after the longest build that *rules* allow."""
@@ -52,18 +55,20 @@ def pack(
     rules: SubmissionSettings,
     exceptions: Mapping[str, Mapping[str, Any]],
     limits: Limits,
+    total_seconds: float,
     requirements: bytes | None = None,
 ) -> None:
     """Write the zip file. Raises OSError.
 
-    *exceptions* overrides *rules* for individual students, by name or email address. *requirements* is a pip
-    requirements file with the packages that submissions may import.
+    *exceptions* overrides *rules* for individual students, by name or email address. *total_seconds* is Gradescope's
+    timeout. *requirements* is a pip requirements file with the packages that submissions may import.
     """
     prepared: dict[str, Any] = {
         "cases": [case.to_dict() for case in cases],
         "rules": asdict(rules),
         "exceptions": exceptions,
         "limits": limits._asdict(),
+        "deadline": _DEADLINE * total_seconds,
     }
     with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
