@@ -9,6 +9,9 @@ This module makes the remote calls. The session logic is in protocol/session.py.
 
 from __future__ import annotations
 
+if __name__ == "__main__":
+    raise SystemExit("error: master.py starts each client itself; run `python3 master.py`")
+
 import os
 import time
 from collections.abc import Sequence

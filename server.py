@@ -21,6 +21,9 @@ any client or neighbour sees it.
 
 from __future__ import annotations
 
+if __name__ == "__main__":
+    raise SystemExit("error: master.py starts each server itself; run `python3 master.py`")
+
 import gc
 import os
 import socket

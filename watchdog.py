@@ -7,6 +7,9 @@ the master dies, the watchdog kills its server, even a frozen one, and exits.
 
 from __future__ import annotations
 
+if __name__ == "__main__":
+    raise SystemExit("error: master.py starts each watchdog itself; run `python3 master.py`")
+
 import os
 import select
 import signal

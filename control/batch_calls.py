@@ -33,6 +33,7 @@ class BatchCalls:
         self._warn = warn
         self._pending: dict[int, transport.Pending | transport.CallError] = {}
         self._results: CallResults | None = None
+        self._is_committed = False
 
     def send(self, client_id: int, batch_id: int, members: int, keys: bytes, payload: bytes) -> None:
         remote = self._members.clients[client_id].remote
@@ -55,6 +56,7 @@ class BatchCalls:
         return MemberAnswer(None if answers is None else msgpack.unpackb(answers), latest_loss)
 
     def commit(self, server_ids: Collection[int], batch_id: int) -> None:
+        self._is_committed = True  # every log has its part, so it no longer matters how far these calls get
         self._ask_servers(server_ids, "release_group", batch_id)
 
     def discard(self, server_ids: Collection[int], batch_id: int) -> Collection[int]:
@@ -79,6 +81,17 @@ class BatchCalls:
             server.pending_rollback = batch_id  # its host is lost too, so truncate when the server is restarted
         except StorageError as error:
             self._warn(f"{error}; server {server_id} may keep the last puts of its clients")
+
+    def abandon(self, server_ids: Collection[int], batch_id: int) -> None:
+        """Remove an undecided batch from persisted stores, because the run is stopping. This kills its servers.
+
+        The signal may have cut a call to them short, and they may be frozen, so they are not asked.
+        """
+        if self._is_committed or self._settings.data_directory is None:
+            return
+        for server_id in server_ids:
+            self._supervisor.kill_directly(self._members.servers[server_id])
+            self.truncate(server_id, batch_id)
 
     def undo(self, client_id: int) -> None:
         remote = self._members.clients[client_id].remote

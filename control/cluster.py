@@ -83,6 +83,7 @@ class Cluster:
         )
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._batch_calls: BatchCalls
+        self._unfinished_batch: tuple[set[int], int] | None = None  # its servers and its id
         self._members = Membership()
         self._supervisor = Supervisor(self._members, settings.timeout, settings.is_timeout_explicit, report)
         self._is_closed = False
@@ -125,6 +126,8 @@ class Cluster:
         if self._is_closed:
             return
         self._is_closed = True
+        if self._unfinished_batch is not None:
+            self._batch_calls.abandon(*self._unfinished_batch)
         self._launcher.secure_stores([server for server in self._members.servers.values() if server.running])
         with suppress(StorageError):  # then the next run starts above the reserved bound
             self._clock.release()
@@ -352,12 +355,14 @@ class Cluster:
             trace_events.record_batch(steps)
             tracing.event("issued", timestamps=list(range(first, first + batch.size)))
         self._batch_calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
+        self._unfinished_batch = {route.server for route in routes.values()}, batch_id
         batch.start(self._batch_calls, batch_id, first, routes)
         return True
 
     def finish_batch(self, batch: Batch) -> Committed | Discarded:
         """Wait for a batch, and commit or discard it. Processes that fail are reported by later commands."""
         result = batch.finish(self._batch_calls)
+        self._unfinished_batch = None
         if isinstance(result, Discarded):
             tracing.event("discarded", first=batch.timestamps.start, count=batch.size, cause=result.cause)
         return result

@@ -355,7 +355,7 @@ class Supervisor:
         for server_id in sent.keys() - results.answers.keys():
             server = by_id[server_id]
             assert server.host is not None
-            if server_id in results.interrupted and server.pid and _kill(server, server.pid):
+            if server_id in results.interrupted and self.kill_directly(server):
                 continue
             if server_id in results.failures and server_id in dying:
                 exits[server_id] = _describe_exit(server.host.exit_signal(server.watchdog_pid), " with its watchdog")
@@ -368,9 +368,12 @@ class Supervisor:
             return
         self._unwatch(server.watchdog)
         server.watchdog = None
-        if server.pid:
-            _kill(server, server.pid)
+        self.kill_directly(server)
         _kill(server, server.watchdog_pid)
+
+    def kill_directly(self, server: ServerEntry) -> bool:
+        """Kill a server's process without its watchdog. Return whether there was one, and it is gone."""
+        return bool(server.pid) and _kill(server, server.pid)
 
     def kill_client(self, client: ClientEntry) -> None:
         """Kill a client's process, if there is one."""

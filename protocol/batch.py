@@ -33,7 +33,8 @@ Failures
 --------
 A server that fails after it has answered all its members keeps the writes in its log, so the batch can still commit.
 If the batch is discarded, the master kills each server that does not confirm this, and truncates that server's log.
-Only the master ends a prepared batch. If it dies first, the writes, which nobody was told of, survive in some logs.
+Only the master ends a prepared batch. If a signal stops the run first, the master truncates all logs. If it is killed,
+the writes, which nobody was told of, survive in some logs.
 """
 
 from __future__ import annotations

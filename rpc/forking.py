@@ -11,6 +11,8 @@ import signal
 import socket
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from itertools import pairwise
 
 from rpc import transport
 
@@ -121,10 +123,16 @@ def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:
     null = os.open(os.devnull, os.O_RDWR)
     for standard in (0, 1) if "DAADKVS_DEBUG" in os.environ else (0, 1, 2):
         os.dup2(null, standard)
-    for descriptor in set(map(int, os.listdir("/dev/fd"))) - {0, 1, 2, *keep, *_inherited}:
-        try:
-            os.close(descriptor)
-        except OSError:
-            pass  # the descriptor that listdir used
+    kept = sorted({2, *keep, *_inherited, _highest_descriptor() + 1})
+    for low, high in pairwise(descriptor for descriptor in kept if descriptor >= 2):
+        os.closerange(low + 1, high)
     if sys.platform != "darwin":
         setproctitle(title)
+
+
+def _highest_descriptor() -> int:
+    """Return a number that no open descriptor exceeds. A sandbox may have neither directory that lists them."""
+    for directory in ("/proc/self/fd", "/dev/fd"):
+        with suppress(OSError):
+            return max(map(int, os.listdir(directory)), default=MAX_DESCRIPTORS)
+    return MAX_DESCRIPTORS

@@ -24,6 +24,7 @@ import os
 import select
 import signal
 import socket
+import threading
 from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Literal, NoReturn
@@ -37,6 +38,8 @@ from rpc.forking import exit_signal_of, fork, fork_listening, inherit, raise_des
 GC_THRESHOLDS = (100_000, 20, 100)
 """A store consists of many small, long-lived tuples. The default thresholds would double the run time."""
 
+THREAD_STACK_BYTES = 8 << 20
+"""The usual default. Otherwise each thread would reserve all of `ulimit -s`, and a few could exhaust `ulimit -v`."""
 
 REAP_LIMIT = 16
 """How many children are checked for having exited at each start."""
@@ -126,13 +129,19 @@ class ForkService(transport.Service):
         finish()
 
 
+def prepare_to_fork() -> None:
+    """Configure the garbage collector and the threads of all processes that are forked from this one."""
+    gc.freeze()
+    gc.set_threshold(*GC_THRESHOLDS)
+    gc.enable()
+    threading.stack_size(THREAD_STACK_BYTES)
+
+
 def _main(
     sock: socket.socket, load_roles: Callable[[], Roles], run_directory: str, remove_folders: Callable[[], None]
 ) -> None:
     roles = load_roles()  # once, for all processes that are forked from here
-    gc.freeze()
-    gc.set_threshold(*GC_THRESHOLDS)
-    gc.enable()
+    prepare_to_fork()
     service = ForkService(roles, run_directory)
     fd, on_readable = transport.serve_polled(sock, service)
     poller = select.poll()
@@ -252,7 +261,7 @@ class ForkServer:
 
         This works even if its parent and the fork server are unresponsive.
         """
-        return kill_in_session(self.pid, pid, timeout)
+        return FairDeadline(timeout, lambda: [pid]).wait(lambda seconds: kill_in_session(self.pid, pid, seconds))
 
     def end(self, timeout: float) -> None:
         """Wait for all processes to exit now that they are disconnected. Kill those left after *timeout* seconds."""

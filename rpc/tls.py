@@ -115,7 +115,7 @@ def _load(context: ssl.SSLContext, credentials: Credentials) -> None:
             stack.callback(os.close, reader)
             with open(writer, "wb") as file:
                 file.write(text)  # fits in the pipe's buffer
-            paths.append(f"/dev/fd/{reader}")
+            paths.append(f"/proc/self/fd/{reader}")
         context.load_cert_chain(*paths)
 
 

@@ -10,7 +10,6 @@ connection closes or times out, or when its parent (bootstrap.py) closes its sta
 from __future__ import annotations
 
 import ctypes
-import gc
 import json
 import os
 import select
@@ -29,7 +28,7 @@ from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import process_table, tls, tracing, transport
 from rpc.forking import inherit, raise_descriptor_limit
-from rpc.spawner import GC_THRESHOLDS, ForkService, Roles, kill_in_session
+from rpc.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
 from rpc.tls import Credentials
 from storage import cut_batch, folder_of, holds_store, largest_timestamp
 
@@ -233,9 +232,7 @@ class _Agent:
 
         roles = {"watchdog": watchdog.main, "client": client.main}
         self._service = AgentService(roles, self._run.path, self._address_prefix, self._stores)
-        gc.freeze()
-        gc.set_threshold(*GC_THRESHOLDS)
-        gc.enable()
+        prepare_to_fork()
         timeout = END_TIMEOUT_SECONDS
         try:
             self._serve()

@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 import os
 import re
+import resource
 import shutil
 import subprocess
 import sys
@@ -202,6 +203,13 @@ def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
     interpreter = int(re.search(r"VmPeak:\s*(\d+) kB", status)[1]) << 10
     result = run("joinServer 0\n", prefix=("prlimit", f"--as={interpreter + (spare_mebibytes << 20)}"))
     assert len(result.errors) == 1 and NO_MEMORY.fullmatch(result.errors[0]), result
+
+
+def test_large_stack_limit_does_not_use_up_the_address_space() -> None:
+    if shutil.which("prlimit") is None or resource.getrlimit(resource.RLIMIT_STACK)[1] != resource.RLIM_INFINITY:
+        pytest.skip("not applicable: the stack limit can't be raised")
+    script = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nprintStore 1\n"
+    assert run(script, prefix=("prlimit", f"--stack={512 << 20}", f"--as={1 << 30}")) == (b"k:v\n", "", 0)
 
 
 # -- descriptors -------------------------------------------------------------------------------------------

@@ -13,7 +13,7 @@ import pytest
 
 from checking.history.verdict import check
 from rpc import tracing
-from tools.dev.driver import MasterProcess, Result, run, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, wait_until
 
 # -- gets that fail over, and large answers ----------------------------------------------------------------
 
@@ -125,6 +125,20 @@ def test_server_that_dies_after_preparing_keeps_a_committed_batch(tmp_path: Path
         master.signal("server 1", signal.SIGCONT)
         output = master.do("joinServer 0\nprintStore 0\nprintStore 1")
         assert output == (b"a:1\na:1\nb:2\n", ["joinServer: server 0 died (SIGKILL)"])
+
+
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM])
+def test_stopped_run_leaves_no_part_of_a_batch(tmp_path: Path, signum: int) -> None:
+    with two_servers(tmp_path) as master:
+        master.do("put 11 before v")
+        master.signal("client 10", signal.SIGSTOP)
+        trace = tmp_path / "trace" / "client-11.trace"
+        master.send("put 10 earlier v\nput 11 later v")
+        wait_until(lambda: sum(event.name == "operated" for event in tracing.read(trace)) == 2, "server 1 to prepare")
+        master.process.send_signal(signum)
+        assert master.process.wait(LIMIT_SECONDS) == 128 + signum
+    script = "joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n"
+    assert run(script, "--data-dir", str(tmp_path)) == (b"before:v\n", "", 0)
 
 
 def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
