@@ -1,6 +1,7 @@
 """Real masters on disks that are full, failing, read-only or inaccessible.
 
-Mounting requires root or a user namespace.
+Mounting requires root or a user namespace. The last test runs all tests that use `disks` in a private mount namespace.
+In the shared one, any other test that creates a namespace would inherit their mounts and keep them alive.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
+from inspect import signature
 from pathlib import Path
 
 import pytest
@@ -32,12 +34,8 @@ def works(*command: str) -> bool:
 
 
 IS_ROOT = os.geteuid() == 0
-HAS_NAMESPACES = not IS_ROOT and works("unshare", "-Urm", "true")
-needs_mount = pytest.mark.skipif(
-    not IS_ROOT, reason="not applicable: without root, the last test in this file runs these in a namespace"
-)
 needs_loop = pytest.mark.skipif(
-    not IS_ROOT or IN_NAMESPACE in os.environ or not shutil.which("mkfs.ext4"),
+    os.environ.get(IN_NAMESPACE) == "user" or not shutil.which("mkfs.ext4"),
     reason="loop devices require root and mkfs.ext4",
 )
 needs_permissions = pytest.mark.skipif(
@@ -72,6 +70,8 @@ class Disks:
 
 @pytest.fixture
 def disks() -> Iterator[Disks]:
+    if IN_NAMESPACE not in os.environ:
+        pytest.skip("not applicable: test_with_private_mounts runs this test")
     with ExitStack() as stack:
         yield Disks(stack)
 
@@ -114,7 +114,6 @@ def large(name: str, count: int) -> dict[str, str]:
 # -- a full disk -------------------------------------------------------------------------------------------
 
 
-@needs_mount
 @pytest.mark.parametrize("fsync", ["never", "interval", "always"])
 def test_full_disk_refuses_only_puts(disks: Disks, tmp_path: Path, fsync: str) -> None:
     folder = tmp_path / "server-0"
@@ -148,7 +147,6 @@ def test_full_disk_refuses_only_puts(disks: Disks, tmp_path: Path, fsync: str) -
         assert master.end() == 1
 
 
-@needs_mount
 def test_disk_fills_up_during_puts(disks: Disks, tmp_path: Path) -> None:
     """The puts overwrite a few keys, which causes compactions."""
     folder = tmp_path / "server-0"
@@ -171,7 +169,6 @@ def test_disk_fills_up_during_puts(disks: Disks, tmp_path: Path) -> None:
         assert 0 < refused < 60
 
 
-@needs_mount
 @pytest.mark.parametrize(("keys", "size"), [(1100, "4m"), (300, "1536k")])
 def test_batches_fit_on_nearly_full_disk(disks: Disks, tmp_path: Path, keys: int, size: str) -> None:
     """The disk is large enough for the same puts one at a time."""
@@ -185,7 +182,6 @@ def test_batches_fit_on_nearly_full_disk(disks: Disks, tmp_path: Path, keys: int
     assert result.stdout.decode().splitlines() == [f"{key}:{value}" for key, value in dict(puts).items()]
 
 
-@needs_mount
 def test_join_on_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
@@ -199,7 +195,6 @@ def test_join_on_full_disk(disks: Disks, tmp_path: Path) -> None:
         assert master.end() == 1
 
 
-@needs_mount
 def test_repair_on_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
@@ -224,7 +219,6 @@ def test_repair_on_full_disk(disks: Disks, tmp_path: Path) -> None:
         assert store(master, 0) == expected
 
 
-@needs_mount
 def test_stabilize_onto_full_disk(disks: Disks, tmp_path: Path) -> None:
     """The error is reported, the other servers converge, and the writes arrive once there is space."""
     folder = tmp_path / "server-1"
@@ -244,7 +238,6 @@ def test_stabilize_onto_full_disk(disks: Disks, tmp_path: Path) -> None:
         assert store(master, 1) == expected | {"k": "v"}
 
 
-@needs_mount
 def test_gossip_onto_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-1"
     disks.small(folder)
@@ -258,7 +251,6 @@ def test_gossip_onto_full_disk(disks: Disks, tmp_path: Path) -> None:
         wait_until(lambda: store(master, 1) == expected, "gossip")
 
 
-@needs_mount
 def test_clock_on_full_disk(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "data"
     disks.small(folder)
@@ -336,8 +328,7 @@ def test_failing_fsync(disks: Disks, tmp_path: Path, fsync: str) -> None:
 def test_unreadable_blocks(disks: Disks, tmp_path: Path) -> None:
     """The backing device is truncated. The readable part of the log is kept.
 
-    The image is built from the finished log, so its layout is fixed and none of it is in the page cache. Remounting
-    wouldn't empty the cache if another test's mount namespace had inherited the mount.
+    The image is built from the finished log, so its layout is fixed and none of it is in the page cache.
     """
     image, folder = tmp_path / "image", tmp_path / "data" / "server-0"
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder.parent)) as master:
@@ -378,14 +369,12 @@ def test_server_folder_is_a_file(tmp_path: Path) -> None:
     assert file.read_bytes() == b"mine"
 
 
-@needs_mount
 def test_full_inode_table(disks: Disks, tmp_path: Path) -> None:
     disks.small(tmp_path / "data", "size=64k,nr_inodes=1")
     result = run("joinServer 0\n", "--data-dir", str(tmp_path / "data"))
     assert result == (b"", f"error: {tmp_path}/data/lock: No space left on device\n", 2)
 
 
-@needs_mount
 def test_read_only_data_directory(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "data"
     disks.small(folder)
@@ -401,7 +390,6 @@ def test_read_only_data_directory(disks: Disks, tmp_path: Path) -> None:
     assert run(script, "--data-dir", str(folder)) == (b"", refused, 2)
 
 
-@needs_mount
 def test_read_only_server_folder(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "server-0"
     disks.small(folder)
@@ -487,20 +475,23 @@ def unprivileged(script: str, data: Path, *options: str) -> Result:
     return run(script, "--data-dir", str(data), *options, prefix=WITHOUT_PRIVILEGES)
 
 
-# -- without root ------------------------------------------------------------------------------------------
+# -- the tests that mount ----------------------------------------------------------------------------------
 
 
-@pytest.mark.skipif(IS_ROOT, reason="not applicable: root runs these tests directly")
-@pytest.mark.skipif(not IS_ROOT and not HAS_NAMESPACES, reason="user namespaces are unavailable")
-def test_mounts_in_user_namespace() -> None:
-    command = [sys.executable, "-m", "pytest", __file__, "-k", "full or fills or read_only"]
+def test_with_private_mounts(pytestconfig: pytest.Config) -> None:
+    unshare = ["unshare", "--mount"] if IS_ROOT else ["unshare", "--map-root-user", "--mount"]
+    if not works(*unshare, "true"):
+        pytest.skip("mount namespaces are unavailable")
+    tests = {name: test for name, test in globals().items() if name.startswith("test_")}
+    mounting = [f"{__file__}::{name}" for name, test in tests.items() if "disks" in signature(test).parameters]
+    options = ["--fail-on-skip"] if pytestconfig.getoption("--fail-on-skip") else []
     done = subprocess.run(
-        ["unshare", "-Urm", *command],
+        [*unshare, sys.executable, "-m", "pytest", *options, *mounting],
         cwd=ROOT,
-        env={**os.environ, IN_NAMESPACE: "1"},
+        env={**os.environ, IN_NAMESPACE: "root" if IS_ROOT else "user"},
         capture_output=True,
         text=True,
-        timeout=300,
         check=False,
     )
-    assert done.returncode == 0, done.stdout
+    print(done.stdout, done.stderr)
+    assert done.returncode == 0
