@@ -56,6 +56,8 @@ _STRICT = {
     "allow_err_key": False,
 }
 
+_OUTPUT = Path("failures")
+
 _BUILD_LINES = 20
 """How much of a failed build's output is shown."""
 
@@ -75,7 +77,8 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     signal.signal(signal.SIGTERM, _terminate)
     try:
         setup = _read_setup(options)
-        if not options.replay:
+        # A correct program needs no output folder, so the default may be in a read-only one.
+        if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
             check_folder(options.output, options.tests.glob("*") if options.tests else ())
         options.python = options.python and choose_python(options.python)  # before the workers inherit PATH
         with Workers(options.jobs, not options.no_namespaces, inherit=True) as workers:
@@ -187,7 +190,7 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     add(
         "--output",
         type=Path,
-        default=Path("failures"),
+        default=_OUTPUT,
         metavar="DIR",
         help="where to save failing scripts, their output and their pages (default: failures)",
     )

@@ -169,5 +169,5 @@ def test_autograder_checks_the_guarantees(tmp_path: Path) -> None:
     subprocess.run(["sh", tmp_path / "source" / "run_autograder"], env=variables, check=True, timeout=LIMIT_SECONDS)
     tests = json.loads((tmp_path / "results" / "results.json").read_text())["tests"]
     assert sum(test["score"] for test in tests) == score(variants.NoTieBreak, cases)
-    assert [test["name"] for test in tests if test["visibility"] == "hidden"] == ["hidden-1", "hidden-2"]
+    assert [test["name"] for test in tests if test["visibility"] == "after_published"] == ["hidden-1", "hidden-2"]
     assert any(test["output"].startswith("Eventual Consistency violated") for test in tests)

@@ -16,6 +16,7 @@ Sandbox: one run of one program
     sandbox, process_tree            run a program within its limits, and kill what it leaves
     isolation, view, filesystem      namespaces, and the files that a run sees
     ports                            fixed ports without namespaces
+    hints                            errors that point to a difference from a shell
     working_copy, scratch, folders   the files on disk
 
 Correctness: from a script and an output to a mark

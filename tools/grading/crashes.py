@@ -75,6 +75,8 @@ _START_ERRORS = {
 
 _MAX_LINE_LENGTH = 200
 _MAX_SCANNED_LENGTH = 2_000
+_MAX_SCANNED_BYTES = 256 << 10
+"""How much of the start of a long stderr is searched for the first error."""
 
 
 def crash_of(case: Case, result: RunResult) -> str:
@@ -117,7 +119,7 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
 
 def notes_of_stderr(result: RunResult) -> list[str]:
     """Name a likely cause, and quote the first error on stderr and the last, if they differ."""
-    lines, errors = _find_errors(result.full_stderr)
+    lines, errors = _find_errors(result.stderr_head[:_MAX_SCANNED_BYTES] + result.stderr)
     first = _quote(lines, errors, 0) if errors else []
     has_fatal_error = errors and not _is_only_logged(lines, errors[-1])
     last = _quote(lines, errors, len(errors) - 1) if has_fatal_error else _last_line(lines)

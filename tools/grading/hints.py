@@ -27,7 +27,7 @@ _DENIED = re.compile(rb"(?i)permission denied|EACCES|failed to map segment")
 def sandbox_hint(result: RunResult, folder: Path, has_links: bool) -> str:
     """Name the difference that a failed run points to, or return "". It ran below *folder*."""
     output = result.stdout + result.full_stderr if result.status else result.full_stderr
-    if (noexec := noexec_problem(folder)) and _DENIED.search(output):
+    if _DENIED.search(output) and (noexec := noexec_problem(folder)):
         return f"The likely cause is that {noexec}."
     if _SNAP.search(output):
         return _SNAP_HINT

@@ -161,16 +161,15 @@ def test_overtime_on_busy_machine() -> None:
     assert hanging.ending == "time"
 
 
-def test_pause_costs_no_points(tests: Path, tmp_path: Path) -> None:
-    """The program stops its worker for longer than its time limit, as Ctrl-Z would, and needs the rest of its input."""
-    program = f"""\
-#!/bin/sh
-if mkdir {tmp_path}/paused; then kill -STOP $PPID; sleep 3; kill -CONT $PPID; fi
-cat > /dev/null; echo a:b
-"""
-    master = hand_in(tmp_path, {"master": program}) / "master"
-    options = ["--master", str(master), "--timeout", "2", "--per-line", "0.01", "--no-namespaces"]
-    assert scores(tests, *options) == {"master": 1}
+@pytest.mark.parametrize("builds", [False, True], ids=["test", "build"])
+def test_pause_costs_no_points(tests: Path, tmp_path: Path, builds: bool) -> None:
+    """The worker is stopped, as by Ctrl-Z, for longer than the limit with all overtime. A test run then gives up,
+    as after a timeout of its own."""
+    pause = "kill -STOP $PPID; sleep 4.5; kill -CONT $PPID; sleep 0.05"
+    hand_in(tests, {"tests.toml": f"[defaults]\ntimeout = 1\nbuild_timeout = 1\nbuild = '{pause * builds}'\n"})
+    gives_up = f"#!/bin/sh\nif mkdir {tmp_path}/paused; then {pause}; exit 1; fi\necho a:b\n"
+    ann = hand_in(tmp_path / "ann", {"master": SHELL if builds else gives_up})
+    assert scores(tests, "--submissions", ann, "--no-namespaces") == {"ann": 1}
 
 
 @pytest.mark.parametrize("isolate", [True, False], ids=["namespaces", "no-namespaces"])
