@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from rpc.tracing import read_run
-from tools.dev.driver import run
+from tools.dev.driver import ROOT, run
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline, TimelineOperation
 
@@ -26,21 +26,8 @@ put 11 shape round
 """
 """Three concurrent writes that never meet. The fourth follows red (same client) and blue (same server)."""
 
-CLOCK_ONLY = """\
-joinServer 0
-joinServer 1
-joinServer 2
-joinClient 10 0
-joinClient 11 1
-breakConnection 0 1
-breakConnection 0 2
-put 10 colour red
-put 11 colour green
-stabilize
-createConnection 0 1
-stabilize
-"""
-"""Server 1 drops red, which green supersedes, so server 2 hears of red only through server 1's clock."""
+CLOCK_ONLY = ROOT / "tests/promises/stored/914c0bb/trace"
+"""A trace in which a server hears of a write only through a clock, because release 0.4.0 dropped losing writes."""
 
 CARTS = """\
 joinServer 0

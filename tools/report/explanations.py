@@ -5,6 +5,7 @@ For a get, this module only collects the facts. The sentences come from control/
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import assert_never
@@ -33,6 +34,7 @@ class _Explainer:
         self._servers = {
             self._id(index): index for index, name in enumerate(timeline.processes) if name.startswith("server")
         }
+        self._stabilizes = [number for number, event in enumerate(timeline.events) if event.command_name == "stabilize"]
         self._connections = _connections_at_failures(timeline)
 
     def explain(self, operation: TimelineOperation) -> list[str]:
@@ -79,10 +81,21 @@ class _Explainer:
             write, source = self._timeline.writes[get.seen], self._timeline.operations[get.seen_by]
             dependency = Dependency(write.value, write.timestamp, source.is_write, source.where)
         asked = [(self._id(answer.server), self._held_write(answer.held)) for answer in get.asked]
-        facts = GetFacts(self._id(get.client), get.key, dependency, asked)
+        facts = GetFacts(self._id(get.client), get.key, dependency, asked, self._gossiped_from(get))
         if get.outcome == "ERR_DEP" and dependency and asked:
             self._add_err_dep_facts(facts, get, dependency.timestamp)
         return facts
+
+    def _gossiped_from(self, get: TimelineOperation) -> int | None:
+        """Return the server that accepted the put of an answer, if it is another one and no stabilize has run since."""
+        if get.write is None or not get.asked or (number := self._timeline.writes[get.write].operation) is None:
+            return None
+        put, answer = self._timeline.operations[number], get.asked[-1]
+        if any(stored.server == answer.server for stored in put.asked):
+            return None
+        if bisect_left(self._stabilizes, put.asked[0].event) < bisect_left(self._stabilizes, answer.event):
+            return None
+        return self._id(put.asked[-1].server)
 
     def _held_write(self, index: int | None) -> HeldWrite | None:
         if index is None:

@@ -89,7 +89,7 @@ def describe_conflict(timeline: RunTimeline, conflict: Conflict) -> str:
     if conflict.is_resolved:
         return f"This resolves the conflict on {key}: {winner} happened after {replaced}, and is the only value left."
     if not conflict.is_open:
-        return f"The server has restarted without {key} = {replaced}."
+        return f"It no longer has {replaced} as siblings of {key}."
     sentence = (
         f"There is a conflict on {key}: {list_values(timeline, conflict.siblings)} are concurrent, so the server keeps "
         f"them as siblings. A get returns {winner}, which has the latest timestamp."

@@ -92,12 +92,12 @@ def test_lesson(script: Path, tmp_path: Path) -> None:
     assert {*re.findall(r"\[[\d, ]+\]", answers)} <= {format_clock(timeline, step.after) for step in timeline.steps}
 
 
-def test_exchange_without_a_write(tmp_path: Path) -> None:
-    timeline, _, _ = traced(CLOCK_ONLY, tmp_path)
+def test_exchange_without_a_write() -> None:
+    timeline = build_timeline(read_run(CLOCK_ONLY))
     assert_follows_the_rules(timeline)
     (event,) = (event for event in timeline.events if event.kind == "learnt" and not event.writes)
-    assert event.narration == "Server 2 receives no writes from server 1, but merges its clock."
-    assert re.search(r"merges a clock<tspan[^>]*>, now \[1, 1, 0\]", draw(timeline))
+    assert event.narration == "Server 1 receives no writes from server 0, but merges its clock."
+    assert re.search(r"merges a clock<tspan[^>]*>, now \[3, 3, 0\]", draw(timeline))
 
 
 def test_restarted_client_has_an_empty_clock(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import pytest
 from support.timelines import operation_at, traced
 
 from rpc.tracing import read_run
-from tools.dev.driver import MasterProcess
+from tools.dev.driver import MasterProcess, wait_until
 from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 
@@ -35,6 +35,19 @@ def test_value_and_err_key(sessions: RunTimeline) -> None:
         "Server 1 had swordfish, written by client 10 in line 5.",
     ]
     assert operation_at(sessions, 13).why[1:] == ["Server 1 had no value for the key: ERR_KEY."]
+
+
+def test_gossip_is_named_unless_stabilize_has_run(tmp_path: Path) -> None:
+    with MasterProcess("--gossip-interval", "0.01", "--trace", str(tmp_path)) as master:
+        master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v")
+        wait_until(lambda: master.do("get 6 k").lines == ["k:v"], "gossip")
+        master.do("get 5 k\nstabilize\nget 6 k")
+    gets = build_timeline(read_run(tmp_path)).operations[-3:]
+    assert [get.why[-1].startswith("Gossip had brought that write from server 0") for get in gets] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_no_running_server(tmp_path: Path) -> None:

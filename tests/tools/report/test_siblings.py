@@ -87,6 +87,18 @@ def test_loser_is_not_a_new_entry_of_the_store(carts: RunTimeline) -> None:
     ]
 
 
+def test_restart_on_an_empty_disk_resolves_nothing(tmp_path: Path) -> None:
+    with Run(f"--trace={tmp_path / 'trace'}", gossip_interval=0, data_dir=tmp_path / "data", trace=False) as run:
+        run.script(CARTS[: CARTS.index("joinServer 1\njoinServer 2")])
+        shutil.rmtree(tmp_path / "data/server-1")
+        run.script("joinServer 1\n")
+    timeline = build_timeline(read_run(tmp_path / "trace"))
+    assert events_at(timeline, 1)[-1].narration == (
+        "Server 1 is revived with an empty store. It no longer has egg and jam as siblings of cart."
+    )
+    assert "resolves" not in draw(timeline)
+
+
 def purple_lines(svg: str) -> list[str]:
     return sorted(node.text or "" for node in ElementTree.fromstring(svg) if node.text and node.get("fill") == PURPLE)
 
@@ -136,7 +148,7 @@ def test_old_servers_kept_no_siblings(release: str) -> None:
 
 def assert_shows_what_servers_hold(script: str, folder: Path) -> dict[tuple[int, str], list[str]]:
     """Run a script, compare the siblings in its report with those of its running servers, and return them."""
-    with Run(gossip_interval=0, data_dir=folder / "data", trace=folder / "trace") as run:
+    with Run(f"--trace={folder / 'trace'}", gossip_interval=0, data_dir=folder / "data", trace=False) as run:
         run.script(script)
         held = {
             (store["id"], key): [version.value for version in run.versions(store["id"], key)]

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from support.reports import (
+    make_report,
     mark,
     reported,
     table,
@@ -51,12 +52,12 @@ def test_put_merges_and_increments(conflicts: Path, chromium: Any) -> None:
 
 
 def test_exchange_without_a_write(chromium: Any, tmp_path: Path) -> None:
-    with opened(chromium, reported(CLOCK_ONLY, tmp_path, "--gossip-interval", "0")) as page:
+    with opened(chromium, make_report(tmp_path, CLOCK_ONLY)) as page:
         mark(page, "merges a clock").click()
-        assert rows(page, ".step") == ["before 0 1 0", "from server 1 1 1 0", "after 1 1 0"]
+        assert rows(page, ".step") == ["before 2 3 0", "from server 0 3 3 0", "after 3 3 0"]
         page.click("text=all vector clocks at this moment")
         page.wait_for_selector(".all-clocks table")
-        assert {"client 10 1 0 0", "client 11 0 1 0", "server 2 1 1 0"} <= {*rows(page, ".all-clocks")}
+        assert {"client 11 2 3 0", "server 1 3 3 0", "server 2 2 1 0"} <= {*rows(page, ".all-clocks")}
 
 
 @pytest.mark.long
