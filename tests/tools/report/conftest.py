@@ -1,4 +1,4 @@
-"""Fixtures shared by the tests of reports."""
+"""Fixtures shared by the tests of reports. Runs and reports are made once, so tests must not change them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tools.dev.browser import opened
 from tools.report.timeline import RunTimeline
 
 
-@pytest.fixture(scope="module", params=[(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
+@pytest.fixture(scope="session", params=[(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
 def sessions(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> RunTimeline:
     timeline, printed, errors = traced(SESSIONS, tmp_path_factory.mktemp("trace"), *request.param)
     assert printed == ["password:ERR_DEP", "password:swordfish", "shoesize:ERR_KEY"]
@@ -28,17 +28,17 @@ def sessions(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return timeline
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def trace(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return record(LESSON_SCRIPT.read_text(), tmp_path_factory.mktemp("lesson") / "trace", "--no-pipeline")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def lesson(trace: Path) -> Path:
     return make_report(trace.parent, trace, "--history", trace / "history", "--script", LESSON_SCRIPT)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def large(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("large")
     script = generated("--operations", "400", "--keys", "10", "--clients", "4", "--servers", "4", *FAULTS)
@@ -53,7 +53,7 @@ def page(lesson: Path, request: pytest.FixtureRequest) -> Iterator[Any]:
         yield page
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def small_report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     script = SESSIONS + "createConnection 0 1\nstabilize\nget 10 password\nprintStore 1\n"
     return reported(script, tmp_path_factory.mktemp("lesson"), "--gossip-interval", "0")
@@ -69,7 +69,7 @@ def small(small_report: Path, chromium: Any) -> Iterator[Any]:
 BUSY = ("--operations", "200", "--keys", "10", "--clients", "6", "--servers", "5", *FAULTS, "--move-every", "12")
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def busy_report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return reported(generated(*BUSY), tmp_path_factory.mktemp("busy"), "--gossip-interval", "0")
 

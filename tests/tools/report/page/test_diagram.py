@@ -208,9 +208,9 @@ def test_err_dep_scrolls_servers_into_view(busy: Any) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    ("text", "width", "label"),
-    [
+def test_label_shortening(small: Any) -> None:
+    """A monospace font makes the widths the same on every machine."""
+    for text, width, label in [
         ("get key6 → ERR_DEP", 200, "get key6 → ERR_DEP"),
         ("get a-key-that-is-long → ERR_DEP", 140, "get a-ke…long → ERR_DEP"),
         ("get a-key-that-is-long → ERR_KEY", 60, "ERR_KEY"),
@@ -219,11 +219,9 @@ def test_err_dep_scrolls_servers_into_view(busy: Any) -> None:
         ("receives colour = red", 90, "colour = red"),
         ("put 1000 key1 17hhhhhhhhhhhhhh", 130, "put 1000 key1 17h…hhh"),
         ("link to 3", 200, "link to 3"),
-    ],
-)
-def test_label_shortening(small: Any, text: str, width: int, label: str) -> None:
-    """A monospace font makes the widths the same on every machine."""
-    assert small.evaluate("([text, width]) => fitLabel(text, width, '10px monospace')", [text, width]) == label
+        ("a-key-that-is-long: old → rejected", 60, "rejected"),
+    ]:
+        assert small.evaluate("([text, width]) => fitLabel(text, width, '10px monospace')", [text, width]) == label
 
 
 @pytest.mark.long
@@ -232,7 +230,7 @@ def test_outcomes_are_never_cut(busy: Any) -> None:
     busy.click("#next-dependency")
     labels = busy.locator("#canvas .label.dependency, #canvas .label.missing").all_text_contents()
     assert labels
-    assert all(re.search(r"ERR_(DEP|KEY)(, now \[[\d, ]+\])?$", label) for label in labels)  # a clock may follow
+    assert all(re.search(r"(ERR_DEP|ERR_KEY|rejected)(, now \[[\d, ]+\])?$", label) for label in labels)
     svg = ElementTree.fromstring(busy.evaluate("toSvg(diagram)"))
     texts = [text.text or "" for text in svg.iter("{http://www.w3.org/2000/svg}text")]
     assert any("→ ERR_DEP" in text for text in texts)
