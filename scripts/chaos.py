@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Run random scripts on real processes while killing, freezing and resuming them at random.
+"""Run random scripts on real processes while killing, freezing and starving them at random.
 
     scripts/chaos.py                        run for ten minutes, or until a violation
     scripts/chaos.py --kills 200            run until 200 processes have been killed
@@ -8,8 +8,8 @@
 
 A round consists of several *epochs*. In each, a few hundred commands run under faults; then all servers are restarted,
 reconnected and stabilized. Every acknowledged write must have survived, the stores must be equal, and no session
-guarantee may have been violated. Some rounds also kill the master and continue from its data directory. At the end no
-process or file may be left.
+guarantee may have been violated. Only processes that were killed or frozen may die. Some rounds also kill the master
+and continue from its data directory. At the end no process or file may be left.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def rounds_on_hosts() -> Iterator[Callable[[int], Round]]:
 def main() -> int:
     """Return the exit status: 1 for a violation."""
     parser = argparse.ArgumentParser(
-        description="Run random scripts on real processes while killing, freezing and resuming them at random.",
+        description="Run random scripts on real processes while killing, freezing and starving them at random.",
         epilog="The seed determines the scripts and the faults, but not their timing.",
     )
     parser.add_argument(

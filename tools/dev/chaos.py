@@ -1,4 +1,4 @@
-"""Chaos tests: run random scripts on a real cluster while a nemesis kills and freezes its processes."""
+"""Chaos tests: run random scripts on a real cluster while a nemesis kills, freezes and starves its processes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from random import Random
 from typing import NamedTuple
 
 from rpc import tracing
-from tools.dev.chaos_checker import ChaosChecker, ViolationError
+from tools.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess, Output, processes, run_directory, wait_until
 from tools.dev.nemesis import TIMEOUT_SECONDS, Nemesis, wake
 
@@ -75,7 +75,8 @@ class Round:
             traced=self.random.random() < 0.5,
             delay=self.random.choice(("0ms", "0ms", "2ms")),
         )
-        self.checker = ChaosChecker()
+        self.faults = InjectedFaults()
+        self.checker = ChaosChecker(self.faults)
         self.log: list[str] = []
         self.kills: Counter[str] = Counter()
         self.epochs = EPOCHS
@@ -113,7 +114,7 @@ class Round:
 
     def _nemesis(self, calm: bool) -> Nemesis:
         """Start injecting an epoch's faults."""
-        return Nemesis(self._master, self.random, self.log, calm)
+        return Nemesis(self._master, self.random, self.log, calm, self.faults)
 
     def _run_master(self, epochs: int) -> int:
         """Run epochs until all are done or the master is killed. Return the number of epochs left."""
@@ -198,6 +199,7 @@ class Round:
         self.checker.stores(
             {server: self._master.do(b"printStore %d" % server).stdout.splitlines() for server in SERVERS}
         )
+        self.faults.clear()
 
     def _script(self, length: int, calm: bool) -> bytes:
         weights = CALM_WEIGHTS if calm else WEIGHTS

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
+import time
 from collections import Counter
+from dataclasses import dataclass
 
 NOTICES = re.compile(
-    r"\w+: (server|client) (\d+) (died(?: with its host, \S+)?|made no progress for \S+ s, and was killed)"
+    r"\w+: (server|client) (\d+) (?:died(?: with its (?:host, \S+|watchdog))?(?: \(SIGKILL\))?|"
+    r"(?P<timeout>made no progress for \S+ s, and was killed))"
 )
 """Errors that report another process's death. The command itself still runs."""
 
@@ -29,14 +32,56 @@ TOPOLOGY_FAILURES = re.compile(
 )
 
 
+@dataclass
+class Freeze:
+    """A period in which a process was stopped, on the monotonic clock."""
+
+    name: str
+    start: float
+    end: float = float("inf")
+
+
 class ViolationError(Exception):
     """The master printed something that the contract does not allow."""
 
 
-class ChaosChecker:
-    """Tracks puts and sessions, and raises ViolationError for an impossible answer."""
+SHORTEST_FATAL_FREEZE_SECONDS = 0.3
+"""A process may be killed as unresponsive only after it has been frozen for this long in all. The shortest timeout,
+that of stabilize after two deaths, is a little longer."""
+
+
+class InjectedFaults:
+    """The kills and freezes that can explain a death. Processes have names such as "server 3"."""
 
     def __init__(self) -> None:
+        self.kills: list[str] = []
+        """The victims whose deaths have not been reported yet. Add each one before it is killed."""
+        self.freezes: list[Freeze] = []
+
+    def explain(self, name: str, is_timeout: bool) -> bool:
+        """Return whether a fault accounts for a reported death. Each kill accounts for only one."""
+        if is_timeout:
+            now = time.monotonic()
+            frozen = sum(min(now, freeze.end) - freeze.start for freeze in self.freezes if freeze.name == name)
+            return frozen >= SHORTEST_FATAL_FREEZE_SECONDS
+        for victim in (name, name.replace("server", "watchdog")):
+            if victim in self.kills:
+                self.kills.remove(victim)
+                return True
+        return False
+
+    def clear(self) -> None:
+        """Forget all faults, once the cluster has recovered from them."""
+        self.kills.clear()
+        self.freezes.clear()
+
+
+class ChaosChecker:
+    """Tracks puts and sessions, and raises ViolationError for an impossible answer or an unprovoked death."""
+
+    def __init__(self, faults: InjectedFaults | None) -> None:
+        """Accept the deaths that *faults* explain, or any death if it is None."""
+        self._faults = faults
         self.last = 0  # the number of the latest put
         self.puts: dict[bytes, tuple[bytes, int]] = {}  # value -> its key, and the number of its put
         self.acknowledged: dict[bytes, int] = {}  # key -> the last put that was certainly stored
@@ -67,6 +112,8 @@ class ChaosChecker:
         for error in errors:
             notice = NOTICES.fullmatch(error)
             if notice is not None:
+                if self._faults and not self._faults.explain(f"{notice[1]} {notice[2]}", bool(notice["timeout"])):
+                    raise ViolationError(f"{line[:100]!r}: {error}, but no injected fault explains that")
                 if notice[1] == "client":
                     self.forget(int(notice[2]))
                 self.counts[re.sub(r"\d+ ", "", error.partition(": ")[2]).partition(" for ")[0]] += 1

@@ -11,7 +11,7 @@ from random import Random
 
 from checking.history.verdict import check
 from tools.dev.chaos import Round
-from tools.dev.chaos_checker import ViolationError
+from tools.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess
 from tools.dev.lab import LabHost
 from tools.dev.lab_cluster import LabMasterProcess
@@ -42,7 +42,7 @@ class ClusterNemesis(Nemesis):
         """The time after which past outages can no longer cause the loss of a host."""
         self.without_worker: dict[str, int] = {}
         """Host whose worker was killed -> its number of registrations before that."""
-        super().__init__(master, random, log, calm)
+        super().__init__(master, random, log, calm, InjectedFaults())
 
     def _act(self, weights: tuple[int, int, int]) -> None:
         if self._cut or self._random.random() >= self._host_fraction:
@@ -51,6 +51,9 @@ class ClusterNemesis(Nemesis):
         host = self._random.choice(self._cluster.workers)
         event = self._random.choice((self._kill_worker, self._kill_agent, self._disconnect, self._disconnect))
         event(host)
+
+    def _starve(self) -> None:
+        """Do nothing: between hosts, a starved server can't be told from a frozen one."""
 
     def _kill_worker(self, host: LabHost) -> None:
         workers = [process.pid for process in host.processes() if process.title.startswith("dask worker [")]
@@ -87,6 +90,7 @@ class ClusterRound(Round):
     def __init__(self, seed: int, cluster: LabDaskCluster) -> None:
         super().__init__(seed)
         self.plan = self.plan._replace(keep=True, traced=False)
+        self.checker = ChaosChecker(None)  # timeouts between hosts also count outages and a busy machine
         self._cluster = cluster
         self._nemeses: list[ClusterNemesis] = []
         self._options += ["--host-timeout", str(HOST_TIMEOUT_SECONDS)]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from tools.dev.chaos import Round, run_rounds
-from tools.dev.chaos_checker import ViolationError
+from tools.dev.chaos_checker import Freeze, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess, Output
 
 pytestmark = pytest.mark.long
@@ -107,6 +107,8 @@ def test_detects_falsified_answer(recorded: Recorded, tamper: Callable[[bytes], 
         (4, "put: client 10 is not running"),  # then its value may not be read
         (6, "put: client 10 has no connection"),  # not what this line is about
         (9, "get: something new"),
+        (9, "get: server 1 died (SIGKILL)"),  # nobody has killed it
+        (9, "get: server 1 made no progress for 1 s, and was killed"),  # nobody has frozen it
         (21, "stabilize: server 0 is not running"),
         (99, "get: client 10 has no connection"),
     ],
@@ -130,6 +132,14 @@ def test_detects_impossible_error(recorded: Recorded, number: int, error: str) -
 def test_detects_falsified_store(recorded: Recorded, stores: dict[int, list[bytes]]) -> None:
     with pytest.raises(ViolationError):
         check(recorded[0], recorded[1], stores)
+
+
+def test_each_fault_explains_only_its_own_kind_of_death() -> None:
+    faults = InjectedFaults()
+    faults.kills += ["watchdog 0", "client 10"]
+    faults.freezes += [Freeze("server 1", 0.0, 1.6), Freeze("server 2", 0.0, 0.05)]
+    assert [faults.explain(f"server {server}", is_timeout=True) for server in range(3)] == [False, True, False]
+    assert [faults.explain(f"server {server}", is_timeout=False) for server in (1, 0, 0)] == [False, True, False]
 
 
 def test_uncertain_put_may_win_or_be_lost(recorded: Recorded) -> None:

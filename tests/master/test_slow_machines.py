@@ -1,0 +1,126 @@
+"""A file piped into `python3 master.py` prints the same, however slow the machine or the reader is.
+
+The scripts are those of tests/commands/, and others whose gets would see gossip if it ran.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from random import Random
+
+import pytest
+from support.transcripts import COMMAND_FILES
+
+from protocol.gossip_timer import INTERVAL_SECONDS
+from rpc.process_table import descendants
+from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
+from tools.dev.starvation import LOWEST_PRIORITY, busy_loops, last_core
+
+pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="not applicable without taskset")]
+
+AT_ONCE = 30
+
+Results = dict[str, tuple[bytes, bytes, int]]
+"""Script name -> stdout, stderr and exit status."""
+
+
+def write_script(path: Path, rng: Random) -> Path:
+    """Write a script in which each of two clients has its own server, and the output that it has without gossip."""
+    lines = ["joinServer 0", "joinClient 10 0", "put 10 a first", "get 10 a", "joinServer 1", "joinClient 11 1"]
+    lines.append("get 11 a")
+    printed = ["a:first", "a:ERR_KEY"]
+    stores: dict[int, dict[str, str]] = {10: {"a": "first"}, 11: {}}
+    latest = {"a": "first"}
+    for number in range(12):
+        client, key = rng.choice((10, 11)), rng.choice("abc")
+        if rng.random() < 0.5:
+            lines.append(f"put {client} {key} {number}")
+            stores[client][key] = latest[key] = str(number)
+        else:
+            lines.append(f"get {client} {key}")
+            printed.append(f"{key}:{stores[client].get(key, 'ERR_KEY')}")
+    path.write_text("\n".join([*lines, "stabilize", "printStore 1", ""]))
+    printed += [f"{key}:{value}" for key, value in sorted(latest.items())]
+    path.with_suffix(".out").write_text("\n".join([*printed, ""]))
+    return path
+
+
+@pytest.fixture
+def scripts(tmp_path: Path) -> list[Path]:
+    return [write_script(tmp_path / f"gets-{seed}.txt", Random(seed)) for seed in range(20)] + COMMAND_FILES
+
+
+def expected(scripts: Iterable[Path]) -> Results:
+    return {script.name: (script.with_suffix(".out").read_bytes(), b"", 0) for script in scripts}
+
+
+def start(script: Path, prefix: Sequence[str] = (), stdout: int = subprocess.PIPE) -> subprocess.Popen[bytes]:
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    argv = [*prefix, "python3", "master.py"]
+    with script.open("rb") as stdin:
+        return subprocess.Popen(argv, stdin=stdin, stdout=stdout, stderr=subprocess.PIPE, cwd=ROOT, env=environment)
+
+
+def run_on_one_core(scripts: list[Path], at_once: int, *prefix: str) -> Results:
+    def run(script: Path) -> tuple[bytes, bytes, int]:
+        with start(script, ("taskset", "-c", str(last_core()), *prefix)) as master:
+            try:
+                return *master.communicate(timeout=LIMIT_SECONDS), master.returncode
+            finally:
+                master.kill()
+
+    with ThreadPoolExecutor(at_once) as pool:
+        return {script.name: result for script, result in zip(scripts, pool.map(run, scripts), strict=True)}
+
+
+def test_many_at_once_on_one_core(scripts: list[Path]) -> None:
+    assert run_on_one_core(scripts, AT_ONCE) == expected(scripts)
+
+
+def test_starved_of_cpu(scripts: list[Path]) -> None:
+    """All run at once, so that together they get enough CPU to finish beside other tests."""
+    with busy_loops(1, seconds=30):
+        assert run_on_one_core(scripts, len(scripts), "nice", "-n", str(LOWEST_PRIORITY)) == expected(scripts)
+
+
+def test_stalled_reader(scripts: list[Path]) -> None:
+    """Each master's stdout is full, so its first answer blocks until gossip would be overdue."""
+    with ExitStack() as stack:
+        runs = []
+        for script in scripts:
+            reader, writer = os.pipe()
+            filler = fill(writer)
+            master = stack.enter_context(start(script, stdout=writer))
+            stack.callback(master.kill)
+            os.close(writer)
+            runs.append((master, stack.enter_context(open(reader, "rb")), filler))
+        for master, _, _ in runs:
+            wait_until(lambda: master.poll() is not None or has_client(master.pid), "a client")  # noqa: B023 - at once
+        time.sleep(2 * INTERVAL_SECONDS)
+        results = {}
+        for script, (master, stdout, filler) in zip(scripts, runs, strict=True):
+            assert master.stderr is not None
+            results[script.name] = stdout.read()[filler:], master.stderr.read(), master.wait(LIMIT_SECONDS)
+    assert results == expected(scripts)
+
+
+def fill(pipe: int) -> int:
+    """Write to a pipe until it is full, and return the number of bytes."""
+    written = 0
+    os.set_blocking(pipe, False)
+    with suppress(BlockingIOError):
+        while True:
+            written += os.write(pipe, bytes(4096))
+    os.set_blocking(pipe, True)
+    return written
+
+
+def has_client(master: int) -> bool:
+    return any(title.startswith("daadkvs client") for title in titles(master, *descendants(master)).values())
