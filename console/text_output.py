@@ -18,7 +18,7 @@ from formats.text import visible
 from rpc import tracing
 
 if TYPE_CHECKING:
-    from control.explain import Explanations, SessionTracker
+    from control.explain import SessionTracker
 
 COLOURS = {"error": "\x1b[31m", "warning": "\x1b[33m"}
 RESET_COLOUR = "\x1b[0m"
@@ -162,6 +162,8 @@ class PromptOutput(TrackedOutput):
     """
 
     def __init__(self, tracker: SessionTracker) -> None:
+        from control.explain import Explanations  # scripts start faster without it
+
         super().__init__(tracker)
         self.explanations = Explanations(tracker)
         self._unexplained: tuple[str, Command] | None = None
