@@ -11,26 +11,26 @@ import os
 import resource
 import shutil
 import signal
+import sys
 import tempfile
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from random import Random
-from threading import Event
+from threading import Condition, Event, get_ident
 from typing import NamedTuple, TypeVar
 
 import pytest
 from support.columns import pack_columns
-from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling, slept
+from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling
 
 from checking.history.verdict import check
 from formats.messages import Operation
-from rpc.tracing import count_aborted_batches
+from rpc import tracing
 from server import Server, ServerOptions
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, state, wait_until
+from tools.dev.driver import MasterProcess, Result, run, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -153,7 +153,7 @@ def compare(seed: int, folder: Path) -> Comparison:
     one_by_one = run_file(script, "--gossip-interval", "0", "--no-pipeline")
     options = (*plan.options, "--gossip-interval", "0", "--trace", str(trace))
     batched = run_stalling(script, *options, random=random, stops=plan.stops)
-    done = Comparison(batched, one_by_one, count_aborted_batches(trace))
+    done = Comparison(batched, one_by_one, tracing.count_aborted_batches(trace))
     shutil.rmtree(folder)
     return done
 
@@ -212,14 +212,20 @@ def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
     assert server.writes() == []
 
 
+def waits_for_condition(thread: int) -> bool:
+    return sys._current_frames()[thread].f_code is Condition.wait.__code__
+
+
 @pytest.mark.parametrize("commits", [True, False], ids=["commit", "discard"])
 def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: bool) -> None:
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 60.0, False))
     server.recover()
     assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
     with ThreadPoolExecutor(1) as pool:
+        thread = pool.submit(get_ident).result()
         stray = pool.submit(server.execute, Operation(b"stray", b"v", 2))
-        assert not wait([stray], timeout=0.2).done
+        wait_until(lambda: stray.done() or waits_for_condition(thread), "the put to reach the server")
+        assert not stray.done()
         server.commit_batch(1) if commits else server.discard_batch(1)
         assert isinstance(stray.result(), bytes)
     counters = {write.key: write.counter for write in server.writes()}
@@ -249,9 +255,9 @@ def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.setattr(os, "fsync", fsync)
     put = Operation(b"k", b"prepared", 1)
     assert server.prepare_batch(1, 5, 1, pack_columns([put])) is not None
-    assert failed.wait(LIMIT_SECONDS)
+    wait_until(lambda: server._sync_failure, "the failed sync")
+    assert server.writes() == []  # takes the lock, so the attempt to replace the log is over
     log = tmp_path / "server-0" / "log.0"
-    time.sleep(1.5)  # long enough for one attempt to replace the log
     assert log.exists()
     server.commit_batch(1)
     wait_until(lambda: not log.exists(), "a new log")
@@ -287,19 +293,23 @@ LAST = "stabilize\nget 5 k\nget 6 k\nprintStore 0"
 
 
 @pytest.mark.parametrize("signum", [signal.SIGCONT, signal.SIGKILL])
-def test_last_put_wins_after_slow_client(signum: int) -> None:
+def test_last_put_wins_after_slow_client(signum: int, tmp_path: Path) -> None:
     """Server 0 aborts because client 7 is paused. The client then resumes or is killed."""
-    with two_servers("--timeout", "1.5") as master:
-        first = master.pids()["client 5"]
+
+    def has_answer() -> bool:
+        events = tracing.read(tmp_path / "client-5.trace")
+        return any(event.name == "answered" and event.details["name"] == "execute_group" for event in events)
+
+    with two_servers("--timeout", "1.5", "--trace", str(tmp_path)) as master:
         master.signal("client 7", signal.SIGSTOP)
-        before = slept(first)
         master.send("put 5 k old\nget 7 x\nput 6 k new")
-        wait_until(lambda: slept(first) > before + 1 and state(first) == "S", "server 0 to abort the batch")
+        wait_until(has_answer, "server 0 to abort the batch")
         master.signal("client 7", signum)
         output = master.do(LAST)
         assert output.lines[-4:] == ["k:new", "k:new", "k:new", "x:x"]
         died = ["client 7 died (SIGKILL)", "client 7 is not running"] if signum == signal.SIGKILL else []
         assert [error.partition(": ")[2] for error in output.errors] == died
+    assert tracing.count_aborted_batches(tmp_path) == 1
 
 
 def test_last_put_wins_after_full_disk() -> None:

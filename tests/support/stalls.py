@@ -1,7 +1,7 @@
 """Run a script while its processes are briefly paused.
 
-Pausing a client for more than half the timeout makes its server abort the batch. No pause lasts a whole timeout,
-because the process would then be killed as unresponsive.
+Pausing a client for more than half the timeout makes its server abort the batch. The master is paused for that time
+too. It doesn't count such time against the client, so nobody is killed if a busy machine makes the pause longer.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -18,43 +19,33 @@ from random import Random
 
 from tools.dev.driver import LIMIT_SECONDS, Result, command, processes, run_directory
 
-CLIENT_PAUSE = 0.75
-"""As a fraction of the timeout: too long for the client's server, but not for the master."""
+TIMEOUT_SECONDS = 1.0
 
-SERVER_PAUSE = 0.3
-"""As a fraction of the timeout. It is shorter because several processes wait for a server in turn."""
+HEAD_START_SECONDS = 0.05
+"""How long the others run on after a process is paused, so that they come to wait for it."""
+
+CLIENT_PAUSE_SECONDS = 0.6 * TIMEOUT_SECONDS
+"""How much longer a client stays paused: too long for its server."""
 
 TIMEOUT_ERRORS = re.compile("made no progress|could not be started|uncertain")
 """The errors about processes that did not answer in time."""
 
-TIMEOUTS_SECONDS = (0.4, 1.5, 5.0)
-"""The first one suffices unless the machine is busy; otherwise the next one is tried."""
-
 
 def run_file(script: Path, *options: str) -> Result:
     """Run a script with stdin from a file, so that batches are as large as possible and reproducible."""
-    return _run(script, options, Random(), 0, None)
+    return run_stalling(script, *options, random=Random(), stops=0)
 
 
 def run_stalling(script: Path, *options: str, random: Random, stops: int) -> Result:
-    """Run a script while pausing up to *stops* processes in turn. Retry with a longer timeout if one is killed.
+    """Run a script while pausing up to *stops* processes in turn.
 
     Only ids in the same hundred as the largest id are paused, so that a script can retire processes.
     """
-    for timeout in TIMEOUTS_SECONDS if stops else (None,):
-        done = _run(script, options, random, stops, timeout)
-        if not TIMEOUT_ERRORS.search(done.stderr):
-            break
-    return done
-
-
-def _run(script: Path, options: tuple[str, ...], random: Random, stops: int, timeout: float | None) -> Result:
-    limit = () if timeout is None else ("--timeout", str(timeout))
+    limit = ("--timeout", str(TIMEOUT_SECONDS)) if stops else ()
     with script.open("rb") as stdin, tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
         with subprocess.Popen(command(*limit, *options), stdin=stdin, stdout=stdout, stderr=stderr) as master:
             try:
-                if timeout is not None:
-                    _stall(master, random, stops, timeout)
+                _stall(master, random, stops)
                 status = master.wait(LIMIT_SECONDS)
             finally:
                 master.kill()
@@ -63,7 +54,7 @@ def _run(script: Path, options: tuple[str, ...], random: Random, stops: int, tim
         return Result(stdout.read(), stderr.read().decode("utf-8", "surrogateescape"), status)
 
 
-def _stall(master: subprocess.Popen[bytes], random: Random, stops: int, timeout: float) -> None:
+def _stall(master: subprocess.Popen[bytes], random: Random, stops: int) -> None:
     directory = None
     while stops and _still_runs_after(master, random.expovariate(50)):
         directory = directory or run_directory(master.pid)
@@ -74,7 +65,9 @@ def _stall(master: subprocess.Popen[bytes], random: Random, stops: int, timeout:
             stops -= 1
             name = random.choice(servers if servers and random.random() < 0.2 else clients)
             with stopped(found[name]):
-                _still_runs_after(master, timeout * (CLIENT_PAUSE if name in clients else SERVER_PAUSE))
+                if _still_runs_after(master, HEAD_START_SECONDS) and name in clients:
+                    with stopped(master.pid):
+                        time.sleep(CLIENT_PAUSE_SECONDS)
 
 
 def _latest(found: dict[str, int]) -> dict[str, int]:
