@@ -47,7 +47,7 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from formats.delta import Delta, Format1Delta, pack_delta, take_chunk
-from formats.messages import Answer, Operation, Reply, Write
+from formats.messages import Answer, Operation, Reply, Write, total_size
 from vector_clock import (
     Context,
     Dot,
@@ -58,7 +58,9 @@ from vector_clock import (
     WireContext,
     WireDot,
     clock_of,
+    counter_of,
     rank,
+    replica_of,
     siblings_among,
 )
 
@@ -119,8 +121,6 @@ class Model:
         """Key -> its siblings, the winner first."""
         self._index: dict[tuple[int, int], dict[int, Write]] = {}
         """All siblings by dot: replica -> counter -> write. The newest come last, so a pull can ignore the rest."""
-        self._newest: dict[tuple[int, int], int] = {}
-        """Replica -> the largest counter that has ever been in the index."""
         self._unsorted: set[tuple[int, int]] = set()
         """The replicas whose writes arrived out of order. Their index is sorted before the next read."""
 
@@ -211,45 +211,42 @@ class Model:
         if context is not None:
             self.context.join(context)
         else:
-            for replica, group in groupby(writes, _replica_of):
-                self.context.add_all(Replica(*replica), (write.counter for write in group))
+            for replica, group in groupby(writes, replica_of):
+                self.context.add_all(Replica(*replica), map(counter_of, group))
         if clock is not None:
             self.clock.merge(clock)
             self.largest_timestamp = max(self.largest_timestamp, clock.latest)
 
     def _merge(self, writes: Sequence[Write], prune: Prune = siblings_among) -> None:
         """Add all writes to the store, and then remove whatever has become obsolete."""
-        contested: set[bytes] = set()
-        for write in writes:
-            if not self._add_to_index(write):
-                continue
-            if write.key in self._store:
-                self._store[write.key].append(write)
+        store, contested = self._store, set()
+        added = [write for replica, run in groupby(writes, replica_of) for write in self._add_to_index(replica, run)]
+        for write in added:
+            if siblings := store.get(write.key):
+                siblings.append(write)
                 contested.add(write.key)
             else:
-                self._store[write.key] = [write]
+                store[write.key] = [write]
+        obsolete: list[Write] = []
         for key in contested:
-            candidates = self._store[key]
-            siblings = self._store[key] = prune(candidates)
-            if len(siblings) < len(candidates):
-                for obsolete in set(candidates).difference(siblings):
-                    del self._index[obsolete.server, obsolete.incarnation][obsolete.counter]
-                    self.live_bytes -= obsolete.size
-        self.largest_timestamp = max([self.largest_timestamp, *map(attrgetter("timestamp"), writes)])
+            candidates = store[key]
+            store[key] = prune(candidates)
+            kept = set(map(id, store[key]))
+            obsolete += [write for write in candidates if id(write) not in kept]
+        for write in obsolete:
+            del self._index[write.server, write.incarnation][write.counter]
+        self.live_bytes += total_size(added) - total_size(obsolete)
+        self.largest_timestamp = max([self.largest_timestamp, *map(attrgetter("timestamp"), added)])
 
-    def _add_to_index(self, write: Write) -> bool:
-        """Add a write to the index. Return False if it is there already."""
-        replica, counter = (write.server, write.incarnation), write.counter
+    def _add_to_index(self, replica: tuple[int, int], writes: Iterable[Write]) -> Iterable[Write]:
+        """Add writes of one replica to the index, and return those that were not there yet."""
         index = self._index.setdefault(replica, {})
-        if counter in index:
-            return False
-        if counter < self._newest.get(replica, 0):
+        new = {write.counter: write for write in writes if write.counter not in index}
+        counters = [next(reversed(index), 0), *new]
+        if counters != sorted(counters):
             self._unsorted.add(replica)
-        else:
-            self._newest[replica] = counter
-        index[counter] = write
-        self.live_bytes += write.size
-        return True
+        index.update(new)
+        return new.values()
 
     def would_change(self, writes: Iterable[Write], context: Context | None, clock: NodeClock | None = None) -> bool:
         """Return whether `apply` would change the store, the context or the vector clock."""
@@ -292,10 +289,10 @@ class Model:
                     continue
                 if replica == after.replica:
                     known = max(known, after.counter)
-            cloud = context.cloud.get(replica)
-            for write in self._writes_after(replica, known):
-                if cloud is None or not cloud.has(write.counter, write.counter + 1):
-                    yield write
+            writes = self._writes_after(replica, known)
+            if (cloud := context.cloud.get(replica)) is not None:
+                writes = (write for write in writes if not cloud.has(write.counter, write.counter + 1))
+            yield from writes
 
     def _writes_after(self, replica: Replica, counter: int) -> Iterator[Write]:
         """Return the writes of *replica* above *counter*, in ascending order."""
@@ -330,9 +327,6 @@ class Model:
         for version in sorted(last_puts.values(), reverse=True):  # the newest usually covers all the others
             if not self.clock.read().vector.covers(version.dot):
                 self.clock.merge(NodeClock(clock_of(version), version.timestamp))
-
-
-_replica_of = attrgetter("server", "incarnation")
 
 
 def _last_writer(writes: list[Write]) -> list[Write]:

@@ -126,7 +126,7 @@ class VectorClock:
         """Each replica with its counter, sorted by replica."""
         return tuple(Dot(Replica(*replica), counter) for replica, counter in sorted(self._counters.items()))
 
-    def counter(self, replica: tuple[int, int]) -> int:
+    def counter(self, replica: Replica) -> int:
         """Return how many puts of *replica* the clock counts."""
         return self._counters.get(replica, 0)
 
@@ -321,6 +321,8 @@ class ReplicaClock:
 
 _V = TypeVar("_V", bound=Versioned)
 
+replica_of = attrgetter("server", "incarnation")
+counter_of = attrgetter("counter")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")
 """The sort key of last-writer-wins: the timestamp, and then the dot."""
 
@@ -343,19 +345,18 @@ def siblings_among(writes: Iterable[_V]) -> list[_V]:
     """Return those writes to one key that happened before none of the others, the winner first.
 
     Calling `happened_before` for each pair would be too slow with many servers. But a write happened before another
-    exactly if the other's clock covers its dot, and most siblings share their `past`. One pass per `past` is enough.
+    exactly if the other's clock covers its dot, and most siblings share their `past`. One pass per `past` is enough,
+    once each replica's earlier writes are gone. Obsolete writes need none, since happened-before is transitive.
     """
-    last_of = {(write.server, write.incarnation): write for write in sorted(writes, key=_counter)}
+    in_order = sorted(writes, key=counter_of)
+    last_of_replica = dict(zip(map(replica_of, in_order), in_order, strict=True))
+    siblings = sorted(last_of_replica.values(), key=rank, reverse=True)
     pasts: set[bytes] = set()
-    for replica, write in sorted(last_of.items(), key=lambda item: item[1].timestamp, reverse=True):
-        if len(last_of) > 1 and replica in last_of and write.past not in pasts:  # an obsolete write adds nothing
-            pasts.add(write.past)
-            counter = VectorClock.unpack(write.past).counter
-            last_of = {at: other for at, other in last_of.items() if other.counter > counter(at) or other is write}
-    return sorted(last_of.values(), key=rank, reverse=True)
-
-
-_counter = attrgetter("counter")
+    while len(siblings) > 1 and (write := next((one for one in siblings if one.past not in pasts), None)):
+        pasts.add(write.past)
+        count = VectorClock.unpack(write.past)._counters.get
+        siblings = [one for one in siblings if one.counter > count((one.server, one.incarnation), 0) or one is write]
+    return siblings
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------

@@ -74,6 +74,11 @@ class Write(NamedTuple):
         return len(self.key) + len(self.value) + WRITE_OVERHEAD_BYTES
 
 
+def total_size(writes: Sequence[Write]) -> int:
+    """Return the sum of the writes' `size`, without a call for each."""
+    return sum([len(write.key) + len(write.value) for write in writes]) + WRITE_OVERHEAD_BYTES * len(writes)
+
+
 class Operation(NamedTuple):
     """A put, or a get if *value* is None."""
 

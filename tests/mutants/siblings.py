@@ -15,32 +15,32 @@ MUTANTS = [
     Mutant(
         "the loser of a conflict is dropped",
         "vector_clock.py",
-        "return sorted(last_of.values(), key=rank, reverse=True)",
-        "return [max(last_of.values(), key=rank)]",
+        "    return siblings\n",
+        "    return siblings[:1]\n",
     ),
     Mutant(
         "a write survives the clock that counts just it",
         "vector_clock.py",
-        "other.counter > counter(at)",
-        "other.counter >= counter(at)",
+        "one.counter > count(",
+        "one.counter >= count(",
     ),
     Mutant(
         "only the clock of the winner makes writes obsolete",
         "vector_clock.py",
-        "and write.past not in pasts:",
-        "and not pasts:",
+        "if one.past not in pasts)",
+        "if not pasts)",
     ),
     Mutant(
         "a clock counts one put too many",
         "vector_clock.py",
-        "other.counter > counter(at)",
-        "other.counter > counter(at) + 1",
+        "one.counter > count(",
+        "one.counter - 1 > count(",
     ),
     Mutant(
         "one dot of a put that failed over is dropped",
         "vector_clock.py",
-        "return sorted(last_of.values(), key=rank, reverse=True)",
-        "return list({one.timestamp: one for one in sorted(last_of.values(), key=rank)}.values())[::-1]",
+        "    return siblings\n",
+        "    return list({one.timestamp: one for one in reversed(siblings)}.values())[::-1]\n",
     ),
     Mutant(
         "a loser is sent before its winner",
@@ -57,8 +57,8 @@ MUTANTS = [
     Mutant(
         "the dots of a partial answer are not added to the context",
         "model.py",
-        "in groupby(writes, _replica_of):",
-        "in ():",
+        "in groupby(writes, replica_of):\n",
+        "in ():\n",
     ),
     Mutant(
         "the second dot of a put counts as older",
@@ -84,8 +84,8 @@ MUTANTS = [
     Mutant(
         "a format 1 clock makes its own write obsolete",
         "vector_clock.py",
-        " or other is write}",
-        "}",
+        " or one is write]",
+        "]",
         pytest_run("tests/test_model.py", "-k", "format_1"),
     ),
     Mutant(
