@@ -6,6 +6,7 @@ import io
 import subprocess
 import sys
 from collections.abc import Iterator
+from functools import cache
 from itertools import product
 from pathlib import Path
 
@@ -48,6 +49,12 @@ SAVED = {
 }
 
 
+@cache
+def outcomes(script: bytes) -> bytes:
+    command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "--json", "-"]
+    return subprocess.run(command, input=script, capture_output=True, check=True).stdout
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
 def test_saved_script_runs(saved: bytes, tmp_path: Path) -> None:
@@ -57,11 +64,7 @@ def test_saved_script_runs(saved: bytes, tmp_path: Path) -> None:
     (tmp_path / "script.txt").write_bytes(saved)
     named = run("", str(tmp_path / "script.txt"))
     assert (named.stdout, named.errors, named.status) == (piped.stdout, [], 0)
-    command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "--json", "-"]
-    analyses = [
-        subprocess.run(command, input=data, capture_output=True, check=True) for data in (saved, CLEAN.encode())
-    ]
-    assert analyses[0].stdout == analyses[1].stdout
+    assert outcomes(saved) == outcomes(CLEAN.encode())
 
 
 @pytest.mark.parametrize(

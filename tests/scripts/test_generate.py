@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from functools import cache
 from pathlib import Path
 from random import Random
 
@@ -23,7 +24,9 @@ from tools.dev.driver import ROOT, run
 pytestmark = pytest.mark.long
 
 
+@cache
 def generate(*options: str) -> subprocess.CompletedProcess[str]:
+    """Run the program, once for each command line."""
     return subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "generate.py"), *options], capture_output=True, text=True, check=False
     )
@@ -102,7 +105,8 @@ def test_slow_and_lossy_links(interval: str, tmp_path: Path) -> None:
 
 
 def test_seed_determines_the_script() -> None:
-    first, again, other = (generate("--operations", "300", *FAULTS, "--seed", seed).stdout for seed in "112")
+    uncached = generate.__wrapped__
+    first, again, other = (uncached("--operations", "300", *FAULTS, "--seed", seed).stdout for seed in "112")
     assert first == again != other
 
 
