@@ -161,7 +161,7 @@ MUTANTS = [
     Mutant(
         "a death is reported at the first line of its batch",
         "control/supervisor.py",
-        "self._postponed.add(member)",
+        "member.state = State.POSTPONED",
         "pass",
         pytest_run(ATOMIC, "-k", "first_command"),
     ),
