@@ -221,13 +221,13 @@ def _overwrite_elsewhere(attempt: Attempt) -> Iterator[str]:
 
 def _conflict_resolved(attempt: Attempt) -> Iterator[str]:
     items = {put.line: set(re.findall(r"\w+", put.value)) for put in attempt.puts}
-    conflicts = {(key, *many) for step in attempt.steps for (_, key), many in step.siblings.items() if len(many) > 1}
+    conflicts = {(key, tuple(many)) for step in attempt.steps for (_, key), many in step.siblings.items() if many[1:]}
     if not conflicts:
         yield "No server has held siblings. Write the same key at both servers, and only then stabilize."
     unions = []
-    for key, *versions in conflicts:
+    for key, versions in sorted(conflicts):
         carts = [items.get(version, set()) for version in versions]
-        if (union := set().union(*carts)) not in carts:
+        if (union := set[str]().union(*carts)) not in carts:
             unions.append((key, max(versions), union))
     if not unions:
         yield "One sibling has all the items of the other. Each cart needs an item of its own."

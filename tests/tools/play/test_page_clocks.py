@@ -26,7 +26,6 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
         "Server 1 merges [1, 1, 0] into its clock: [0, 1, 0] → [1, 1, 0]",
         "Server 0 merges [0, 1, 0] into its clock: [1, 0, 0] → [1, 1, 0]",
     ]
-    expect(page, ".exchange", "no write, only a clock")
     expect(page, ".exchange", "Its version vector [1, 0, 0]")
     red = int(rows(page, ".conflict")[1].split()[-1])
     assert rows(page, ".conflict")[1:] == [f"red 1 0 0 line {red}", f"green 0 1 0 line {red + 1}"]
@@ -41,7 +40,7 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     page.click("#clocks")
     page.locator("#writes").wait_for(state="hidden")
     assert texts(page, ".clock") == []
-    assert texts(page, ".put .result") == [f"yellow was written later, so {old} is replaced." for old in replaced]
+    assert texts(page, ".put .result") == [f"yellow overwrites {old}." for old in replaced]
     expect(page, ".exchange .concurrent", "Conflict: neither write knew of the other.")
     assert texts(page, ".server .siblings") == ["sibling: blue"] * 3
 

@@ -154,6 +154,14 @@ def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:
     expect(page, ".server .value", "water")
 
 
+def test_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
+    """The lesson's later `joinServer 1` no longer says what that id is."""
+    open_lesson(page, play, "first-steps")
+    for lines, ids in ((["joinServer 007", "joinClient 20 7"], ["7", "20"]), (["joinClient 1 0"], ["1"])):
+        shown(page, len(play.do(*lines)))
+        assert len({centre(page, int(node)) for node in ["0", "10", *ids]}) == 2 + len(ids)
+
+
 def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
     page.set_viewport_size(PHONE)
     open_lesson(page, play, "5-chain")

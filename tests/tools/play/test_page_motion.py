@@ -114,7 +114,7 @@ def test_exchanges_of_a_large_cluster_share_a_card(page: Any, play: PlayProcess)
     shown(page, len(play.do("put 10 k blue", "stabilize")))
     assert texts(page, ".summary h2") == ["8 exchanges between serversline 16", "8 exchanges between serversline 14"]
     assert texts(page, ".summary li") == ["k: blue reached 8 servers", "k: red reached 8 servers"]
-    assert texts(page, ".summary .result") == ["blue was written later, so red is replaced."]
+    assert texts(page, ".summary .result") == ["blue overwrites red."]
     assert page.locator(".exchange").count() == 0
 
 

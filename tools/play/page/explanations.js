@@ -56,7 +56,7 @@ function meeting(view, { held, incoming }) {
   const kept = [name(winner), " wins by its later timestamp, and ", name(loser), " is kept as a sibling."];
   if (!view.showsClocks) {
     if (isConflict) return result("concurrent", strong("Conflict"), ": neither write knew of the other. ", kept);
-    return result("ordered", name(winner), " was written later, so ", name(loser), ` is ${effect}.`);
+    return result("ordered", name(winner), " overwrites ", name(loser), ".");
   }
   const verdict = isConflict
     ? result("concurrent", strong("Concurrent"), ": ", kept)

@@ -9,22 +9,30 @@ const LABEL = { width: 112, height: 3 * LINE_HEIGHT }; // the largest: a value, 
 const SEAT_HEIGHT = 124; // of a client with its labels
 const NARROW_STAGE = 480; // pixels
 
-const PAIR = /^\s*(joinClient|createConnection|shapeConnection)\s+0*(\d+)\s+0*(\d+)/i;
+/** Returns a line's command in lower case, and its arguments. A line that has not run yet has only its text. */
+function wordsOf({ text, f, ids = [] }) {
+  const [name, ...rest] = f ? [f, ...ids] : text.trim().split(/\s+/);
+  return [name.toLowerCase(), ...rest];
+}
 
 /** Reads a whole script, and returns a map from each server to the clients that ever use it, as {id, isSlow}.
- *  Returns null if there are no servers or too many. */
-export function planLayout(entries) {
-  const lines = entries.filter(({ type }) => type !== "error").map(({ text }) => text);
-  const servers = lines.flatMap((text) => text.match(/^\s*joinServer\s+0*(\d+)/i)?.[1] ?? []);
+ *  Returns null if there are no servers or too many, or if the plan has no place for a node of this state. */
+export function planLayout(entries, state) {
+  const commands = entries.filter(({ type }) => type !== "error").map(wordsOf);
+  const servers = commands.flatMap(([name, id]) => (name === "joinserver" && id) || []);
   const plan = new Map(servers.sort(compareIds).map((id) => [id, []]));
-  for (const [, name, ...ends] of lines.map((text) => text.match(PAIR)).filter(Boolean)) {
-    const [id, server] = plan.has(ends[0]) ? ends.reverse() : ends;
+  const seated = new Set();
+  for (const [name, one, other] of commands.filter(([name]) => /^(joinclient|(create|shape)connection)$/.test(name))) {
+    const [id, server] = plan.has(one) ? [other, one] : [one, other];
     if (plan.has(id) || !plan.has(server)) continue;
     const clients = plan.get(server);
     if (!clients.some((client) => client.id === id)) clients.push({ id });
-    clients.find((client) => client.id === id).isSlow ||= /^shape/i.test(name);
+    clients.find((client) => client.id === id).isSlow ||= name === "shapeconnection";
+    seated.add(id);
   }
-  return plan.size && plan.size <= MAX_SERVERS ? plan : null;
+  const fits =
+    [...state.servers.keys()].every((id) => plan.has(id)) && [...state.clients.keys()].every((id) => seated.has(id));
+  return fits && plan.size && plan.size <= MAX_SERVERS ? plan : null;
 }
 
 /** Returns the pairs of servers that are next to each other on a ring. */

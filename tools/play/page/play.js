@@ -160,7 +160,7 @@ function currentView() {
   directedDetail = step?.detail;
   const { showsClocks } = playback;
   const showsSiblings = showsClocks || step?.detail !== "only timestamps";
-  const plan = isLesson ? planLayout(timeline.entries) : null;
+  const plan = isLesson ? planLayout(timeline.entries, state) : null;
   const entries = timeline.entries.slice(0, line + 1);
   const keys = [...new Set([...timeline.keys(line), step?.key ?? step?.firstKey ?? []].flat())];
   const key = currentKey(entries, keys, step);
