@@ -118,6 +118,20 @@ MUTANTS = [
         "rpc/deadline.py",
         "step if was_paused else elapsed",
         "elapsed",
-        pytest_run("tests/control/test_timeouts.py", "-k", "paused_run and batch"),
+        pytest_run("tests/rpc/test_deadline.py", "-k", "pause"),
+    ),
+    Mutant(
+        "waiting for a CPU counts against timeouts",
+        "rpc/fair_deadline.py",
+        "            if is_runnable:",
+        "            if False:",
+        pytest_run("tests/rpc/test_fair_deadline.py", "-k", "starved"),
+    ),
+    Mutant(
+        "a stopped run leaves part of a batch",
+        "control/cluster.py",
+        "if self._unfinished_batch is not None:",
+        "if False:",
+        pytest_run("tests/master/test_atomic_batches.py", "-k", "stopped_run"),
     ),
 ]
