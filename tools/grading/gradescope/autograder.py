@@ -40,13 +40,14 @@ class _DeadlineError(Exception):
     """Gradescope's timeout is near. It would discard all results."""
 
 
-def main(source: Path, root: Path) -> int:
+def main(source: Path, root: Path, started: float) -> int:
     """Grade the submission in Gradescope's folder *root*, and return the exit status.
+
+    The deadline counts from the monotonic time *started*.
 
     results.json is replaced after every test, so the points so far survive if the autograder is killed. It reveals the
     answers of hidden tests, as do the earlier results in the metadata, so both are made private before anything runs.
     """
-    started = time.monotonic()
     results, metadata = root / "results" / "results.json", root / "submission_metadata.json"
     results.parent.mkdir(parents=True, exist_ok=True)
     results.parent.chmod(0o700)

@@ -27,8 +27,8 @@ _EPOCH = (1980, 1, 1, 0, 0, 0)
 _TIME_BUDGET = 0.9
 """The fraction of Gradescope's timeout that the build and the tests may use."""
 
-_DEADLINE = 0.95
-"""The fraction after which the autograder stops, because runs can be repeated, wait for ports or get overtime."""
+_RESERVE_SECONDS = 30.0
+"""How long before that timeout the autograder stops, if repeated runs, waits or overtime exceed the budget."""
 
 
 def time_for_tests(total: float, rules: Iterable[SubmissionSettings]) -> float:
@@ -68,7 +68,7 @@ def pack(
         "rules": asdict(rules),
         "exceptions": exceptions,
         "limits": limits._asdict(),
-        "deadline": _DEADLINE * total_seconds,
+        "deadline": max(_TIME_BUDGET * total_seconds, total_seconds - _RESERVE_SECONDS),
     }
     with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
