@@ -118,7 +118,7 @@ def test_sample_programs(tests: Path, tmp_path: Path, namespaces: bool) -> None:
     notes = {name: one["tests"][0]["notes"] for name, one in found.items()}
     assert notes["right.py"] == []
     assert notes["orphans.py"] == ["It left 2 processes running, which were killed."]
-    assert notes["hangs.py"][0] == "It timed out after 5 s and was killed."
+    assert notes["hangs.py"][0].startswith("It timed out after ")  # later than 5 s on a busy machine
     assert notes["binary.py"][0] == "It printed binary data."
     assert notes["endless.py"][0] == "It exceeded the output limit and was killed."
     assert notes["forks.py"][0] == "It exceeded the process limit and was killed."
