@@ -61,7 +61,11 @@ def ordinary_signals() -> None:
             signal.signal(signum, lambda *_: None)
 
 
-FORKED = ("tests/master/", "tests/promises/", "tests/scripts/")
+FORKED = (
+    *("tests/master/", "tests/promises/", "tests/scripts/", "tests/tools/report/", "tests/test_every_command.py"),
+    *(f"tests/console/test_{name}.py" for name in ("json_output", "player")),
+    *(f"tests/control/test_{name}.py" for name in ("advice", "failures", "history", "shapes", "trace_events")),
+)
 """The tests whose masters are forked if tools/dev/driver.py starts them. Start-up isn't their subject."""
 
 
