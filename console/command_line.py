@@ -221,7 +221,7 @@ def _add_server_options(parser: argparse.ArgumentParser) -> None:
         type=seconds,
         help="kill a process that makes no progress for this long, not counting time spent waiting for a CPU "
         f"(default: {Arguments.timeout:g}); during stabilize {STABILIZE_TIMEOUT_SECONDS[0]:g} s are enough, but a "
-        "value given here also applies to a server that is writing to disk or still working",
+        "value given here also applies to a server that is writing to disk",
     )
 
 
