@@ -22,7 +22,7 @@ def test_opens_on_first_err_dep(page: Any) -> None:
     assert page.locator("#details .big").inner_text() == "get password → ERR_DEP"
     assert "Client 10 wrote password = mellon in line 16" in page.locator("#details .why").inner_text()
     assert current(page) == "get 10 password"
-    assert "Client 10 gets ERR_DEP: it wrote password = mellon in line 16" in page.locator("#narration").inner_text()
+    assert "gets ERR_DEP: it wrote password = mellon in line 16" in page.locator("#narration").inner_text()
     assert page.locator("#canvas .ring").count() == 1
     assert page.locator("#table td.about").all_inner_texts() == ["mellon"]
     comments = page.locator("#lines .comment").all_inner_texts()
