@@ -7,7 +7,7 @@ Three mechanisms share the work. *Vector clocks* decide whether one write replac
 
 Vector clocks
 -------------
-A *replica* is one *incarnation* of one server: its id, plus a unique timestamp that the master issues with each
+A *replica* is one *incarnation* of one server: its id, plus a unique number that the master issues with each
 joinServer. A replica numbers the puts that it accepts 1, 2, 3 and so on. The pair of a replica and such a counter is
 called a *dot*. A dot identifies one write and is never reused.
 
