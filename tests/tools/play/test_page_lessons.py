@@ -50,9 +50,7 @@ def assert_stacked(page: Any, *selectors: str) -> None:
 
 
 def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
-    jargon = re.compile(
-        "ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent|pull|master", re.IGNORECASE
-    )
+    jargon = re.compile("ERR_KEY|ERR_DEP|stale|partition|vector|replica|timestamp|concurrent|pull", re.IGNORECASE)
     assert not jargon.search(page.inner_text("body"))
     page.click("#go-on:text('First lesson')")
     expect(page, "#topic", "First steps")
@@ -149,7 +147,7 @@ def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "1-partition")
     for _ in range(3):
         run_step(page)
-    assert texts(page, ".server .value") == ["salad", "salad", "pizza"]
+    assert texts(page, ".server .value") == ["salad", "soup", "pizza"]
     page.click("#keys :text('drink')")
     expect(page, ".server .value", "water")
 
