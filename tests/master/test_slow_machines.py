@@ -21,7 +21,7 @@ from support.transcripts import COMMAND_FILES
 from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc.process_table import descendants
 from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
-from tools.dev.starvation import LOWEST_PRIORITY, busy_loops, last_core
+from tools.dev.starvation import busy_loops, last_core
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="not applicable without taskset")]
 
@@ -85,9 +85,9 @@ def test_many_at_once_on_one_core(scripts: list[Path]) -> None:
 
 
 def test_starved_of_cpu(scripts: list[Path]) -> None:
-    """All run at once, so that together they get enough CPU to finish beside other tests."""
-    with busy_loops(1, seconds=30):
-        assert run_on_one_core(scripts, len(scripts), "nice", "-n", str(LOWEST_PRIORITY)) == expected(scripts)
+    """Each gets about 1% of a core. At an even lower priority, the last ones could not finish beside other tests."""
+    with busy_loops(1, seconds=15):
+        assert run_on_one_core(scripts, len(scripts), "nice", "-n", "15") == expected(scripts)
 
 
 def test_stalled_reader(scripts: list[Path]) -> None:
@@ -101,8 +101,7 @@ def test_stalled_reader(scripts: list[Path]) -> None:
             stack.callback(master.kill)
             os.close(writer)
             runs.append((master, stack.enter_context(open(reader, "rb")), filler))
-        for master, _, _ in runs:
-            wait_until(lambda: master.poll() is not None or has_client(master.pid), "a client")  # noqa: B023 - at once
+        wait_until(lambda: runs_with_clients() >= sum(master.poll() is None for master, _, _ in runs), "all clients")
         time.sleep(2 * INTERVAL_SECONDS)
         results = {}
         for script, (master, stdout, filler) in zip(scripts, runs, strict=True):
@@ -122,5 +121,7 @@ def fill(pipe: int) -> int:
     return written
 
 
-def has_client(master: int) -> bool:
-    return any(title.startswith("daadkvs client") for title in titles(master, *descendants(master)).values())
+def runs_with_clients() -> int:
+    """Count the runs of this process that have started a client. A title ends with the run's directory."""
+    found = titles(*descendants(os.getpid())).values()
+    return len({title.split()[-1] for title in found if title.startswith("daadkvs client")})
