@@ -89,7 +89,7 @@ export class Stores {
       .slice(0, MAX_LOSERS)
       .map((loser) => element("div", { class: "sibling" }, this.entry(loser, server, "sibling")));
     const rest = losers.length - siblings.length;
-    const more = rest ? element("div", { class: "sibling" }, count(rest, "more sibling")) : null;
+    const more = rest ? element("div", { class: "sibling" }, `${rest} more`) : null;
     return element("td", attributes, this.entry(write, server, relation), siblings, more);
   }
 
