@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import signal
+import sys
 from pathlib import Path
 
 import pytest
 from support.forked_masters import ForkedProcess
 
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="not applicable: masters are forked only on Linux")
 
 USUAL = ("env",)
 """A wrapper command, which makes the driver start a new interpreter."""

@@ -118,6 +118,8 @@ class ForkingStarter(Starter):
         return self._socket
 
     def _can_fork(self, argv: list[str], environment: dict[str, str]) -> bool:
+        if sys.platform != "linux":  # macOS can lose a socket that is closed while it is being passed
+            return False
         return argv[:2] == self._program and _without_test_name(environment) == self._environment
 
     def start(self, argv: list[str], environment: dict[str, str]) -> Any:
