@@ -50,6 +50,7 @@ export function fitLabel(text, space, font) {
   let line = shorten(text, 400);
   if (fits(line)) return line;
   line = line.replace(/^receives /, ""); // the shape of the mark already shows this
+  line = line.replace(/^\S+: (?=.* → rejected$)/, ""); // the client's label has the key
   const [outcome = ""] = line.match(OUTCOME) ?? [];
   const rest = line.slice(0, line.length - outcome.length).trim();
   const words = rest

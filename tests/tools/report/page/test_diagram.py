@@ -219,7 +219,7 @@ def test_label_shortening(small: Any) -> None:
         ("receives colour = red", 90, "colour = red"),
         ("put 1000 key1 17hhhhhhhhhhhhhh", 130, "put 1000 key1 17h…hhh"),
         ("link to 3", 200, "link to 3"),
-        ("a-key-that-is-long: old → rejected", 60, "rejected"),
+        ("a-key-that-is-long: old → rejected", 100, "old → rejected"),
     ]:
         assert small.evaluate("([text, width]) => fitLabel(text, width, '10px monospace')", [text, width]) == label
 
