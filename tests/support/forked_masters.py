@@ -1,6 +1,6 @@
 """Fork the masters of tests from a process that has already imported everything.
 
-Starting Python and importing take about two thirds of a short run. A forked master skips both, but is otherwise a real
+Starting Python and importing take more than half of a short run. A forked master skips both, but is otherwise a real
 process with its own pipes, run directory and servers. It is not a child of the test, and `ps` shows it as
 support/master_forker.py.
 """
