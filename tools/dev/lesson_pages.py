@@ -23,7 +23,7 @@ from daadkvs import Answer, Run
 from formats.text import capital, listed
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT
-from tools.play.lessons import ANSWER, DIRECTION, LET_GOSSIP, UNLISTED, catalogue, is_command
+from tools.play.lessons import ANSWER, DIRECTION, LET_GOSSIP, REMOVE_DISK, UNLISTED, catalogue, is_command
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
@@ -32,15 +32,12 @@ from tools.report.timeline import MASTER, RunTimeline
 EXAMPLES = ROOT / "examples"
 PAGES = ROOT / "docs" / "lessons"
 
-REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
-"""The comment at which the reader deletes a server's data."""
-
 CLOCKS_LESSON = "3-concurrent-writes"
 
 COLUMNS = 120
 
-SEED = 1
-"""Lossy links drop the same messages in every run."""
+SEED = 3
+"""Lossy links drop the same messages in every run, and with this seed at least one."""
 
 MAX_TRACED_SERVERS = 20
 """A space-time diagram of more servers would be unreadable."""

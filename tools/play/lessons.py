@@ -9,6 +9,7 @@ A comment that starts with `# Play: ` is a *direction* for the block of commands
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import cache
 from itertools import dropwhile, takewhile
@@ -22,6 +23,9 @@ ANSWER = "# Answer: "
 EXERCISE = "# Exercise: "
 DIRECTION = "# Play: "
 LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
+
+REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
+"""The comment at which the reader deletes a server's data, which is not possible in play."""
 
 POSITIONS = {"first-steps": "0", "shopping-cart": "3"}
 """Lessons are sorted by name. One without a number is sorted as if it had this name."""

@@ -38,10 +38,12 @@ class OriginalLesson:
         """Return the fields that qualify a line if it starts an answer. Raises DaadkvsError.
 
         `altered_by` lists why the *executed* entries before the answer may not have run as in the original.
-        `same_output` says whether the step still printed the same, or is None if it prints nothing.
+        `same_output` says whether the step still printed the same, or is None if there is nothing to compare.
         """
         if origin is None or not self._lines[origin].startswith(lessons.ANSWER):
             return {}
+        if any(map(lessons.REMOVE_DISK.fullmatch, self._lines[:origin])):
+            return {"altered_by": ["disk"], "same_output": None}
         commands = [index for index in range(origin) if lessons.is_command(self._lines[index])]
         causes = {
             "commands": commands != [entry["origin"] for entry in executed if _is_significant(entry)],

@@ -160,6 +160,13 @@ def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
     assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
 
 
+def test_answers_after_a_lost_disk_are_qualified(play: PlayProcess) -> None:
+    play.post("lesson", name="6-lost-disk")
+    for _ in range(3):
+        play.post("go-on")
+    assert answers(play) == [(["disk"], None)]
+
+
 @pytest.mark.long
 def test_edited_lesson_of_the_users_own(play: PlayProcess) -> None:
     text = "joinServer 0\njoinClient 1 0\n# Put?\nput 1 k v\n# Answer: yes\n# Get?\nget 1 k\n# Answer: v\n"

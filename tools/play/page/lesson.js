@@ -19,7 +19,7 @@ function parseDirection(text) {
 }
 
 // What may make a run differ from the lesson, as in ../original_lesson.py.
-const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure" };
+const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure", disk: "the intact disk" };
 
 /** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
  *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. Directions add the
