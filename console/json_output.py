@@ -13,7 +13,7 @@ from typing import Any, assert_never
 
 from console.snapshots import SnapshotTracker
 from console.status import count_missing
-from console.streams import write_all
+from console.streams import OutputClosedError, write_all
 from console.text_output import TrackedOutput
 from console.versions import versions_to_json
 from control.cluster import Cluster
@@ -132,7 +132,10 @@ class JsonOutput(TrackedOutput):
         self._event({"type": "died", **self._location(), "ids": [node_id], "error": text})
 
     def warn(self, text: str, message: str) -> None:
-        self._event({"type": "warning", **self._location(), "error": text})
+        try:
+            self._event({"type": "warning", **self._location(), "error": text})
+        except OutputClosedError:  # a warning may come during clean-up, which must finish
+            super().warn(text, message)
 
     def _event(self, fields: dict[str, Any]) -> None:
         self._add({**fields, "time": time.monotonic_ns() - self._start})
