@@ -6,10 +6,11 @@ import json
 import shutil
 import time
 from pathlib import Path
+from subprocess import PIPE, Popen
 
 import pytest
 
-from tools.dev.driver import MasterProcess, run
+from tools.dev.driver import MasterProcess, command, run
 
 AHEAD = 4 * 10**15  # in microseconds: the year 2096
 SUCCESS = (b"", "", 0)
@@ -84,6 +85,17 @@ def test_deleted_folder_is_reported_at_the_end(tmp_path: Path) -> None:
         assert stderr_until_exit(master) == [
             f"warning: {tmp_path}/server-0: deleted while server 0 was running; its store is lost"
         ]
+
+
+def test_warning_at_the_end_with_closed_json_output(tmp_path: Path) -> None:
+    argv = command("--json", "--data-dir", str(tmp_path))
+    with Popen(argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True) as master:
+        print("joinServer 0", file=master.stdin, flush=True)
+        assert [json.loads(master.stdout.readline())["type"] for _ in range(2)] == ["run", "ok"]
+        master.stdout.close()
+        shutil.rmtree(tmp_path / "server-0")
+        master.stdin.close()
+        assert master.stderr.read().endswith("deleted while server 0 was running; its store is lost\n")
 
 
 @pytest.mark.parametrize("last", ["killServer 0", ""], ids=["kill", "exit"])
