@@ -29,9 +29,9 @@ from __future__ import annotations
 import errno
 import os
 import re
-import secrets
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from random import randrange
 from urllib.parse import quote, unquote
 
 from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
@@ -58,7 +58,7 @@ class CorruptClockError(StorageError):
 class DataDirectory:
     """A data directory, which one master uses at a time."""
 
-    def __init__(self, path: Path, random_below: Callable[[int], int] = secrets.randbelow) -> None:
+    def __init__(self, path: Path, random_below: Callable[[int], int] = randrange) -> None:
         """Create the directory if necessary, and lock it. Raises StorageError."""
         self.path = path
         self._random_below = random_below
