@@ -1,7 +1,8 @@
 """Data directories, histories and traces from earlier releases open without loss.
 
-stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store
-format 2, traces with vector clocks and discarded batches, and histories with causes. The tests work on copies.
+stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store format 2, traces
+with vector clocks and discarded batches, and histories with causes. 06606c9 has the formats of 0.5.0: stores with
+siblings, and traces in which clients reject answers. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -73,7 +74,7 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb"} <= {release.name for release in RELEASES}
+    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "06606c9"} <= {release.name for release in RELEASES}
 
 
 def test_servers_recover_everything(release: Path) -> None:
@@ -196,3 +197,13 @@ def test_put_before_stabilize_replaces_a_dropped_loser_everywhere(met: Path) -> 
     with opened(met, 5) as run:
         run.script("joinClient 20 2\nput 20 cart both\nstabilize")
         assert siblings(run, "cart", 5) == 5 * ["both"]
+
+
+def test_stored_siblings_are_recovered(tmp_path: Path) -> None:
+    """The same script as in `met`, run by a release that keeps siblings. Server 2 has them in a snapshot."""
+    with opened(shutil.copytree(HERE / "stored" / "06606c9" / "met", tmp_path / "met"), 5) as run:
+        assert siblings(run, "cart", 5) == [*3 * ["bread apples"], "apples", "bread"]
+        assert siblings(run, "colour", 5) == [*3 * ["blue red"], "blue", "red"]
+        run.stabilize()
+        for key, values in (("cart", "bread apples"), ("colour", "blue red"), ("shape", "square round")):
+            assert siblings(run, key, 5) == 5 * [values]
