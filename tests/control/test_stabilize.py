@@ -73,3 +73,11 @@ def test_gossip_resumes_after_success_and_failure() -> None:
         assert error.startswith("stabilize: server 7: ")
         resource.prlimit(server, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
         wait_until(lambda: master.do("printStore 7").lines == ["k:third"], "gossip after a failed stabilize")
+
+
+@pytest.mark.long
+def test_large_stabilize_does_not_release_held_gossip(tmp_path: Path) -> None:
+    script = tmp_path / "script"
+    script.write_text(f"{JOINS}put 99 k v\nstabilize\nprintStore {LARGE - 1}\n")
+    assert run("", "--trace", str(tmp_path), str(script)) == (b"k:v\n", "", 0)
+    assert "resume_gossip" not in {event.details.get("name") for event in tracing.read(tmp_path / "master.trace")}
