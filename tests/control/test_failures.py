@@ -128,10 +128,11 @@ def test_death_is_noticed_before_timeout() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "86400") as master:
         assert master.do(CLUSTER).errors == []
         for line, printed in (("get 5 k", b"k:v\n"), ("put 5 k v", b""), ("printStore 0", b""), ("stabilize", b"")):
+            pid = master.pids()["server 0"]  # first, because stabilize waits only 2 s
             master.signal("server 0", signal.SIGSTOP)
             master.send(line)
             wait_until_read(master)
-            master.signal("server 0", signal.SIGKILL)
+            os.kill(pid, signal.SIGKILL)
             output = master.do()
             assert output.stdout == printed
             assert sum("server 0 died (SIGKILL)" in error for error in output.errors) == 1, output
