@@ -21,12 +21,13 @@ include the write's own dot.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import repeat
 from typing import Any, NamedTuple
 
 import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.messages import Write, shared_past
+from formats.messages import WRITE_OVERHEAD_BYTES, Write, shared_past
 from formats.validation import check_bytes, check_numbers, checker
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, WireContext
 
@@ -68,9 +69,12 @@ def unpack_delta(packed: bytes, from_disk: bool = False) -> Delta:
         _validate(columns, pasts, context)
     writes = []
     if columns:
-        *others, indexes = columns
+        keys, values, timestamps, servers, incarnations, counters, indexes = columns
         shared = list(map(shared_past, pasts))
-        writes = list(map(Write._make, zip(*others, map(shared.__getitem__, indexes), strict=True)))
+        rows = zip(
+            keys, values, timestamps, servers, incarnations, counters, map(shared.__getitem__, indexes), strict=True
+        )
+        writes = list(map(tuple.__new__, repeat(Write), rows))  # as `Write._make`, in a third of the time
     return Delta(
         writes,
         None if context is None else Context.from_wire(context),
@@ -119,7 +123,7 @@ def take_chunk(writes: Iterator[Write], limit: int) -> list[Write]:
     size = 0
     for write in writes:
         chunk.append(write)
-        size += write.size
+        size += len(write.key) + len(write.value) + WRITE_OVERHEAD_BYTES
         if write.past not in pasts:
             pasts.add(write.past)
             size += len(write.past)

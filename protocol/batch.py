@@ -128,7 +128,7 @@ class SubBatch:
     def __init__(self, session: Session, keys: bytes, payload: bytes) -> None:
         """Add the session's clock to the columns from the master. Only the keys are unpacked."""
         self._session = session
-        self._keys: list[bytes] = msgpack.unpackb(keys)
+        self._keys: list[bytes] = list(msgpack.unpackb(keys))
         self._versions, self._clock = session.versions(self._keys), session.clock
         self.columns = Columns(keys, payload, msgpack.packb(self._clock.to_wire()))
 
