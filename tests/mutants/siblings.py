@@ -59,6 +59,7 @@ MUTANTS = [
         "model.py",
         "in groupby(writes, replica_of):\n",
         "in ():\n",
+        pytest_run("tests/test_model.py", "-k", "interrupted_pull_resumes"),
     ),
     Mutant(
         "the second dot of a put counts as older",
