@@ -16,7 +16,8 @@ BUSY_LOOP = "import signal, sys\nsignal.setitimer(signal.ITIMER_REAL, float(sys.
 
 def last_core() -> int:
     """Return the core on which processes are starved. The others remain free for whatever else runs."""
-    assert sys.platform == "linux"
+    if sys.platform != "linux":
+        raise NotImplementedError
     return max(os.sched_getaffinity(0))
 
 
@@ -35,7 +36,8 @@ def deprioritize(pids: Iterable[int]) -> None:
 
     Only root could undo this.
     """
-    assert sys.platform == "linux"
+    if sys.platform != "linux":
+        raise NotImplementedError
     for pid in pids:
         with suppress(OSError):  # it has exited
             for thread in map(int, os.listdir(f"/proc/{pid}/task")):
