@@ -16,7 +16,6 @@ In a large cluster, gossip is paused until stabilize ends.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Protocol
 
 from control.grammar import CommandError
@@ -104,7 +103,9 @@ def stabilize_cluster(members: Membership, supervisor: Supervisor, timeout: floa
     contexts: dict[int, bytes] = {}
     try:
         supervisor.notify_servers(dict.fromkeys(paused, ("pause_gossip",)))
-        contexts = stabilize(RunningServers(members, supervisor, timeout))
+        servers = RunningServers(members, supervisor, timeout)
+        with supervisor.shorter_timeout(servers.limits):
+            contexts = stabilize(servers)
     finally:
         supervisor.notify_servers({server: ("resume_gossip", contexts.get(server)) for server in paused})
 
@@ -118,30 +119,24 @@ class RunningServers:
         self._timeout = timeout
         self._initial_count = len(members.links)
         self._busy: set[int] = set()
-        self._call_timeout = 0.0
 
     def graph(self) -> Graph:
         return self._members.links
 
     def contexts(self) -> dict[int, bytes] | None:
         running = len(self._members.links)
-        lost = self._initial_count - running
-        limit = STABILIZE_TIMEOUT_SECONDS[min(lost, len(STABILIZE_TIMEOUT_SECONDS) - 1)]
-        self._call_timeout = self._timeout if self._busy else limit
-        with self._shorter_timeout():
-            calls = {server: ("context", self._members.unsent_changes(server)) for server in self._members.links}
-            contexts = self._supervisor.ask_servers(calls)
+        calls = {server: ("context", self._members.unsent_changes(server)) for server in self._members.links}
+        contexts = self._supervisor.ask_servers(calls)
         return contexts if len(self._members.links) == running else None
 
+    def limits(self) -> tuple[float, float]:
+        """Return the timeouts for `Supervisor.shorter_timeout`. They drop as soon as a server is lost."""
+        if self._busy:
+            return self._timeout, self._timeout
+        lost = self._initial_count - len(self._members.links)
+        return STABILIZE_TIMEOUT_SECONDS[min(lost, len(STABILIZE_TIMEOUT_SECONDS) - 1)], STABILIZE_TIMEOUT_SECONDS[0]
+
     def pull(self, step: dict[int, list[int]]) -> bool:
-        with self._shorter_timeout():
-            return self._pull_all(step)
-
-    def _shorter_timeout(self) -> AbstractContextManager[None]:
-        busy_seconds = max(self._call_timeout, STABILIZE_TIMEOUT_SECONDS[0])
-        return self._supervisor.shorter_timeout(self._call_timeout, busy_seconds)
-
-    def _pull_all(self, step: dict[int, list[int]]) -> bool:
         while step:
             timeout = self._supervisor.limit * 0.75
             calls = {server: ("pull_from", tuple(neighbours), timeout) for server, neighbours in step.items()}

@@ -45,9 +45,7 @@ class Supervisor:
 
         If the user has chosen the timeout, it applies to disk writes even within `shorter_timeout`.
         """
-        self.limit = timeout
-        """The current server timeout in seconds."""
-        self._busy_limit = timeout  # a server that has been awaited for longer gets no further extension
+        self._limits: Callable[[], tuple[float, float]] = lambda: (timeout, timeout)  # see `shorter_timeout`
         self._disk_limit = timeout if is_timeout_explicit else 0.0
         self._members = members
         self._timeout = timeout
@@ -55,15 +53,22 @@ class Supervisor:
         self._open = selectors.DefaultSelector()  # unlike poll, its cost doesn't grow with the cluster
         self._closed: dict[transport.Remote, Member] = {}  # watched connections that were closed at this end
 
+    @property
+    def limit(self) -> float:
+        """The current server timeout in seconds."""
+        return min(self._limits()[0], self._timeout)
+
     @contextmanager
-    def shorter_timeout(self, seconds: float, busy_seconds: float) -> Iterator[None]:
-        """Lower the server timeout to *seconds* within a block, and extend no wait that exceeds *busy_seconds*."""
-        previous = self.limit, self._busy_limit
-        self.limit, self._busy_limit = min(seconds, self.limit), min(busy_seconds, self._busy_limit)
+    def shorter_timeout(self, limits: Callable[[], tuple[float, float]]) -> Iterator[None]:
+        """Lower the timeouts within a block.
+
+        *limits* returns the current server timeout, and the waiting time after which a busy server gets no extension.
+        """
+        previous, self._limits = self._limits, limits
         try:
             yield
         finally:
-            self.limit, self._busy_limit = previous
+            self._limits = previous
 
     # -- servers -------------------------------------------------------------------------------------------
 
@@ -141,7 +146,7 @@ class Supervisor:
 
         A server that is out of threads or descriptors counts as busy. Raises CallInterruptedError.
         """
-        may_be_busy, disk_seconds = waited <= self._busy_limit, self._disk_limit - waited
+        may_be_busy, disk_seconds = waited <= min(self._limits()[1], self._timeout), self._disk_limit - waited
         failures: Failures = dict.fromkeys(server_ids, transport.UnresponsiveError(waited))
         if not may_be_busy and disk_seconds <= 0:
             return failures
