@@ -105,7 +105,7 @@ class Session:
         return gets
 
     def _is_stale(self, key: bytes, answer: Answer | None) -> bool:
-        """Return whether a get has found something older than the session has seen. No value is older than any."""
+        """Return whether a get has found an older version than the session has seen, or none although it has."""
         seen = self._versions.get(key)
         if seen is None:
             return False
