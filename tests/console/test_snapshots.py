@@ -5,15 +5,19 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import jsonschema
 import pytest
+from support.incarnations import Incarnation
 from support.programs import SCHEMA
 
 from daadkvs import Run
+from formats.delta import pack_delta
 from formats.messages import STORE_CHUNK_BYTES
 from tools.dev.driver import wait_until
+from vector_clock import NodeClock, Replica, VectorClock
 
 
 class Observer:
@@ -71,9 +75,9 @@ def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
     written = chain.after("put 5 k red", "put 6 k blue")
     assert clocks(written["clocks"]) == {(0, "k"): [(0, 1)], (2, "k"): [(2, 1)]}
     assert clocks(written["sessions"]) == {(5, "k"): [(0, 1)], (6, "k"): [(2, 1)]}
-    *_, last = chain.after("stabilize")["exchanges"]
-    assert (last["from"], last["to"], counters(last["vector"])) == (1, 0, [(0, 1)])
-    assert last["versions"] == written["clocks"][2]["versions"]
+    (to_0,) = [exchange for exchange in chain.after("stabilize")["exchanges"] if exchange["to"] == 0]
+    assert (to_0["from"], counters(to_0["vector"])) == (1, [(0, 1)])
+    assert to_0["versions"] == written["clocks"][2]["versions"]
     assert clocks(chain.after("get 5 k")["sessions"]) == {(5, "k"): [(0, 1), (2, 1)]}
     chain.run.script("put 5 a 1\nput 5 b 2\nput 6 c 3")  # a batch
     five, six = [(0, 3), (2, 1)], [(0, 1), (2, 2)]
@@ -89,11 +93,24 @@ def test_clocks_of_servers_and_clients(chain: Observer) -> None:
     assert node_clocks(chain.after("put 5 k blue")) == {0: [(0, 1)], 5: [(0, 1)]}
     stable, both = chain.after("stabilize"), [(0, 1), (2, 1)]
     assert node_clocks(stable) == {0: both, 1: both, 2: both}
-    (empty,) = stable["empty_exchanges"]  # server 0 holds the winner, and only hears of the other put
-    assert (empty["to"], empty["versions"], counters(empty["clock"]), counters(empty["merged"])) == (0, [], both, both)
+    (loser,) = [exchange for exchange in stable["exchanges"] if exchange["to"] == 0]
+    assert (counters(loser["clock"]), counters(loser["merged"])) == (both, both)
     assert len(stable["exchanges"]) == len(stable["told"])
     assert node_clocks(chain.after("get 5 missing")) == {5: both}
     assert node_clocks(chain.after("get 5 k")) == {}
+
+
+def test_exchange_that_brings_only_a_clock(tmp_path: Path) -> None:
+    """Server 1 has heard of a put that it doesn't hold, as after an interrupted transfer."""
+    disk = Incarnation(tmp_path / "server-1")
+    disk.storage.append(pack_delta([], None, NodeClock(VectorClock({Replica(7, 1): 3}), 1)), disk.model)
+    disk.close()
+    (tmp_path / "clock").write_text("1\n")
+    with Run(gossip_interval=0, data_dir=tmp_path) as cluster:
+        cluster.script("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
+        (empty,) = Observer(cluster).after("stabilize")["empty_exchanges"]
+    assert (empty["from"], empty["to"], empty["versions"]) == (1, 0, [])
+    assert (counters(empty["clock"]), counters(empty["merged"])) == ([(7, 3)], [(0, 1), (7, 3)])
 
 
 @pytest.mark.long

@@ -220,7 +220,7 @@ def test_help_examples_run(name: str, installed: Path, tmp_path: Path) -> None:
 
 def test_play_serves_page_and_lessons(installed: Path, tmp_path: Path) -> None:
     with played(tmp_path, command=[str(installed / "bin" / "daadkvs"), "play", "--no-browser", "2-sessions"]) as play:
-        assert play.until_done(2)[1]["text"] == "# Session guarantees"
+        assert play.until_done(1)[0]["text"] == "# Session guarantees"
         for part in ("/", "/play.js", "/elements.js", "/play.css"):
             assert play.request("GET", part)[0] == 200
 

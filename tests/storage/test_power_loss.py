@@ -160,7 +160,7 @@ def test_always_with_zero_padding(eager: None, folders: Folders) -> None:
     for time, image in images(disk, rng, folders, zeros=True):
         restarted = recover(image)
         number = replica.acknowledged(time)
-        assert restarted.model.writes() in [writes for writes, _ in replica.states[number : number + 2]], time
+        assert restarted.state()[0] in [writes for writes, _ in replica.states[number : number + 2]], time
         assert len(restarted.corruptions) <= 1
         assert_safe(restarted, replica.written)
 
@@ -228,7 +228,7 @@ def test_repair_is_durable(eager: None, folders: Folders) -> None:
     for time, image in images(disk, Random(4), folders):
         restarted = recover(image)
         number = recovered.acknowledged(time)
-        assert restarted.model.writes() in [writes for writes, _ in recovered.states[number : number + 2]], time
+        assert restarted.state()[0] in [writes for writes, _ in recovered.states[number : number + 2]], time
 
 
 def test_batch_rollback_is_durable(folders: Folders) -> None:
