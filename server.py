@@ -101,6 +101,7 @@ class Server:
         self.work = WorkInProgress()
         self._log = _WatchedLog(self.work)
         self._progress = Progress()
+        self._reported_progress = -1
         self._ready = threading.Event()
         self._failure: str | None = None
         self.fatal_error: str | None = None
@@ -172,10 +173,10 @@ class Server:
 
     def state(self, wait: float) -> StartupState:
         """Wait for recovery to finish, and return its state. Return every *wait* seconds while it makes progress."""
-        before = self._progress.done
         while not self._ready.wait(wait):
-            if self._progress.done != before:
-                return "recovering", self._progress.done
+            if self._progress.done > self._reported_progress:
+                self._reported_progress = self._progress.done
+                return "recovering", self._reported_progress
         if self._failure is not None:
             return "failed", self._failure
         return "ready", self._peer.model.largest_timestamp, tuple(self._corruptions)

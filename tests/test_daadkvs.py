@@ -27,11 +27,11 @@ def populate(run: Run) -> Run:
     return run
 
 
-@pytest.mark.parametrize("name", ["Run", "outcomes"])
-def test_documented_examples(name: str) -> None:
+@pytest.mark.parametrize("number", range(3), ids=["Run", "conflict", "outcomes"])
+def test_documented_examples(number: int) -> None:
     """Run an example of docs/python.md, comparing each commented expression with its comment."""
     page = (ROOT / "docs" / "python.md").read_text()
-    (example,) = re.findall(rf"```python\n(from daadkvs import {name}\n.*?)```", page, re.S)
+    example = re.findall(r"```python\n(from daadkvs import .*?)```", page, re.S)[number]
 
     def check(value: object, comment: str) -> None:
         start, ellipsis, _ = comment.partition("…")

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 import pytest
 
 from daadkvs import DaadkvsError, Run
-from tools.dev.driver import ROOT
 
 CONFLICT = """
 joinServer 0
@@ -78,12 +76,3 @@ def test_snapshot_shows_a_loser_only_as_a_sibling(run: Run) -> None:
     run.put(11, "cart", "both")
     resolved = run.snapshot(met["number"])
     assert ([store["id"] for store in resolved["stores"]], "siblings" in resolved) == ([1], False)
-
-
-def test_example_in_the_manual() -> None:
-    """Each line of the example that ends in a comment must have that value."""
-    section = (ROOT / "docs" / "python.md").read_text().partition("## Resolving a conflict")[2]
-    code = section.split("```")[1].removeprefix("python")
-    checked, count = re.subn(r"(?m)^( +)(.+)  # (.+)$", r"\1assert \2 == \3", code)
-    assert count == 3
-    exec(checked, {})
