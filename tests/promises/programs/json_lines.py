@@ -5,6 +5,8 @@ import os
 import signal
 import subprocess
 import sys
+import time
+from pathlib import Path
 from typing import Any
 
 MASTER = [sys.executable, os.path.join(os.environ["DAADKVS"], "master.py"), "--json"]
@@ -102,6 +104,10 @@ os.kill(pids[0], signal.SIGKILL)
 show(ask("get 5 colour"))
 show(ask("status"))
 os.kill(pids[1], signal.SIGSTOP)
+for _ in range(30_000):  # on a busy machine, its threads stop some time after the signal
+    if all(") T " in stat.read_text() for stat in Path(f"/proc/{pids[1]}/task").glob("*/stat")):
+        break
+    time.sleep(0.01)
 show(ask("put 5 colour red"), error=False)
 lines.close()
 print(run.wait(), os.path.exists(begun["trace"]))
