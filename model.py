@@ -18,8 +18,8 @@ entries that A has already.
     | -- PullRequest(A's context, cursor) -------> |   finds the writes that A is missing,
     | <- PullAnswer(delta, cursor) --------------- |   up to about 1 MiB, in one atomic step
 
-A *delta* is a list of writes, with B's vector clock and an optional context. A applies the writes, adds their dots to
-its own context and merges the clock. Only then does it merge B's context, if there is one.
+A *delta* is a list of writes, with B's vector clock and an optional context. A applies the writes and merges the clock.
+It adds B's context to its own if there is one, and otherwise just the dots of the writes.
 
 Why send the context only with a complete answer? Suppose that B accepted k=1 with dot 1 and then k=2 with dot 2. B
 holds only dot 2, but its context is {1, 2}. A partial answer might not include dot 2. If A merged the context anyway,

@@ -74,7 +74,7 @@ def unpack_delta(packed: bytes, from_disk: bool = False) -> Delta:
         rows = zip(
             keys, values, timestamps, servers, incarnations, counters, map(shared.__getitem__, indexes), strict=True
         )
-        writes = list(map(tuple.__new__, repeat(Write), rows))  # as `Write._make`, in a third of the time
+        writes = list(map(tuple.__new__, repeat(Write), rows))  # as `Write._make`, without a Python call for each
     return Delta(
         writes,
         None if context is None else Context.from_wire(context),
