@@ -174,18 +174,12 @@ class Model:
                 pasts.add((session, winner.past))
         return total + sum(len(past) for _, past in pasts)
 
-    def put(self, key: bytes, value: bytes, timestamp: int, client_clock: NodeClock | None = None) -> Write:
-        """Create a write and apply it immediately. For replicas without a log."""
-        decision = self.decide([Operation(key, value, timestamp, clock=client_clock)])
-        self.commit(decision)
-        return decision.writes[0]
-
     def winner(self, key: bytes) -> Write | None:
         """Return the write that a get of *key* finds, if there is any."""
         siblings = self._store.get(key)
         return siblings[0] if siblings else None
 
-    def writes(self, key: bytes | None = None) -> list[Write]:
+    def winners(self, key: bytes | None = None) -> list[Write]:
         """Return the winners sorted by key, as printStore shows them; or only the winner of *key*, if any."""
         keys = sorted(self._store) if key is None else [key] if key in self._store else []
         return [self._store[key][0] for key in keys]

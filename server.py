@@ -262,10 +262,10 @@ class Server:
         """Wait while a batch is prepared. The caller holds the lock, which is released during the wait."""
         self._released.wait_for(lambda: not self._peer.batches.exchanges_paused)
 
-    def writes(self, key: bytes | None = None) -> Iterable[Write]:
+    def winners(self, key: bytes | None = None) -> Iterable[Write]:
         """Return the winners sorted by key, or only the winner of *key*."""
         with self._lock:
-            return self._peer.model.writes(key)
+            return self._peer.model.winners(key)
 
     def changes_since(self, context: bytes, key: bytes | None) -> tuple[bytes, bytes, list[Write]]:
         """Return the packed context and clock, and the siblings of *key*, or of all keys changed since *context*."""
@@ -456,17 +456,17 @@ class _Service(transport.Service):
 
     def exposed_print_store(self) -> bytes:
         """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""
-        self._chunks = output.store_lines(self._server.writes())
+        self._chunks = output.store_lines(self._server.winners())
         return self.exposed_print_more()
 
     def exposed_print_versions(self) -> bytes:
         """Return the first chunk of the store with timestamps. `print_more` returns the rest."""
-        self._chunks = messages.timestamped_chunks(self._server.writes())
+        self._chunks = messages.timestamped_chunks(self._server.winners())
         return self.exposed_print_more()
 
     def exposed_print_version(self, key: bytes) -> bytes:
         """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
-        return next(messages.timestamped_chunks(self._server.writes(key)), b"")
+        return next(messages.timestamped_chunks(self._server.winners(key)), b"")
 
     def exposed_news(self, context: bytes, max_value_bytes: int, key: bytes | None) -> tuple[bytes, bytes, bytes]:
         """Return the result of `changes_since`, with only the first chunk of writes. `print_more` returns the rest."""

@@ -166,9 +166,8 @@ class VectorClock:
     @classmethod
     def from_wire(cls, numbers: Sequence[int]) -> VectorClock:
         """Build a clock from the result of `to_wire`. Raises ValueError if it is malformed."""
-        if numbers and ({*map(type, numbers)} != {int} or min(numbers) < 0 or max(numbers) >= 1 << 63):
-            raise ValueError("not a vector clock")
-        return cls(zip(zip(numbers[0::3], numbers[1::3], strict=True), numbers[2::3], strict=True))
+        _check_clock(numbers)
+        return cls(_counters_in(numbers).items())
 
     def pack(self) -> bytes:
         """Return `to_wire` as msgpack, the form in which clocks are sent and stored."""
@@ -180,12 +179,15 @@ class VectorClock:
     @lru_cache(maxsize=16)  # a clock usually arrives many times before it changes
     def unpack(packed: bytes) -> VectorClock:
         """Build a clock from the result of `pack`. Raises ValueError or TypeError if it is malformed."""
-        numbers = msgpack.unpackb(packed)
-        if type(numbers) is not list:
-            raise ValueError("not a vector clock")
-        clock = VectorClock.from_wire(numbers)
+        clock = VectorClock.from_wire(msgpack.unpackb(packed))
         clock._packed = packed
         return clock
+
+    @staticmethod
+    @lru_cache(maxsize=16)
+    def validate(packed: bytes) -> None:
+        """Raise as `unpack` would, without the cost of building the clock."""
+        _check_clock(msgpack.unpackb(packed))
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, VectorClock) and self._counters == other._counters
@@ -196,6 +198,17 @@ class VectorClock:
     def __repr__(self) -> str:
         inner = ", ".join(f"{server}/{incarnation}: {counter}" for (server, incarnation), counter in self.entries)
         return f"VectorClock({{{inner}}})"
+
+
+def _check_clock(numbers: Sequence[Any]) -> None:
+    if type(numbers) not in (list, tuple) or len(numbers) % 3 or not {*map(type, numbers)} <= {int}:
+        raise ValueError("not a vector clock")
+    if numbers and (min(numbers) < 0 or max(numbers) >= 1 << 63 or 0 in numbers[2::3]):
+        raise ValueError("not a vector clock")
+
+
+def _counters_in(numbers: Sequence[int]) -> dict[tuple[int, int], int]:
+    return dict(zip(zip(numbers[0::3], numbers[1::3], strict=True), numbers[2::3], strict=True))
 
 
 WireClock = tuple[bytes, int]
@@ -354,9 +367,15 @@ def siblings_among(writes: Iterable[_V]) -> list[_V]:
     pasts: set[bytes] = set()
     while len(siblings) > 1 and (write := next((one for one in siblings if one.past not in pasts), None)):
         pasts.add(write.past)
-        count = VectorClock.unpack(write.past)._counters.get
+        count = _counters_of_past(write.past).get
         siblings = [one for one in siblings if one.counter > count((one.server, one.incarnation), 0) or one is write]
     return siblings
+
+
+@lru_cache(maxsize=16)
+def _counters_of_past(past: bytes) -> dict[tuple[int, int], int]:
+    """Unpack a write's clock, which was validated when the write arrived."""
+    return _counters_in(msgpack.unpackb(past))
 
 
 # -- what a replica knows ----------------------------------------------------------------------------------

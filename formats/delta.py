@@ -94,7 +94,7 @@ def _validate(columns: Any, pasts: Any, context: Any) -> None:
         if 0 in counters or max(indexes, default=0) >= len(pasts):
             raise ValueError("not versions")
     for past in pasts:
-        VectorClock.unpack(past)
+        VectorClock.validate(past)
 
 
 _is_context = checker(WireContext | None)

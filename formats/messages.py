@@ -28,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from functools import lru_cache
+from types import NoneType
 from typing import Any, NamedTuple, TypeVar
 
 import msgpack
@@ -118,27 +119,23 @@ class Reply(NamedTuple):
     def unpack(cls, packed: bytes) -> Reply:
         """Unpack and validate the result of `pack`. Raises ValueError or TypeError if it is malformed."""
         rows, pasts, clock = msgpack.unpackb(packed, use_list=False)
-        found = [row for row in rows if row is not None]
-        if type(rows) is not tuple or not _are_answers((found, pasts)):
+        if {type(rows), type(pasts)} != {tuple} or not {*map(type, pasts)} <= {bytes}:
             raise ValueError("not a reply")
-        if any(counter == 0 or index >= len(pasts) for _, _, _, _, counter, index in found):
-            raise ValueError("not versions")
-        pasts = list(map(shared_past, pasts))
-        return cls([row and Answer(row[0], _version_in(row, pasts)) for row in rows], NodeClock.from_wire(clock))
-
-
-_are_answers = checker(tuple[list[tuple[bytes | None, int, int, int, int, int]], list[bytes]])
+        found = [row for row in rows if row is not None]
+        values, timestamps, servers, incarnations, counters, indexes = zip(*found, strict=True) if found else [()] * 6
+        check_numbers(timestamps + servers + incarnations + counters + indexes)
+        if not {*map(type, values)} <= {bytes, NoneType} or 0 in counters or max(indexes, default=-1) >= len(pasts):
+            raise ValueError("not answers")
+        shared = list(map(shared_past, pasts))
+        versions = map(Version, timestamps, servers, incarnations, counters, map(shared.__getitem__, indexes))
+        answers = map(Answer, values, versions)
+        return cls([row and next(answers) for row in rows], NodeClock.from_wire(clock))
 
 
 def _row(first: bytes | None, version: Version, pasts: dict[bytes, int]) -> tuple[Any, ...]:
     """Encode a key or value and its version. The `past` is replaced by its number in *pasts*, which it is added to."""
     timestamp, server, incarnation, counter, past = version
     return first, timestamp, server, incarnation, counter, pasts.setdefault(past, len(pasts))
-
-
-def _version_in(row: Sequence[Any], pasts: Sequence[bytes]) -> Version:
-    _, timestamp, server, incarnation, counter, index = row
-    return Version(timestamp, server, incarnation, counter, pasts[index])
 
 
 @lru_cache(maxsize=1024)
@@ -328,8 +325,6 @@ class PullProgress(NamedTuple):
     """The neighbours that timed out or could not be reached."""
     refusal: str | None
     """The reason if this server's disk or another resource is exhausted."""
-    context: bytes
-    """This server's context, packed."""
     faulty: tuple[tuple[int, str], ...]
     """The neighbours that returned an error, each with its message."""
 
@@ -378,7 +373,8 @@ class SessionState(NamedTuple):
     def unpack(cls, packed: bytes) -> SessionState:
         """Deserialize the result of `pack`."""
         clock, rows, pasts = msgpack.unpackb(packed)
-        return cls(VectorClock.unpack(clock), {row[0]: _version_in(row, pasts) for row in rows})
+        versions = {key: Version._make([*fields, pasts[index]]) for key, *fields, index in rows}
+        return cls(VectorClock.unpack(clock), versions)
 
 
 # -- a store in chunks -------------------------------------------------------------------------------------

@@ -225,9 +225,7 @@ class Exchanges:
                 refusal = str(failure)
             else:
                 raise failure
-        with self._lock:
-            context = msgpack.packb(self._peer.model.context.to_wire())
-        return PullProgress(self._pulls.neighbours, tuple(unreachable), refusal, context, tuple(faulty))
+        return PullProgress(self._pulls.neighbours, tuple(unreachable), refusal, tuple(faulty))
 
     def _begin_pulls(self, neighbours: Iterable[int]) -> None:
         """Ensure that a pull from each of these neighbours is in flight, and drop all other pulls."""

@@ -297,7 +297,7 @@ def test_malformed_pull_answers(host: Host) -> None:
     current = b""
     with neighbour(host, lambda request: current):
         for current in ANSWERS:
-            left, lost, refusal, _, faulty = host.call("pull_from", (9,), 5.0)
+            left, lost, refusal, faulty = host.call("pull_from", (9,), 5.0)
             assert (lost, refusal, faulty) == ((), None, ((9, "a malformed answer"),)), (current, left)
         assert host.contents() == before
         current = msgpack.packb([[delta([WRITE]), None], 0, []])

@@ -16,19 +16,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from support.columns import pack_columns
+from support.models import UnloggedModel
 from support.versions import History, causal_writes, version_of
 
 import model
 from formats.delta import Delta, pack_delta, unpack_delta
 from formats.messages import Answer, Operation, Write
-from model import Model, Pull
+from model import Pull
 from vector_clock import Context, Dot, LatePutError, NodeClock, Replica, VectorClock, clock_of
 
 KEYS = [b"a", b"", b"c", b"d"]
 
 
-def replica(server: int, incarnation: int = 1) -> Model:
-    return Model(Replica(server, incarnation))
+def replica(server: int, incarnation: int = 1) -> UnloggedModel:
+    return UnloggedModel(Replica(server, incarnation))
 
 
 def wire(message: Any) -> Any:
@@ -36,7 +37,7 @@ def wire(message: Any) -> Any:
     return type(message)(*msgpack.unpackb(msgpack.packb(message)))
 
 
-def step(receiver: Model, sender: Model, pull: Pull) -> list[Write]:
+def step(receiver: UnloggedModel, sender: UnloggedModel, pull: Pull) -> list[Write]:
     """Send one request, apply the answer, and return its writes."""
     delta = pull.receive(wire(sender.answer(wire(pull.request()))))
     unpacked = unpack_delta(delta)
@@ -44,7 +45,7 @@ def step(receiver: Model, sender: Model, pull: Pull) -> list[Write]:
     return unpacked.writes
 
 
-def answers(receiver: Model, sender: Model, limit: int = 2000) -> Iterator[list[Write]]:
+def answers(receiver: UnloggedModel, sender: UnloggedModel, limit: int = 2000) -> Iterator[list[Write]]:
     """Run a pull to completion, yielding the writes of each answer."""
     pending = Pull(receiver)
     for _ in range(limit):
@@ -54,22 +55,22 @@ def answers(receiver: Model, sender: Model, limit: int = 2000) -> Iterator[list[
     raise AssertionError(f"not done after {limit} answers")
 
 
-def pull(receiver: Model, sender: Model, cut: int | None = None) -> list[Write]:
+def pull(receiver: UnloggedModel, sender: UnloggedModel, cut: int | None = None) -> list[Write]:
     """Run a pull, optionally interrupted after *cut* answers. Return all writes sent."""
     return [write for writes in islice(answers(receiver, sender), cut) for write in writes]
 
 
-def exchange(one: Model, other: Model) -> None:
+def exchange(one: UnloggedModel, other: UnloggedModel) -> None:
     pull(one, other)
     pull(other, one)
 
 
-def store(of: Model) -> dict[bytes, bytes]:
-    return {write.key: write.value for write in of.writes()}
+def store(of: UnloggedModel) -> dict[bytes, bytes]:
+    return {write.key: write.value for write in of.winners()}
 
 
-def state(of: Model) -> tuple[object, ...]:
-    return of.writes(), sorted(of.siblings()), of.context.to_wire(), of.largest_timestamp, of.live_bytes
+def state(of: UnloggedModel) -> tuple[object, ...]:
+    return of.winners(), sorted(of.siblings()), of.context.to_wire(), of.largest_timestamp, of.live_bytes
 
 
 def write_of(key: bytes, value: bytes, timestamp: int, dot: Dot) -> Write:
@@ -112,11 +113,11 @@ def test_writes_are_sorted() -> None:
     keys = [b"b", b"a", b"\xff", b"B", b"aa", "ä".encode(), b"\x00", b"10", b"9"]
     for timestamp, key in enumerate(keys, 1):
         m.put(key, b"v", timestamp)
-    assert [write.key for write in m.writes()] == sorted(keys)
+    assert [write.key for write in m.winners()] == sorted(keys)
 
 
 def test_empty_store() -> None:
-    assert replica(0).writes() == []
+    assert replica(0).winners() == []
 
 
 def test_put_version() -> None:
@@ -294,7 +295,7 @@ def test_concurrent_writes_are_kept() -> None:
     milk, eggs = a.put(b"cart", b"milk", 1), b.put(b"cart", b"eggs", 2)
     exchange(a, b)
     assert a.siblings() == b.siblings() == [eggs, milk]
-    assert a.writes() == [eggs]
+    assert a.winners() == [eggs]
 
 
 def test_put_replaces_all_siblings() -> None:
@@ -456,7 +457,7 @@ def test_pull_copies_everything() -> None:
     for timestamp in range(1, 50):
         b.put(b"%d" % (timestamp % 7), b"%d" % timestamp, timestamp)
     pull(a, b)
-    assert a.writes() == b.writes()
+    assert a.winners() == b.winners()
     assert a.context == b.context
 
 
@@ -489,7 +490,7 @@ def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject
                 pull(replica(10), b)  # somebody else reads in between
         missing = [write for write in b.siblings() if write not in known]
         assert pull(a, b) == sorted(missing, key=lambda write: write.dot)
-    assert a.writes() == b.writes()
+    assert a.winners() == b.winners()
     assert a.context == b.context
 
 
@@ -511,7 +512,7 @@ def test_chunk_size(small_chunks: None) -> None:
         assert chunk
         assert sum(write.size for write in chunk[:-1]) < model.CHUNK_BYTES
     assert len(chunks) > 10
-    assert a.writes() == b.writes()
+    assert a.winners() == b.winners()
 
 
 def test_value_larger_than_chunk(small_chunks: None) -> None:
@@ -519,7 +520,7 @@ def test_value_larger_than_chunk(small_chunks: None) -> None:
     for timestamp in (1, 2, 3):
         b.put(b"%d" % timestamp, b"v" * 1000, timestamp)
     pull(a, b)
-    assert a.writes() == b.writes()
+    assert a.winners() == b.winners()
 
 
 def test_no_write_is_sent_twice(small_chunks: None) -> None:
@@ -561,7 +562,7 @@ def test_context_is_merged_last(small_chunks: None) -> None:
         assert not pending.done
         assert a.context.to_wire()[0] == [], "only the cloud grows"
         sent += len(step(a, b, pending))
-        assert len(a.writes()) == sent
+        assert len(a.winners()) == sent
     assert pending.done
     assert sent == 20
     assert a.context.to_wire() == ([(1, 1, 40)], [])
@@ -579,7 +580,7 @@ def test_write_during_pull(small_chunks: None, server: int) -> None:
             timestamp += 1
             b.apply([author.put(b"%d" % (timestamp % 30), b"new", timestamp)])
             b.put(b"mine%d" % timestamp, b"new", timestamp + 1000)
-    assert a.writes() == b.writes()
+    assert a.winners() == b.winners()
     assert a.context == b.context
 
 
@@ -739,7 +740,7 @@ TestReplicaMachine = ReplicaMachine.TestCase
 TestReplicaMachine.settings = settings(max_examples=150, stateful_step_count=50)
 
 
-def covers_all(m: Model, writes: Iterable[Write]) -> bool:
+def covers_all(m: UnloggedModel, writes: Iterable[Write]) -> bool:
     return all(m.context.covers(write.dot) for write in writes)
 
 
@@ -754,6 +755,6 @@ def test_pull_merges_any_two_stores(mine: list[Write], theirs: list[Write], cut:
         patch.setattr(model, "CHUNK_BYTES", 70)
         pull(a, b, cut)
         exchange(a, b)
-    assert a.writes() == b.writes() == both.writes()
+    assert a.winners() == b.winners() == both.winners()
     assert a.context == b.context == both.context
     assert covers_all(a, mine + theirs)

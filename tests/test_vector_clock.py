@@ -201,9 +201,10 @@ def test_clock_round_trip(clock: VectorClock) -> None:
 @pytest.mark.parametrize(
     "numbers", [[0, 1], [0, 1, 0], [-1, 1, 1], [0, 1, 1 << 63], [0, 1, True], [0, 1, 1.0], b"abc", 0]
 )
-def test_malformed_clock(numbers: object) -> None:
-    with pytest.raises(ValueError, match=r"vector clock|zip"):
-        VectorClock.unpack(msgpack.packb(numbers))
+@pytest.mark.parametrize("read", [VectorClock.unpack, VectorClock.validate], ids=["unpack", "validate"])
+def test_malformed_clock(read, numbers: object) -> None:
+    with pytest.raises(ValueError, match="vector clock"):
+        read(msgpack.packb(numbers))
 
 
 def test_clock_repr() -> None:

@@ -54,7 +54,7 @@ class _Replay:
             elif isinstance(event, Stabilize):
                 stabilize(self._cluster)
             elif isinstance(event, Print):
-                writes = self._cluster.peers[event.server].model.writes()
+                writes = self._cluster.peers[event.server].model.winners()
                 self._printed[event.line] = b"".join(store_lines(writes))
             else:
                 self._operate(event)

@@ -114,7 +114,7 @@ class InstantCluster(SimulatedCluster):
         else:
             raise InvariantError(f"gossip does not stop after: {', '.join(self.script)}")
         for group in self.groups_that_must_converge():
-            if len({tuple(self.peers[server].model.writes()) for server in group}) > 1:
+            if len({tuple(self.peers[server].model.winners()) for server in group}) > 1:
                 raise InvariantError(f"servers {sorted(group)} do not converge after: {', '.join(self.script)}")
 
     def fingerprint(self) -> str:

@@ -119,7 +119,7 @@ class SimulatedServer:
 
     def store(self) -> dict[bytes, Write]:
         """Return the current writes by key."""
-        return {write.key: write for write in self.peer.model.writes()}
+        return {write.key: write for write in self.peer.model.winners()}
 
 
 class FaultyDisk:

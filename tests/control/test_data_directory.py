@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 from support.incarnations import OPEN, Incarnation, run_python
+from support.models import UnloggedModel
 
 from control.data_directory import MAX_SKIP, OFFSET_LIMIT, CorruptClockError, DataDirectory
 from formats.wal import StorageError
-from model import Model
 from vector_clock import Replica
 
 FAR = 1 << 50
@@ -59,7 +59,7 @@ def test_missing_clock(eager: None, tmp_path: Path) -> None:
 
 
 def test_clock_starts_above_a_store_that_is_ahead(tmp_path: Path) -> None:
-    replica, peer, warnings = Incarnation(tmp_path / "server-3"), Model(Replica(7, 1)), []
+    replica, peer, warnings = Incarnation(tmp_path / "server-3"), UnloggedModel(Replica(7, 1)), []
     peer.put(b"k", b"v", FAR)
     replica.pull_from(peer)
     replica.close()

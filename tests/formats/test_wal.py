@@ -119,7 +119,7 @@ def test_flipped_byte_in_snapshot(eager: None, folders: Folders, bits: int) -> N
         recovered = Incarnation(folder, 2)
         assert_reported(recovered, snapshot, content)
         for key in set(states[-1][1][0]) - set(states[0][1][0]):
-            assert key in recovered.model.writes(), "the log's writes are kept"
+            assert key in recovered.model.winners(), "the log's writes are kept"
         assert_heals(recovered, intact, written)
         shutil.rmtree(folder)
 

@@ -209,7 +209,7 @@ def test_late_sub_batch_is_rejected(tmp_path: Path) -> None:
     get, put = Operation(b"k", None, 1), Operation(b"k", b"new", 2)
     assert server.prepare_batch(1, 5, 2, pack_columns([get])) is None
     assert server.prepare_batch(1, 6, 2, pack_columns([put])) is None
-    assert server.writes() == []
+    assert server.winners() == []
 
 
 def waits_for_condition(thread: int) -> bool:
@@ -228,7 +228,7 @@ def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: b
         assert not stray.done()
         server.commit_batch(1) if commits else server.discard_batch(1)
         assert isinstance(stray.result(), bytes)
-    counters = {write.key: write.counter for write in server.writes()}
+    counters = {write.key: write.counter for write in server.winners()}
     assert counters == ({b"batch": 1, b"stray": 2} if commits else {b"stray": 1})
 
 
@@ -237,7 +237,7 @@ def test_stray_put_times_out_without_committing_the_batch(tmp_path: Path) -> Non
     server.recover()
     assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
     assert server.execute(Operation(b"stray", b"v", 2)) == "busy with a batch"
-    assert server.writes() == []
+    assert server.winners() == []
 
 
 def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -256,7 +256,7 @@ def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.Monkey
     put = Operation(b"k", b"prepared", 1)
     assert server.prepare_batch(1, 5, 1, pack_columns([put])) is not None
     wait_until(lambda: server._sync_failure, "the failed sync")
-    assert server.writes() == []  # takes the lock, so the attempt to replace the log is over
+    assert server.winners() == []  # takes the lock, so the attempt to replace the log is over
     log = tmp_path / "server-0" / "log.0"
     assert log.exists()
     server.commit_batch(1)

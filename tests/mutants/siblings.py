@@ -52,7 +52,7 @@ MUTANTS = [
         "a snapshot has only the winners",
         "model.py",
         "_snapshot_deltas(self.siblings(),",
-        "_snapshot_deltas(self.writes(),",
+        "_snapshot_deltas(self.winners(),",
     ),
     Mutant(
         "the dots of a partial answer are not added to the context",

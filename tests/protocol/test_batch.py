@@ -50,7 +50,10 @@ class LocalCalls:
     def state(self) -> list[Any]:
         """Return everything that a batch can change."""
         return [
-            [(peer.model.writes(), peer.model.context.to_wire(), [*log.deltas]) for peer, log in self.servers.values()],
+            [
+                (peer.model.winners(), peer.model.context.to_wire(), [*log.deltas])
+                for peer, log in self.servers.values()
+            ],
             [(session.versions(), session.clock) for session in self.sessions.values()],
         ]
 
@@ -145,7 +148,7 @@ def test_commits_like_serial_execution_unless_a_get_misses(
     gets = [(key, outcome) for (_, key, value), outcome in zip(commands, expected, strict=True) if value is None]
     assert b"".join(batch.printed(result)) == b"".join(line_of(key, outcome) for key, outcome in gets)
     last_puts = {(SERVER_OF[client], key): value for client, key, value in commands if value is not None}
-    writes = [write for peer, _ in calls.servers.values() for write in peer.model.writes()]
+    writes = [write for peer, _ in calls.servers.values() for write in peer.model.winners()]
     assert {(write.server, write.key): write.value for write in writes} == last_puts
 
 
@@ -197,9 +200,9 @@ def prepare_put(peer: Peer, batch_id: int) -> Decision:
 def test_prepared_batch_is_logged_but_not_applied() -> None:
     peer, log = started_peer()
     decision = prepare_put(peer, 5)
-    assert (len(log.deltas), peer.model.writes()) == (1, [])
+    assert (len(log.deltas), peer.model.winners()) == (1, [])
     peer.commit_batch(5, 0.0)
-    assert (len(log.deltas), peer.model.writes()) == (1, decision.writes)
+    assert (len(log.deltas), peer.model.winners()) == (1, decision.writes)
 
 
 def test_discard_frees_the_dots() -> None:
@@ -220,7 +223,7 @@ def test_only_its_own_commit_or_discard_ends_a_batch() -> None:
         peer.discard_batch(other)
         with pytest.raises(ValueError, match="not prepared"):
             peer.commit_batch(other, 0.0)
-    assert (len(log.deltas), peer.model.writes(), peer.batches.exchanges_paused) == (1, [], True)
+    assert (len(log.deltas), peer.model.winners(), peer.batches.exchanges_paused) == (1, [], True)
 
 
 def test_repeated_discard_removes_nothing_else() -> None:

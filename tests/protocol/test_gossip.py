@@ -59,7 +59,7 @@ class Cluster(InstantCluster):
         key, reached = b"%d" % len(self.script), {source: 0}
         for elapsed in range(1, intervals + 1):
             self.run(1)
-            reached = {server: elapsed for server, peer in self.peers.items() if peer.model.writes(key)} | reached
+            reached = {server: elapsed for server, peer in self.peers.items() if peer.model.winners(key)} | reached
         return reached
 
 
@@ -165,7 +165,7 @@ def test_random_topologies_converge(seed: int) -> None:
         cluster.run(1)
     cluster.end_stalls()
     cluster.converge()
-    assert all(len(peer.model.writes()) == 5 for peer in cluster.peers.values())
+    assert all(len(peer.model.winners()) == 5 for peer in cluster.peers.values())
 
 
 # -- cost ----------------------------------------------------------------------------------------------------
@@ -212,7 +212,7 @@ def test_long_answer_is_fetched_once(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster.pull({server: [0] for server in range(1, 9)})
     cluster.bytes = 0
     cluster.run()
-    assert len(cluster.peers[9].model.writes()) == 100
+    assert len(cluster.peers[9].model.winners()) == 100
     assert cluster.bytes < 2 * 100 * 1000
 
 

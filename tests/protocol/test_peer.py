@@ -61,7 +61,7 @@ def pair() -> tuple[Peer, Peer, FillableLog]:
     send_membership(links, receiver)
     links.start(2, "address")
     send_membership(links, sender)
-    sender.model.put(b"k", b"v", 1)
+    sender.model.commit(sender.model.decide([Operation(b"k", b"v", 1)]))
     assert receiver.gossip.partners(2.0) == [0]  # its introduction; afterwards it is idle
     return sender, receiver, disk
 
@@ -78,11 +78,11 @@ def test_full_disk_rejects_whole_answer() -> None:
     with pytest.raises(StorageError):
         pull(sender, receiver, 10.0)
     assert 2 not in receiver.router.table
-    assert receiver.model.writes() == []
+    assert receiver.model.winners() == []
     assert receiver.gossip.due is None
     disk.full = False
     pull(sender, receiver, 20.0)
-    assert [write.value for write in receiver.model.writes()] == [b"v"]
+    assert [write.value for write in receiver.model.winners()] == [b"v"]
     assert 2 in receiver.router.table
     assert receiver.gossip.due == 21.0
 
@@ -106,7 +106,7 @@ def test_late_put_is_not_logged() -> None:
     later = server.execute([Operation(b"k", b"v", 30)], 0.0).writes[0]
     with pytest.raises(LatePutError):
         server.execute([Operation(b"other", b"v", 10)], 0.0)
-    assert server.model.writes() == [later]
+    assert server.model.winners() == [later]
     assert len(log.deltas) == 1
 
 
@@ -122,7 +122,7 @@ def test_any_bytes_survive_gossip_and_recovery(store: dict[bytes, bytes]) -> Non
     for deltas in (log.deltas, receiver.model.snapshot()):
         restarted, _ = peer(1, incarnation=2)
         restarted.recover(deltas, False)
-        assert {write.key: write.value for write in restarted.model.writes()} == store
+        assert {write.key: write.value for write in restarted.model.winners()} == store
 
 
 # -- links with a shape --------------------------------------------------------------------------------------
@@ -169,10 +169,10 @@ def test_reshaping_fails_exchange() -> None:
     receiver.shape(0, NO_SHAPE)
     with pytest.raises(NotLinkedError):
         exchange.receive(GossipAnswer.from_bytes(packed), 0.0)
-    assert receiver.model.writes() == []
+    assert receiver.model.winners() == []
     assert receiver.router.neighbours == {0}, "the link is still there"
     pull(sender, receiver, 0.0)
-    assert [write.value for write in receiver.model.writes()] == [b"v"]
+    assert [write.value for write in receiver.model.winners()] == [b"v"]
 
 
 # -- exchanges -----------------------------------------------------------------------------------------------
@@ -266,4 +266,4 @@ def test_nothing_crosses_cut_link() -> None:
     send_membership(links, one, other)
     with pytest.raises(NotLinkedError):
         exchange.receive(answer, 0.0)
-    assert other.model.writes() == []
+    assert other.model.winners() == []

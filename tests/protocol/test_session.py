@@ -336,7 +336,7 @@ class SessionMachine(RuleBasedStateMachine):
             for receiver in self.SERVERS:
                 for sender in self.SERVERS:
                     self.gossip(receiver, sender)
-        assert len({tuple(m.writes()) for m in self.models.values()}) == 1
+        assert len({tuple(m.winners()) for m in self.models.values()}) == 1
 
 
 TestSessionMachine = SessionMachine.TestCase

@@ -15,12 +15,12 @@ from typing import Any
 
 import pytest
 from support.incarnations import TIME, Folders, Incarnation, assert_heals, data_file, files, random_puts, run_python
+from support.models import UnloggedModel
 
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
 from formats.messages import Operation
-from model import Model
 from server import Server, ServerOptions
 from tools.dev.driver import LIMIT_SECONDS
 from vector_clock import NodeClock, Replica, VectorClock
@@ -29,7 +29,7 @@ from vector_clock import NodeClock, Replica, VectorClock
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_kill_after_any_append(eager: None, folders: Folders, seed: int) -> None:
-    rng, peer = Random(seed), Model(Replica(5, 1))
+    rng, peer = Random(seed), UnloggedModel(Replica(5, 1))
     background = Background() if seed % 2 else None
     replica, generations = folders.start(executor=background), set()
     for incarnation in range(2, 300):
@@ -90,7 +90,7 @@ def test_file_size_tracks_live_data(eager: None, folders: Folders) -> None:
         size = sum(map(len, files(replica.folder).values()))
         # 1.5 times the live data plus slack; during compaction, also the new snapshot and log.
         assert size < 4 * replica.model.live_bytes + 4 * storage.SLACK_BYTES, number
-    assert len(replica.model.writes()) == 20
+    assert len(replica.model.winners()) == 20
 
 
 def generation(replica: Incarnation) -> int:
@@ -99,7 +99,7 @@ def generation(replica: Incarnation) -> int:
 
 def test_long_clocks_do_not_cause_endless_compaction(eager: None, folders: Folders) -> None:
     """Each write has a clock of its own, which is many times larger than the model's estimate of the write."""
-    peer, replica = Model(Replica(5, 1)), folders.start()
+    peer, replica = UnloggedModel(Replica(5, 1)), folders.start()
     for number in range(1, 100):
         heard = VectorClock({Replica(server, 1 << 50): number for server in range(10, 60)})
         peer.put(b"key%d" % number, b"v", next(TIME), NodeClock(heard))
@@ -126,7 +126,7 @@ def test_restarts_cause_few_compactions(eager: None, folders: Folders) -> None:
 def test_snapshot_keeps_writes_with_one_clock_together() -> None:
     """The keys alternate between two servers, as does their order in the store."""
     heard = NodeClock(VectorClock({Replica(server, 1 << 50): 1 for server in range(10, 60)}))
-    authors, model = [Model(Replica(server, 1)) for server in (1, 2)], Model(Replica(0, 1))
+    authors, model = [UnloggedModel(Replica(server, 1)) for server in (1, 2)], UnloggedModel(Replica(0, 1))
     authors[0].clock.merge(heard)
     model.apply(authors[number % 2].put(b"key%d" % number, b"v" * 100, number) for number in range(2000))
     deltas = list(model.snapshot())

@@ -142,8 +142,8 @@ def test_missing_file(eager: None, folders: Folders, kind: str) -> None:
         f"{missing.name} is missing" in reported or f"{missing.name} or " in reported
         for reported in recovered.corruptions
     )
-    assert recovered.model.writes()
-    assert recovered.model.writes() != intact.model.writes()
+    assert recovered.model.winners()
+    assert recovered.model.winners() != intact.model.winners()
     assert_heals(recovered, intact, written)
 
 
@@ -241,7 +241,7 @@ def test_stray_files(eager: None, folders: Folders, names: str, is_copy: bool) -
     assert sorted(recovered.corruptions) == [
         f"{folder / name}: not one of this store's files, although it is named like one" for name in strays
     ]
-    assert recovered.model.writes() == replica.model.writes()
+    assert recovered.model.winners() == replica.model.winners()
     assert {name: (folder / f"{name}.damaged-2").read_bytes() for name in strays} == strays
     assert data_file(folder, "log").name == "log.2"
 
@@ -265,7 +265,7 @@ def test_stray_snapshot_does_not_replace_a_running_store(eager: None, folders: F
     for _ in range(30):
         replica.put((b"hot", b"v" * 100))
     assert not (replica.folder / "snapshot.1").exists()
-    assert folders.recovered(replica.folder).model.writes() == replica.model.writes()
+    assert folders.recovered(replica.folder).model.winners() == replica.model.winners()
 
 
 def test_wide_gap_is_one_message(folders: Folders) -> None:

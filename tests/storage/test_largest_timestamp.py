@@ -9,10 +9,10 @@ from random import Random
 
 import pytest
 from support.incarnations import TIME, Folders, Incarnation, data_file, flip, random_puts
+from support.models import UnloggedModel
 
 import storage
 from checking.simulator.nodes import Background
-from model import Model
 from storage import largest_timestamp
 from tools.dev.driver import ROOT
 from vector_clock import Replica
@@ -22,7 +22,7 @@ FAR = 1 << 50
 
 def pull(replica: Incarnation, server: int, timestamp: int, value: bytes = b"v") -> None:
     """Make a replica pull one write from a new peer, which knows nothing else."""
-    peer = Model(Replica(server, 1))
+    peer = UnloggedModel(Replica(server, 1))
     peer.put(b"k%d" % server, value, timestamp)
     replica.pull_from(peer)
 

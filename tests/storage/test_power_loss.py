@@ -12,13 +12,13 @@ from random import Random
 
 import pytest
 from support.incarnations import EMPTY, TIME, Folders, Incarnation, assert_safe, random_puts
+from support.models import UnloggedModel
 from support.power_loss import PowerLossDisk
 
 from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
 from formats.messages import Write
 from formats.wal import StorageError
-from model import Model
 from storage import cut_batch, sync_logs
 from vector_clock import Replica
 
@@ -42,7 +42,7 @@ class RecordedIncarnation(Incarnation):
         self.began = len(disk.events)
         self.background = background
         super().__init__(folder, incarnation, fsync, persistent, background)
-        self.written: list[Write] = self.model.writes()
+        self.written: list[Write] = self.model.winners()
         self.states = [self.state()]
         self.times = [len(disk.events)]
         self.synced = [(len(disk.events), 0)]
@@ -81,7 +81,7 @@ class RecordedIncarnation(Incarnation):
 
 def run_workload(replica: RecordedIncarnation, rng: Random, steps: int) -> None:
     """Put and pull at random. Background work may run between any two appends."""
-    peer = Model(Replica(5, next(TIME)))
+    peer = UnloggedModel(Replica(5, next(TIME)))
     for step in range(steps):
         while replica.background and rng.random() < 0.4:
             replica.background.do()

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 from support.incarnations import EMPTY, OPEN, TIME, Folders, Incarnation, files, flip, random_puts, run_python
+from support.models import UnloggedModel
 
 import model as model_module
 import storage
@@ -20,7 +21,6 @@ from checking.simulator.nodes import Background
 from formats import wal
 from formats.delta import unpack_delta
 from formats.wal import StorageError
-from model import Model
 from server import Server, ServerOptions
 from storage import Storage, cut_batch
 from tools.dev.driver import LIMIT_SECONDS, ROOT
@@ -52,7 +52,7 @@ def test_puts_survive_restart(folders: Folders, fsync: str) -> None:
 
 
 def test_pulled_writes_survive_restart(folders: Folders) -> None:
-    peer = Model(Replica(5, 1))
+    peer = UnloggedModel(Replica(5, 1))
     for value in (b"1", b"2", b"3"):
         peer.put(b"k", value, next(TIME))
     replica = folders.start()
@@ -66,7 +66,7 @@ def test_many_incarnations(folders: Folders) -> None:
     folder = folders.new()
     for incarnation in range(1, 8):
         replica = Incarnation(folder, incarnation)
-        assert len(replica.model.writes()) == incarnation - 1
+        assert len(replica.model.winners()) == incarnation - 1
         replica.put((b"%d" % incarnation, b"v"))
         replica.close()
 
@@ -200,14 +200,14 @@ def test_recovery_shows_progress(folders: Folders, monkeypatch: pytest.MonkeyPat
     opened = Storage(replica.folder, 2, fsync, progress=progress)
     recovery = opened.recover()
     assert bool(recovery.corruptions) == (problem != "none")
-    model = Model(Replica(0, 2))
+    model = UnloggedModel(Replica(0, 2))
     for delta in recovery.deltas:
         watch("applied", len(delta))
         model.apply(*unpack_delta(delta))
     opened.start(model)
     opened.close()
     assert longest < 5 * 4096
-    size = sum(map(len, (write.value for write in model.writes())))
+    size = sum(map(len, (write.value for write in model.winners())))
     assert all(handled[name] > size for name in ("read", "checked", "applied"))
     assert (handled.get("written", 0) > size) == (problem != "none")
 

@@ -32,7 +32,7 @@ def has_old_files(folder: Path) -> bool:
 def test_start_upgrades_all_files(old: Path, folders: Folders) -> None:
     assert has_old_files(old)
     upgraded = folders.start(old)
-    assert upgraded.model.writes()
+    assert upgraded.model.winners()
     assert not has_old_files(old)
     assert folders.recovered(old).state() == upgraded.state()
 
@@ -41,7 +41,7 @@ def test_new_write_follows_all_old_ones(old: Path, folders: Folders) -> None:
     folders.start(old).close()
     model = folders.start(old, 2).model
     (new,) = model.decide([Operation(b"new", b"v", model.largest_timestamp + 1)]).writes
-    assert {clock_of(write.version).compare(clock_of(new.version)) for write in model.writes()} == {Causality.BEFORE}
+    assert {clock_of(write.version).compare(clock_of(new.version)) for write in model.winners()} == {Causality.BEFORE}
 
 
 @pytest.mark.parametrize("torn", [b"", MAGIC], ids=["whole", "torn"])

@@ -23,6 +23,7 @@ from formats.delta import pack_delta, unpack_delta
 from formats.messages import Operation, Write
 from model import Model, Pull
 from storage import Storage
+from support.models import UnloggedModel
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 from vector_clock import NodeClock, Replica
 
@@ -57,7 +58,7 @@ class Incarnation:
         )
         recovery = self.storage.recover()
         self.corruptions = recovery.corruptions
-        self.model = Model(Replica(0, incarnation))
+        self.model = UnloggedModel(Replica(0, incarnation))
         self.model.recover((unpack_delta(delta, from_disk=True) for delta in recovery.deltas), bool(self.corruptions))
         self.storage.start(self.model)
 
@@ -83,7 +84,7 @@ class Incarnation:
         return sorted(self.model.siblings()), (self.model.context.to_wire(), self.model.clock.read())
 
     def store(self) -> dict[bytes, bytes]:
-        return {write.key: write.value for write in self.model.writes()}
+        return {write.key: write.value for write in self.model.winners()}
 
     def close(self) -> None:
         """Release the folder. May be called more than once."""
@@ -142,7 +143,7 @@ def flip(path: Path, offset: int, bits: int = 0xFF) -> None:
 
 def peer_of(replica: Incarnation) -> Model:
     """Create a peer with the same writes and context."""
-    peer = Model(Replica(9, 1))
+    peer = UnloggedModel(Replica(9, 1))
     peer.apply(replica.model.siblings(), replica.model.context, replica.model.clock.read())
     return peer
 
@@ -164,7 +165,7 @@ def small_history(replica: Incarnation, compacted: bool) -> tuple[list[Write], l
         while not any(re.fullmatch(r"snapshot\.\d+", name) for name in files(replica.folder)):
             written += replica.put((b"hot", b"x" * 100))
     states: list[tuple[int, State]] = [(data_file(replica.folder, "log").stat().st_size, replica.state())]
-    peer = Model(Replica(5, 1))
+    peer = UnloggedModel(Replica(5, 1))
     for step in range(5):
         if step == 2:
             written += [peer.put(b"a", b"old", next(TIME)), peer.put(b"a", b"peer", next(TIME))]

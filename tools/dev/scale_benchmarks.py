@@ -217,7 +217,7 @@ def disk() -> list[Row]:
             model.commit(decision)
             size = sum(path.stat().st_size for path in (folder / "server-0").iterdir())
             if batch % 1000 == 10:  # from here on, all keys have values of one size
-                encoded = len(pack_delta(model.writes()))
+                encoded = len(pack_delta(model.winners()))
             if encoded:
                 worst = max(worst, size / (3 * encoded + (1 << 20)))
         storage.close()
