@@ -29,7 +29,7 @@ import os
 import socket
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Literal
@@ -38,7 +38,7 @@ import msgpack
 
 from formats import messages, output
 from formats.delta import pack_delta
-from formats.messages import Columns, Operation, Write
+from formats.messages import Columns, Write
 from formats.wal import Progress, StorageError
 from model import Model
 from protocol.batch import ServerBatch
@@ -85,8 +85,18 @@ StartupState = (
 """("recovering", progress), ("failed", reason) or ("ready", largest timestamp, corruption reports)."""
 
 
-class Server:
-    """A replica with its disk, its links and its threads."""
+class _ConnectionState(threading.local):
+    """What a server keeps for one connection, and thus for one thread."""
+
+    chunks: Iterator[bytes] = iter(())
+
+
+class _FatalError(Exception):
+    """The server cannot continue."""
+
+
+class Server(transport.Service):
+    """A replica with its disk, its links and its threads. Other processes call the methods named `exposed_…`."""
 
     def __init__(self, options: ServerOptions) -> None:
         self._options = options
@@ -98,22 +108,35 @@ class Server:
             Shape(*options.shape),
             options.seed,
         )
-        self.work = WorkInProgress()
-        self._log = _WatchedLog(self.work)
+        self._work = WorkInProgress()
+        self._log = _WatchedLog(self._work)
         self._progress = Progress()
         self._reported_progress = -1
         self._ready = threading.Event()
         self._failure: str | None = None
-        self.fatal_error: str | None = None
-        """The reason why this server cannot continue, if any."""
+        self._fatal_error: str | None = None  # why this server cannot continue
         self._corruptions: list[str] = []
         self._exchanges = Exchanges(
-            self._peer, self._lock, options.timeout, StorageError, self._wait_for_release, self._after_append
+            self._peer, self._lock, options.timeout, StorageError, self._wait_for_batch, self._after_append
         )
         self._to_sync = threading.Event()
         self._sync_failure: str | None = None  # kept until a put has been refused with it
         self._batch_closed = threading.Condition(self._lock)
-        self._released = threading.Condition(self._lock)
+        self._batch_ended = threading.Condition(self._lock)
+        self._connection = _ConnectionState()
+
+    def called(self, name: str, args: tuple[Any, ...]) -> Any:
+        if self._fatal_error is not None:
+            raise _FatalError(self._fatal_error)
+        return super().called(name, args)
+
+    def exposed_ping(self) -> bool:
+        """Show that the process is alive, without waiting for the lock. Return whether it is writing to its log."""
+        return self._log.is_writing
+
+    def exposed_await_progress(self) -> None:
+        """Wait for the work in progress, for a probe (rpc/probe.py)."""
+        self._work.await_progress()
 
     # -- start ---------------------------------------------------------------------------------------------
 
@@ -171,7 +194,7 @@ class Server:
         self._failure = reason
         self._ready.set()
 
-    def state(self, wait: float) -> StartupState:
+    def exposed_state(self, wait: float) -> StartupState:
         """Wait for recovery to finish, and return its state. Return every *wait* seconds while it makes progress."""
         while not self._ready.wait(wait):
             if self._progress.done > self._reported_progress:
@@ -181,16 +204,17 @@ class Server:
             return "failed", self._failure
         return "ready", self._peer.model.largest_timestamp, tuple(self._corruptions)
 
-    # -- puts, gets and printStore -------------------------------------------------------------------------
+    # -- puts and gets -------------------------------------------------------------------------------------
 
-    def execute(self, operation: Operation) -> bytes | str:
+    def exposed_execute(self, packed: bytes) -> bytes | str:
         """Execute one operation and return the packed reply. If it is refused, change nothing and return the reason.
 
         The master sends nothing while a batch is prepared, but an operation that it gave up on may still arrive then.
         """
+        operation = messages.unpack_operation(packed)
         operations, batches = [operation], self._peer.batches
         with self._lock:
-            if batches.exchanges_paused and not self._wait(self._released, lambda: not batches.exchanges_paused):
+            if batches.exchanges_paused and not self._wait(self._batch_ended, lambda: not batches.exchanges_paused):
                 return "busy with a batch"
             if self._sync_failure is not None and operation.value is not None:
                 reason, self._sync_failure = self._sync_failure, None
@@ -206,12 +230,14 @@ class Server:
                 tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())
         return reply.pack()
 
-    def prepare_batch(self, batch_id: int, session: int, members: int, sub_batch: Columns) -> bytes | None:
+    def prepare_batch(
+        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
+    ) -> bytes | None:
         """Prepare a session's sub-batch together with the others, and return its reply; None if the batch is aborted.
 
         Blocks until all *members* have sent their sub-batches, for at most half the timeout.
         """
-        operations = sub_batch.operations(session)
+        operations = Columns(*sub_batch).operations(session)
         with self._lock:
             batch = self._peer.batches.open(batch_id, members)
             if batch is None:
@@ -245,117 +271,143 @@ class Server:
         with self._lock:
             self._peer.commit_batch(batch_id, time.monotonic())
             self._exchanges.wake_up()
-            self._released.notify_all()
+            self._batch_ended.notify_all()
 
     def discard_batch(self, batch_id: int) -> None:
         """Make sure that a batch has no effect. Raises StorageError, after which this server must be killed."""
         with self._lock:
             self._peer.discard_batch(batch_id)
             self._batch_closed.notify_all()
-            self._released.notify_all()
+            self._batch_ended.notify_all()
 
     def _wait(self, condition: threading.Condition, is_done: Callable[[], bool]) -> bool:
         """Wait for *is_done*, or return False after half the timeout. The caller holds the lock."""
         return Deadline(self._options.timeout / 2).wait(lambda seconds: condition.wait_for(is_done, seconds))
 
-    def _wait_for_release(self) -> None:
+    def _wait_for_batch(self) -> None:
         """Wait while a batch is prepared. The caller holds the lock, which is released during the wait."""
-        self._released.wait_for(lambda: not self._peer.batches.exchanges_paused)
+        self._batch_ended.wait_for(lambda: not self._peer.batches.exchanges_paused)
 
-    def winners(self, key: bytes | None = None) -> Iterable[Write]:
-        """Return the winners sorted by key, or only the winner of *key*."""
-        with self._lock:
-            return self._peer.model.winners(key)
+    # Traces record the names of calls, so these keep their old ones: "group" for batch, and "release" for commit.
+    exposed_execute_group = prepare_batch
+    exposed_release_group = commit_batch
+    exposed_discard_group = discard_batch
 
-    def changes_since(self, context: bytes, key: bytes | None) -> tuple[bytes, bytes, list[Write]]:
-        """Return the packed context and clock, and the siblings of *key*, or of all keys changed since *context*."""
+    # -- the store, in chunks ------------------------------------------------------------------------------
+
+    def exposed_print_store(self) -> bytes:
+        """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""
+        return self._first_of(output.store_lines(self.winners()))
+
+    def exposed_print_versions(self) -> bytes:
+        """Return the first chunk of the store with timestamps."""
+        return self._first_of(messages.timestamped_chunks(self.winners()))
+
+    def exposed_print_version(self, key: bytes) -> bytes:
+        """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
+        return next(messages.timestamped_chunks(self.winners(key)), b"")
+
+    def exposed_news(self, context: bytes, max_value_bytes: int, key: bytes | None) -> tuple[bytes, bytes, bytes]:
+        """Return the packed context and clock, and the first chunk of siblings.
+
+        These are the siblings of *key*, or else of all keys that have changed since *context*.
+        """
         known = Context.from_wire(msgpack.unpackb(context))
         with self._lock:
             model = self._peer.model
             keys = dict.fromkeys(write.key for write in model.missing_in(known)) if key is None else [key]
-            return _pack(model.context.to_wire()), model.clock.read().vector.pack(), model.siblings(keys)
+            own, clock, writes = _pack(model.context.to_wire()), model.clock.read().vector.pack(), model.siblings(keys)
+        return own, clock, self._first_of(messages.brief_chunks(writes, max_value_bytes))
+
+    def exposed_print_more(self) -> bytes:
+        """Return the next chunk for this connection, or b"" after the last."""
+        return next(self._connection.chunks, b"")
+
+    def _first_of(self, chunks: Iterator[bytes]) -> bytes:
+        self._connection.chunks = chunks
+        return self.exposed_print_more()
+
+    def winners(self, key: bytes | None = None) -> list[Write]:
+        """Return the winners sorted by key, or only the winner of *key*."""
+        with self._lock:
+            return self._peer.model.winners(key)
 
     # -- links ---------------------------------------------------------------------------------------------
 
-    def update_membership(self, entries: bytes) -> None:
+    def _update_membership(self, entries: bytes) -> None:
         """Apply packed changes to the membership table (see router.py). The caller holds the lock."""
         if entries:
             self._peer.update_membership(unpack_entries(entries), time.monotonic())
             self._exchanges.wake_up()
 
-    def join(self, is_gossip_paused: bool, entries: bytes) -> None:
+    def exposed_join(self, is_gossip_paused: bool, entries: bytes) -> None:
         """Load the initial membership table, which links this server to all running servers."""
         with self._lock:
             if is_gossip_paused:
                 self._exchanges.pause_gossip()
-            self.update_membership(entries)
+            self._update_membership(entries)
             neighbours = sorted(self._peer.router.neighbours) if tracing.on else []
             if neighbours:
                 tracing.event("linked", neighbours=neighbours)
 
-    def link(self, neighbours: Iterable[int], entries: bytes) -> None:
+    def exposed_link(self, neighbours: tuple[int, ...], entries: bytes) -> None:
         """Apply the membership changes that restore the links to these neighbours."""
         with self._lock:
-            self.update_membership(entries)
+            self._update_membership(entries)
             if tracing.on:
                 for neighbour in neighbours:
                     tracing.event("linked", neighbour=neighbour)
 
-    def unlink(self, neighbours: Iterable[int], entries: bytes) -> None:
+    def exposed_unlink(self, neighbours: tuple[int, ...], entries: bytes) -> None:
         """Apply the membership changes that remove the links to these neighbours. Nothing crosses them afterwards."""
         with self._lock:
-            self.update_membership(entries)
+            self._update_membership(entries)
             for neighbour in neighbours:
                 if tracing.on:
                     tracing.event("unlinked", neighbour=neighbour)
                 self._exchanges.abort(neighbour)
 
-    def shape(self, neighbours: Iterable[tuple[int, float, float, float]]) -> None:
+    def exposed_shape(self, neighbours: tuple[tuple[int, float, float, float], ...]) -> None:
         """Set the shapes of links, each given as (neighbour, delay, jitter, loss)."""
         with self._lock:
             for neighbour, *shape in neighbours:
                 self._peer.shape(neighbour, Shape(*shape))
             self._exchanges.end_waits()
 
-    def reachable(self) -> tuple[int, ...]:
+    def exposed_reachable(self) -> tuple[int, ...]:
         """Return the servers that this one believes it can reach."""
         with self._lock:
             return tuple(sorted(self._peer.router.reachable()))
 
-    @property
-    def is_writing(self) -> bool:
-        """Whether a write to the log is in progress."""
-        return self._log.is_writing
-
     # -- anti-entropy --------------------------------------------------------------------------------------
 
-    def context(self, entries: bytes = b"") -> bytes:
+    def exposed_context(self, entries: bytes) -> bytes:
         """Apply any membership changes, and return the packed context. Equal contexts give equal bytes."""
         with self._lock:
-            self.update_membership(entries)
+            self._update_membership(entries)
             return _pack(self._peer.model.context.to_wire())
 
-    def answer_pull(self, request: bytes) -> bytes | None:
+    def exposed_pull(self, request: bytes) -> bytes | None:
         """Answer a packed `GossipRequest`, or return None if its sender is not a neighbour."""
         unpacked = GossipRequest.from_bytes(request)
-        with self.work, self._lock:
-            self._wait_for_release()
+        with self._work, self._lock:
+            self._wait_for_batch()
             answer = self._peer.answer_pull(unpacked, time.monotonic())
             self._exchanges.wake_up()
         return None if answer is None else _pack(answer)
 
-    def pull_from(self, neighbours: Iterable[int], timeout: float) -> tuple[Any, ...]:
+    def exposed_pull_from(self, neighbours: tuple[int, ...], timeout: float) -> tuple[Any, ...]:
         """Pull from these neighbours for stabilize. Return the fields of a `PullProgress`."""
         return tuple(self._exchanges.pull_from(neighbours, timeout))  # RPyC passes only plain tuples by value
 
     # -- gossip --------------------------------------------------------------------------------------------
 
-    def pause_gossip(self) -> None:
+    def exposed_pause_gossip(self) -> None:
         """Cancel all exchanges of gossip, and start none until `resume_gossip`. Pulls are still answered."""
         with self._lock:
             self._exchanges.pause_gossip()
 
-    def resume_gossip(self, shared: bytes | None) -> None:
+    def exposed_resume_gossip(self, shared: bytes | None) -> None:
         """End the pause. *shared* is the packed context of the whole partition, if stabilize has succeeded."""
         with self._lock:
             if shared is not None:
@@ -372,7 +424,7 @@ class Server:
         try:
             self._exchanges.gossip_forever()
         except MemoryError as error:  # the next call fails, so the server is killed
-            self.fatal_error = transport.describe_error(error)
+            self._fatal_error = transport.describe_error(error)
 
     def _sync_forever(self) -> None:
         while True:
@@ -399,108 +451,6 @@ def _start_worker() -> Executor:
     return worker
 
 
-class _FatalError(Exception):
-    """The server cannot continue."""
-
-
-class _Service(transport.Service):
-    """The server's RPC interface. Each connection has its own instance."""
-
-    def __init__(self, server: Server) -> None:
-        self._server = server
-        self._chunks: Iterator[bytes] = iter(())
-
-    def called(self, name: str, args: tuple[Any, ...]) -> Any:
-        if self._server.fatal_error is not None:
-            raise _FatalError(self._server.fatal_error)
-        return super().called(name, args)
-
-    # for the master
-
-    def exposed_state(self, wait: float) -> StartupState:
-        return self._server.state(wait)
-
-    def exposed_join(self, is_gossip_paused: bool, entries: bytes) -> None:
-        self._server.join(is_gossip_paused, entries)
-
-    def exposed_link(self, neighbours: tuple[int, ...], entries: bytes) -> None:
-        self._server.link(neighbours, entries)
-
-    def exposed_unlink(self, neighbours: tuple[int, ...], entries: bytes) -> None:
-        self._server.unlink(neighbours, entries)
-
-    def exposed_shape(self, neighbours: tuple[tuple[int, float, float, float], ...]) -> None:
-        self._server.shape(neighbours)
-
-    def exposed_ping(self) -> bool:
-        """Show that the process is alive, without waiting for the lock. Return whether it is writing to its log."""
-        return self._server.is_writing
-
-    def exposed_await_progress(self) -> None:
-        self._server.work.await_progress()
-
-    def exposed_reachable(self) -> tuple[int, ...]:
-        return self._server.reachable()
-
-    def exposed_context(self, entries: bytes) -> bytes:
-        return self._server.context(entries)
-
-    def exposed_pull_from(self, neighbours: tuple[int, ...], timeout: float) -> tuple[Any, ...]:
-        return self._server.pull_from(neighbours, timeout)
-
-    def exposed_pause_gossip(self) -> None:
-        self._server.pause_gossip()
-
-    def exposed_resume_gossip(self, shared: bytes | None) -> None:
-        self._server.resume_gossip(shared)
-
-    def exposed_print_store(self) -> bytes:
-        """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""
-        self._chunks = output.store_lines(self._server.winners())
-        return self.exposed_print_more()
-
-    def exposed_print_versions(self) -> bytes:
-        """Return the first chunk of the store with timestamps. `print_more` returns the rest."""
-        self._chunks = messages.timestamped_chunks(self._server.winners())
-        return self.exposed_print_more()
-
-    def exposed_print_version(self, key: bytes) -> bytes:
-        """Return a chunk with the value and timestamp of one key, or b"" if it has no value."""
-        return next(messages.timestamped_chunks(self._server.winners(key)), b"")
-
-    def exposed_news(self, context: bytes, max_value_bytes: int, key: bytes | None) -> tuple[bytes, bytes, bytes]:
-        """Return the result of `changes_since`, with only the first chunk of writes. `print_more` returns the rest."""
-        known, clock, writes = self._server.changes_since(context, key)
-        self._chunks = messages.brief_chunks(writes, max_value_bytes)
-        return known, clock, self.exposed_print_more()
-
-    def exposed_print_more(self) -> bytes:
-        """Return the next chunk, or b"" after the last."""
-        return next(self._chunks, b"")
-
-    # These RPC names say "group" for a batch, and "release" for commit. They must not change: traces record them.
-    def exposed_release_group(self, batch_id: int) -> None:
-        self._server.commit_batch(batch_id)
-
-    def exposed_discard_group(self, batch_id: int) -> None:
-        self._server.discard_batch(batch_id)
-
-    # for clients
-
-    def exposed_execute(self, operation: bytes) -> bytes | str:
-        return self._server.execute(messages.unpack_operation(operation))
-
-    def exposed_execute_group(
-        self, batch_id: int, session: int, members: int, sub_batch: tuple[bytes, bytes, bytes]
-    ) -> bytes | None:
-        return self._server.prepare_batch(batch_id, session, members, Columns(*sub_batch))
-
-    # for neighbours
-
-    def exposed_pull(self, request: bytes) -> bytes | None:
-        return self._server.answer_pull(request)
-
-
 def _pack(value: Any) -> bytes:
     packed: bytes = msgpack.packb(value)
     return packed
@@ -510,7 +460,7 @@ def main(listener: transport.Listener, watchdog_socket: socket.socket, options: 
     """Serve until the watchdog closes its end of *watchdog_socket*, then exit the process."""
     server = Server(options)
     server.begin_trace()
-    transport.start_thread(transport.accept_forever, listener, lambda: _Service(server))
+    transport.start_thread(transport.accept_forever, listener, lambda: server)
     try:
         transport.start_thread(server.recover)
     except transport.ResourceLimitError as error:

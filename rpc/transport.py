@@ -90,7 +90,7 @@ REFUSAL_SECONDS = 5.0
 
 
 def accept_forever(listener: Listener, make_service: Callable[[], Service]) -> NoReturn:
-    """Serve each connection in a daemon thread with its own service, or tell the peer why that is impossible."""
+    """Serve each connection in a daemon thread of its own, or tell the peer why that is impossible."""
     while True:
         sock = listener.admit()
         try:

@@ -23,7 +23,7 @@ def fail(*_):
 
 def only_server(node_id, broken, good):
     def method(self, *args):
-        return (broken if self._server._options.server == node_id else good)(self, *args)
+        return (broken if self._options.server == node_id else good)(self, *args)
     return method
 
 def only_client(node_id, broken, good):
@@ -35,7 +35,7 @@ def replace(owner, name, by):
     by.__annotations__ = getattr(owner, name).__annotations__
     setattr(owner, name, by)
 
-S, C, W, P = server._Service, client._Client, watchdog.Watchdog, spawner.ForkService
+S, C, W, P = server.Server, client._Client, watchdog.Watchdog, spawner.ForkService
 exec(sys.argv.pop(1))
 import master
 sys.exit(master.main())

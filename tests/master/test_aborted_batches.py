@@ -27,7 +27,7 @@ from support.columns import pack_columns
 from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling
 
 from checking.history.verdict import check
-from formats.messages import Operation
+from formats.messages import Operation, pack_operation
 from rpc import tracing
 from server import Server, ServerOptions
 from tools.dev.driver import MasterProcess, Result, run, wait_until
@@ -223,7 +223,7 @@ def test_stray_operation_waits_for_the_end_of_a_batch(tmp_path: Path, commits: b
     assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
     with ThreadPoolExecutor(1) as pool:
         thread = pool.submit(get_ident).result()
-        stray = pool.submit(server.execute, Operation(b"stray", b"v", 2))
+        stray = pool.submit(server.exposed_execute, pack_operation(Operation(b"stray", b"v", 2)))
         wait_until(lambda: stray.done() or waits_for_condition(thread), "the put to reach the server")
         assert not stray.done()
         server.commit_batch(1) if commits else server.discard_batch(1)
@@ -236,7 +236,7 @@ def test_stray_put_times_out_without_committing_the_batch(tmp_path: Path) -> Non
     server = Server(ServerOptions(0, 1, str(tmp_path / "server-0"), 0.0, "never", 0.2, False))
     server.recover()
     assert server.prepare_batch(1, 5, 1, pack_columns([Operation(b"batch", b"v", 1)])) is not None
-    assert server.execute(Operation(b"stray", b"v", 2)) == "busy with a batch"
+    assert server.exposed_execute(pack_operation(Operation(b"stray", b"v", 2))) == "busy with a batch"
     assert server.winners() == []
 
 
@@ -262,7 +262,7 @@ def test_log_renewal_waits_for_commit(tmp_path: Path, monkeypatch: pytest.Monkey
     server.commit_batch(1)
     wait_until(lambda: not log.exists(), "a new log")
     assert b"prepared" in (tmp_path / "server-0" / "snapshot.1").read_bytes()
-    refusal, answers = (server.execute(put) for _ in range(2))
+    refusal, answers = (server.exposed_execute(pack_operation(put)) for _ in range(2))
     assert isinstance(refusal, str) and refusal.endswith("Input/output error")
     assert isinstance(answers, bytes)
 

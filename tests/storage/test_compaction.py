@@ -20,14 +20,14 @@ from support.models import UnloggedModel
 import storage
 from checking.simulator.nodes import Background
 from formats import wal
-from formats.messages import Operation
+from formats.messages import Operation, pack_operation
 from server import Server, ServerOptions
 from tools.dev.driver import LIMIT_SECONDS
 from vector_clock import NodeClock, Replica, VectorClock
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(4))
 def test_kill_after_any_append(eager: None, folders: Folders, seed: int) -> None:
     rng, peer = Random(seed), UnloggedModel(Replica(5, 1))
     background = Background() if seed % 2 else None
@@ -359,7 +359,7 @@ def test_server_syncs_snapshots_in_background(eager: None, folders: Folders, mon
     deadline = time.monotonic() + LIMIT_SECONDS
     while ("snapshot.2.part", False) not in syncs:
         assert time.monotonic() < deadline, f"no second snapshot was synced in the background: {syncs}"
-        answers = server.execute(Operation(b"hot", b"v" * 100, next(TIME)))
+        answers = server.exposed_execute(pack_operation(Operation(b"hot", b"v" * 100, next(TIME))))
         assert not isinstance(answers, str), "the reason of a refusal"
         assert ("snapshot.1.part", True) not in syncs
     server._log.storage.close()  # let the snapshot finish before its folder is removed

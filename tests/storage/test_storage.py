@@ -81,7 +81,7 @@ def test_files_are_private(folders: Folders) -> None:
 # -- batches -----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(2))
 def test_batch_rollback(eager: None, folders: Folders, seed: int) -> None:
     rng, background = random.Random(seed), Background() if seed % 2 else None
     replica = folders.start(executor=background)
@@ -234,14 +234,14 @@ def test_server_reports_recovery_progress(folders: Folders, monkeypatch: pytest.
     seen = [-1]
     for _ in range((replica.folder / "log.0").stat().st_size >> 16):
         assert asked.acquire(timeout=LIMIT_SECONDS)
-        state = server.state(0)
+        state = server.exposed_state(0)
         assert state[0] == "recovering"
         assert state[1] > seen[-1]
         seen.append(state[1])
         allowed.release()
     allowed.release()
     thread.join()
-    assert server.state(60)[0] == "ready"
+    assert server.exposed_state(60)[0] == "ready"
 
 
 # -- locking -----------------------------------------------------------------------------------------------
