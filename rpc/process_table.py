@@ -28,24 +28,27 @@ def _has_proc() -> bool:
 HAS_PROC = _has_proc()
 """Whether /proc describes processes, as on Linux."""
 
+LISTS_CHILDREN = os.path.exists(f"/proc/self/task/{os.getpid()}/children")
+"""Whether the kernel lists each thread's children."""
+
 
 def all_pids() -> list[int]:
     """Return the ids of all visible processes, in ascending order."""
-    names = os.listdir("/proc") if HAS_PROC else _ps(["-A"], "pid").split()
+    names = os.listdir("/proc") if HAS_PROC else ps(["-A"], "pid").split()
     return sorted(int(name) for name in names if name.isdigit())
 
 
 def children(pid: int) -> list[int]:
     """Return the children of a process, including zombies."""
-    return _children_by_parent().get(pid, [])
+    return _child_finder()(pid)
 
 
 def descendants(pid: int) -> list[int]:
-    """Return the descendants of a process, parents before their children."""
-    by_parent = _children_by_parent()
-    found = by_parent.pop(pid, [])
+    """Return the descendants of a process, parents first and zombies included. A brand-new one may be missed."""
+    children_of = _child_finder()
+    found = children_of(pid)
     for descendant in found:
-        found += by_parent.pop(descendant, [])
+        found += children_of(descendant)
     return found
 
 
@@ -55,9 +58,8 @@ def started(pid: int) -> str | None:
     Process ids are reused, but an id and a start time together are unique.
     """
     if HAS_PROC:
-        stat = _stat(pid)
-        return stat.start_time if stat else None
-    return "-".join(_ps(["-p", str(pid)], "lstart").split()) or None
+        return stat(pid).start_time
+    return "-".join(ps(["-p", str(pid)], "lstart").split()) or None
 
 
 def states(pid: int) -> str:
@@ -66,8 +68,8 @@ def states(pid: int) -> str:
     Without /proc, there is one letter for the whole process.
     """
     if not HAS_PROC:
-        return _ps(["-p", str(pid)], "stat")[:1]
-    return "".join(stat.state for thread in _threads(pid) if (stat := _stat(f"{pid}/task/{thread}")))
+        return ps(["-p", str(pid)], "stat")[:1]
+    return "".join(stat(thread).state for thread in threads(pid))
 
 
 def activity(pid: int) -> tuple[float, bool]:
@@ -76,10 +78,9 @@ def activity(pid: int) -> tuple[float, bool]:
     The result is (0, False) if there is no such visible process.
     """
     if not HAS_PROC:
-        cpu_time, _, state = _ps(["-p", str(pid)], "time", "stat").partition(" ")
+        cpu_time, _, state = ps(["-p", str(pid)], "time", "stat").partition(" ")
         return _seconds(cpu_time), state.lstrip().startswith("R")
-    stat = _stat(pid)  # this includes the time of threads that have exited
-    return (stat.cpu_ticks / os.sysconf("SC_CLK_TCK"), "R" in states(pid)) if stat else (0.0, False)
+    return stat(pid).cpu_ticks / os.sysconf("SC_CLK_TCK"), "R" in states(pid)  # with the time of exited threads
 
 
 def commands(*pids: int, user: int | None = None) -> dict[int, list[str]]:
@@ -91,19 +92,18 @@ def commands(*pids: int, user: int | None = None) -> dict[int, list[str]]:
     found = {}
     if not HAS_PROC:
         selection = ["-p", ",".join(map(str, pids))] if pids else ["-A"]
-        for line in _ps(selection, "pid", "uid", "ruid", "svuid", "stat", "command").splitlines():
+        for line in ps(selection, "pid", "uid", "ruid", "svuid", "stat", "command").splitlines():
             number, effective, real, saved, state, *argv = line.split()
             if state[0] != "Z" and (user is None or {effective, real, saved} == {str(user)}):
                 found[int(number)] = argv
         return found
     for pid in pids or all_pids():
         try:
-            fields = status(pid)
-            argv = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")
+            line = Path(f"/proc/{pid}/cmdline").read_bytes()  # empty for a zombie or a kernel thread
+            if line and (user is None or set(status(pid)["Uid"].split()) == {str(user)}):
+                found[pid] = os.fsdecode(line).split("\0")
         except OSError:
-            continue  # it has just exited
-        if fields["State"][0] not in "ZX" and (user is None or set(fields["Uid"].split()) == {str(user)}):
-            found[pid] = argv
+            pass  # it has just exited
     return found
 
 
@@ -159,23 +159,44 @@ def descriptors(pid: int) -> list[int]:
 # -- parsing -----------------------------------------------------------------------------------------------
 
 
-class _ProcessStat(NamedTuple):
-    state: str
-    parent: int
-    cpu_ticks: int
-    start_time: str
+class Stat(NamedTuple):
+    """The fields of /proc/PID/stat that Daadkvs uses. The defaults describe a process that is gone."""
+
+    state: str = ""
+    parent: int = 0
+    cpu_ticks: int = 0
+    child_ticks: int = 0
+    """The CPU time of the children that it has reaped."""
+    child_faults: int = 0
+    """Their page faults."""
+    ignored_signals: int = 0
+    start_time: str | None = None
 
 
-def _stat(process: int | str) -> _ProcessStat | None:
-    """Parse the stat file of a process or of PID/task/THREAD. Return None if it has exited."""
-    try:
-        with open(f"/proc/{process}/stat", encoding="utf-8", errors="replace") as file:
-            fields = file.read().rpartition(")")[2].split()  # the name in parentheses may contain anything
-    except OSError:
-        return None
+def stat(process: int | str) -> Stat:
+    """Parse the stat file of a process, or of one of its `threads`."""
+    fields = read(f"{process}/stat").rpartition(")")[2].split()  # the name in parentheses may contain anything
     if not fields:
-        return None
-    return _ProcessStat(fields[0], parent=int(fields[1]), cpu_ticks=sum(map(int, fields[11:13])), start_time=fields[19])
+        return Stat()
+    own, reaped = sum(map(int, fields[11:13])), sum(map(int, fields[13:15]))
+    return Stat(fields[0], int(fields[1]), own, reaped, int(fields[8]), int(fields[30]), fields[19])
+
+
+def threads(pid: int) -> list[str]:
+    """List the folders of a process's threads, relative to /proc."""
+    try:
+        return [f"{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task")]
+    except OSError:
+        return []  # it has exited
+
+
+def read(path: str) -> str:
+    """Return the content of a file in /proc, or "" if its process has exited."""
+    try:
+        with open(f"/proc/{path}", "rb", buffering=0) as file:
+            return file.readall().decode(errors="replace")
+    except OSError:
+        return ""
 
 
 def _named_fields(path: str) -> dict[str, str]:
@@ -187,25 +208,21 @@ def _bytes(size: str) -> int:
     return int(size.removesuffix(" kB")) << 10
 
 
-def _threads(pid: int) -> list[str]:
-    try:
-        return os.listdir(f"/proc/{pid}/task")
-    except OSError:
-        return []  # it has exited
-
-
-def _children_by_parent() -> dict[int, list[int]]:
+def _child_finder() -> Callable[[int], list[int]]:
+    """Return a function that lists a process's children. Unless the kernel lists them, all processes are read now."""
+    if HAS_PROC and LISTS_CHILDREN:
+        return lambda pid: [int(child) for thread in threads(pid) for child in read(f"{thread}/children").split()]
     if HAS_PROC:
-        parents = {pid: stat.parent for pid in all_pids() if (stat := _stat(pid))}
+        parents = {pid: stat(pid).parent for pid in all_pids()}
     else:
-        parents = {int(pid): int(parent) for pid, parent in map(str.split, _ps(["-A"], "pid", "ppid").splitlines())}
+        parents = {int(pid): int(parent) for pid, parent in map(str.split, ps(["-A"], "pid", "ppid").splitlines())}
     by_parent: dict[int, list[int]] = {}
     for pid, parent in parents.items():
         by_parent.setdefault(parent, []).append(pid)
-    return by_parent
+    return lambda pid: by_parent.pop(pid, [])
 
 
-def _ps(selection: list[str], *columns: str) -> str:
+def ps(selection: list[str], *columns: str) -> str:
     """Run `ps` and return these columns, one line per selected process."""
     options = [option for column in columns for option in ("-o", f"{column}=")]
     try:

@@ -16,8 +16,10 @@ from tools.dev.driver import LIMIT_SECONDS, wait_until
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(params=["by /proc", "by ps"], autouse=True)
+@pytest.fixture(params=["by /proc", "by scanning /proc", "by ps"], autouse=True)
 def backend(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param == "by scanning /proc":
+        monkeypatch.setattr(process_table, "LISTS_CHILDREN", False)
     if request.param == "by ps":
         monkeypatch.setattr(process_table, "HAS_PROC", False)
 
@@ -29,6 +31,13 @@ def parent() -> Iterator[subprocess.Popen[str]]:
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, process_group=0) as process:
         yield process
         os.killpg(process.pid, signal.SIGKILL)
+
+
+def test_descendants_of_a_tree() -> None:
+    script = "import os\nfor _ in range(3): os.fork()\nos.write(1, b'%d\\n' % os.getpid())\nos.read(0, 1)"
+    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        pids = {int(process.stdout.readline()) for _ in range(8)}
+        assert sorted(process_table.descendants(process.pid)) == sorted(pids - {process.pid})
 
 
 def test_start_time() -> None:

@@ -34,7 +34,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from tools.grading.process_tree import HAS_PROC, open_files
+from rpc.process_table import HAS_PROC
+from tools.grading.process_tree import open_files
 from tools.grading.sandbox import RunResult
 
 _TIME_WAIT_SECONDS = 70 if HAS_PROC else 31

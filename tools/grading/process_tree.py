@@ -1,4 +1,4 @@
-"""Finds, measures and kills the descendants of a process, using Linux's /proc.
+"""Finds, measures and kills the descendants of a process, through rpc/process_table.py.
 
 An orphan is adopted by its nearest *subreaper* ancestor (prctl(2)). A program that forks twice and leaves its session
 and process group therefore still descends from the worker that started it.
@@ -13,84 +13,54 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 import time
-from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import NamedTuple
 
-
-def _has_proc() -> bool:
-    try:
-        return "stat" in os.listdir("/proc/self")
-    except OSError:
-        return False
-
-
-HAS_PROC = _has_proc()
+from rpc import process_table
+from rpc.process_table import HAS_PROC, read, stat, threads
 
 _KILL_SECONDS = 5.0
 """How long to keep killing processes that `ps` still lists."""
 
-_KERNEL_LISTS_CHILDREN = HAS_PROC and os.path.exists(f"/proc/self/task/{os.getpid()}/children")
 
-
-class _Stat(NamedTuple):
-    """The fields of /proc/PID/stat that are used here. The defaults describe a process that is gone."""
-
-    state: bytes = b"X"
-    parent: int = 0
-    cpu_ticks: int = 0
-    child_faults: int = 0
-    """The page faults of the children that it has reaped. Every process causes some."""
-    ignored_signals: int = 0
-
-
-def descendants(ancestor: int, scan: bool = not _KERNEL_LISTS_CHILDREN) -> list[int]:
-    """List the live descendants of a process, parents first. One that is forked meanwhile may be missed.
-
-    With *scan*, read the parent of every process instead of the lists of children, which some kernels lack.
-    """
-    children = _children_by_parent().__getitem__ if scan else _children
-    pids, generation = [], [ancestor]
-    while generation:
-        generation = [child for parent in generation for child in children(parent)]
-        pids += generation
-    return [pid for pid in pids if _stat(pid).state not in b"ZX"]
+def descendants(ancestor: int) -> list[int]:
+    """List the live descendants of a process, parents first."""
+    return [pid for pid in process_table.descendants(ancestor) if stat(pid).state not in "ZX"] if HAS_PROC else []
 
 
 def peak_memory(pid: int) -> int:
     """Return the peak resident set size of a process, in bytes."""
-    return _size(f"{pid}/status", b"VmHWM")
+    return _size(f"{pid}/status", "VmHWM")
 
 
 def exceeds_memory(pids: Sequence[int], limit: int) -> bool:
     """Check whether the processes together use more than *limit* bytes, counting shared pages once."""
-    if sum(_size(f"{pid}/status", b"VmRSS") for pid in pids) <= limit:  # an upper bound that is much cheaper to read
+    if sum(_size(f"{pid}/status", "VmRSS") for pid in pids) <= limit:  # an upper bound that is much cheaper to read
         return False
-    return sum(_size(f"{pid}/smaps_rollup", b"Pss") or _size(f"{pid}/status", b"VmRSS") for pid in pids) > limit
+    return sum(_size(f"{pid}/smaps_rollup", "Pss") or _size(f"{pid}/status", "VmRSS") for pid in pids) > limit
 
 
 def cpu_seconds(pid: int) -> float:
     """Return the CPU time of a process and of the children that it has reaped."""
-    return _stat(pid).cpu_ticks / os.sysconf("SC_CLK_TCK")
+    found = stat(pid)
+    return (found.cpu_ticks + found.child_ticks) / os.sysconf("SC_CLK_TCK")
 
 
 def is_busy(pid: int) -> bool:
     """Check whether any thread of a process is running, runnable or waiting for a disk."""
-    return any(_stat(thread).state in b"RD" for thread in _threads(pid))
+    return any(stat(thread).state in ("R", "D") for thread in threads(pid))
 
 
 def count_threads(pids: Sequence[int]) -> int:
     """Count the threads of these processes."""
-    return sum(len(_threads(pid)) for pid in pids)
+    return sum(len(threads(pid)) for pid in pids)
 
 
 def count_all_threads() -> int:
     """Count the threads on this machine."""
-    return int(_read("loadavg").split()[3].partition(b"/")[2])
+    return int(read("loadavg").split()[3].partition("/")[2])
 
 
 def open_files(pid: int) -> list[os.stat_result]:
@@ -120,10 +90,10 @@ def _has_forked(child: int) -> bool:
 
     It has either reaped that process or left it to us. If it ignored SIGCHLD, there is no trace, so assume that it did.
     """
-    stat = _stat(child)
-    if stat.child_faults or stat.ignored_signals >> (signal.SIGCHLD - 1) & 1:
+    found = stat(child)  # every process causes page faults
+    if found.child_faults or found.ignored_signals >> (signal.SIGCHLD - 1) & 1:
         return True
-    return len(_children(os.getpid()) if _KERNEL_LISTS_CHILDREN else _children_by_parent()[os.getpid()]) > 1
+    return len(process_table.children(os.getpid())) > 1
 
 
 def has_children(wait: bool = False) -> bool:
@@ -170,9 +140,8 @@ def _kill_sessions(session: int) -> None:
 
 def _list_with_ps() -> dict[int, set[int]]:
     """Map each live process to its parent and the leader of its session."""
-    command = ["/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "stat="]
     table = {}
-    for line in subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines():
+    for line in process_table.ps(["-A"], "pid", "ppid", "stat").splitlines():
         pid, parent, state = line.split()
         with suppress(OSError):  # It has exited, as `ps` itself has.
             if not state.startswith("Z"):
@@ -180,41 +149,7 @@ def _list_with_ps() -> dict[int, set[int]]:
     return table
 
 
-def _children(parent: int) -> list[int]:
-    return [int(child) for thread in _threads(parent) for child in _read(f"{thread}/children").split()]
-
-
-def _children_by_parent() -> defaultdict[int, list[int]]:
-    children: defaultdict[int, list[int]] = defaultdict(list)
-    for name in filter(str.isdigit, os.listdir("/proc") if HAS_PROC else ()):
-        children[_stat(name).parent].append(int(name))
-    return children
-
-
-def _threads(pid: int) -> list[str]:
-    """List the folders of a process's threads, relative to /proc."""
-    try:
-        return [f"{pid}/task/{thread}" for thread in os.listdir(f"/proc/{pid}/task")]
-    except OSError:
-        return []
-
-
-def _stat(task: int | str) -> _Stat:
-    fields = _read(f"{task}/stat").rpartition(b")")[2].split()
-    if not fields:
-        return _Stat()
-    return _Stat(fields[0], int(fields[1]), sum(map(int, fields[11:15])), int(fields[8]), int(fields[30]))
-
-
-def _size(path: str, field: bytes) -> int:
+def _size(path: str, field: str) -> int:
     """Read a line such as `VmRSS: 12 kB`, and return bytes."""
-    _, _, rest = _read(path).partition(b"\n" + field + b":")
+    _, _, rest = read(path).partition(f"\n{field}:")
     return int(rest.split(maxsplit=1)[0]) << 10 if rest else 0
-
-
-def _read(path: str) -> bytes:
-    try:
-        with open(f"/proc/{path}", "rb", buffering=0) as file:
-            return file.readall()
-    except OSError:
-        return b""

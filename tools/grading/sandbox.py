@@ -38,10 +38,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from rpc.process_table import HAS_PROC
 from tools.grading import folders, isolation
 from tools.grading.filesystem import enter_private_root
 from tools.grading.process_tree import (
-    HAS_PROC,
     count_all_threads,
     count_threads,
     cpu_seconds,

@@ -22,9 +22,10 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from formats.text import listed
+from rpc.process_table import HAS_PROC
 from tools.grading import folders
 from tools.grading.isolation import become_subreaper, die_with_parent
-from tools.grading.process_tree import HAS_PROC, kill_descendants
+from tools.grading.process_tree import kill_descendants
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.scratch import ROOT, scratch_folder
 from tools.grading.view import covering_paths

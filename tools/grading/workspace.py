@@ -22,10 +22,10 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from rpc.process_table import HAS_PROC
 from tools.grading import folders
 from tools.grading.hints import sandbox_hint
 from tools.grading.ports import SharedPorts
-from tools.grading.process_tree import HAS_PROC
 from tools.grading.sandbox import EntryPoint, Input, Limits, Program, RunResult, run
 from tools.grading.view import TEMPORARY, Rule, View, shebang, system_files, visibility_rules
 from tools.grading.working_copy import WorkingCopy
