@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import NamedTuple, assert_never
 
 from formats.commands import Command
 from tools.grading.case import Case
@@ -71,19 +71,24 @@ class _Store:
 
     def _execute(self, command: Command) -> Iterator[tuple[bytes, bytes]]:
         self._rules.apply(command)
-        if command.name == "put":
-            self._put(command.ids[0], command.key, command.value)
-        elif command.name == "get":
-            yield command.key, self._get(command.ids[0], command.key)
-        elif command.name == "printStore":
-            yield from ((key, version.value) for key, version in sorted(self._store(command.ids[0]).items()))
-        elif command.name == "killServer":
-            self._killed.add(command.ids[0])
-        elif command.name == "stabilize":
-            for _ in range(1 if self._bug is Bug.ONE_HOP else len(self._network.running)):
-                before = {server: dict(self._store(server)) for server in self._network.running}
-                for server, store in before.items():
-                    self._push(server, store)
+        match command.name:
+            case "put":
+                self._put(command.ids[0], command.key, command.value)
+            case "get":
+                yield command.key, self._get(command.ids[0], command.key)
+            case "printStore":
+                yield from ((key, version.value) for key, version in sorted(self._store(command.ids[0]).items()))
+            case "killServer":
+                self._killed.add(command.ids[0])
+            case "stabilize":
+                for _ in range(1 if self._bug is Bug.ONE_HOP else len(self._network.running)):
+                    before = {server: dict(self._store(server)) for server in self._network.running}
+                    for server, store in before.items():
+                        self._push(server, store)
+            case "joinServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
+                pass
+            case _:
+                assert_never(command.name)
 
     def _store(self, server: int) -> dict[bytes, _Version]:
         return self._stores[0 if self._bug is Bug.ONE_DICT else server]
