@@ -1,8 +1,6 @@
 """Mutants of batches: preparing, committing and discarding them, and choosing their size."""
 
-from mutants.mutant import Mutant, aborted_batches, pytest_run
-
-ATOMIC = "tests/master/test_atomic_batches.py"
+from mutants.mutant import Mutant, fails, violates
 
 MUTANTS = [
     Mutant(
@@ -10,159 +8,201 @@ MUTANTS = [
         "model.py",
         "last_puts.get(key) or self.winner(key)",
         "self.winner(key)",
+        violates(", not Value"),
     ),
     Mutant(
         "batch output is ordered by client",
         "protocol/batch.py",
         "for client, key in self._gets for chunk",
         "for client, key in sorted(self._gets) for chunk",
-        pytest_run("tests/master/test_transcripts.py", "-k", "print-in-script-order"),
+        fails("master/test_transcripts.py::test_transcript[batches-print-in-script-order]", "assert actual == lines"),
     ),
     Mutant(
         "batch size ignores values",
         "protocol/batch.py",
         "            self.bytes += len(value)\n",
         "            pass\n",
-        pytest_run("tests/master/test_batching.py", "-k", "many_large"),
+        fails(
+            "protocol/test_batch.py::test_size_counts_keys_and_values", "assert (batch.size, batch.bytes) == (2, 17)"
+        ),
     ),
     Mutant(
         "batch tokens go to the wrong keys",
         "protocol/batch.py",
         "self._session.receive(self._keys,",
         "self._session.receive(self._keys[::-1],",
+        violates(", not NoValue"),
     ),
     Mutant(
         "batch timestamps are counted per client",
         "protocol/batch.py",
         "[first_timestamp + position for position in sub_batch.positions]",
         "[first_timestamp + position for position in range(len(sub_batch.positions))]",
+        violates("was issued with the timestamp"),
     ),
     Mutant(
         "batch timestamps are reissued",
         "vector_clock.py",
         "self._last = last",
         "self._last = first",
+        violates("the clock has issued"),
     ),
     Mutant(
         "cutting a batch leaves it in the log",
         "storage.py",
         "                os.truncate(last.path, offset)",
         "                pass",
+        violates("which nobody has written"),
     ),
     Mutant(
         "a batch commits although a get missed",
         "protocol/batch.py",
         "if is_prepared and not misses:",
         "if is_prepared:",
-        differential=pytest_run("tests/master/test_vector_clocks.py", "-k", "random_scripts and batched"),
+        violates("did not fail over to"),
+        differential=fails(
+            "master/test_vector_clocks.py::test_random_scripts[2-batched]",
+            'assert (done.stdout.decode().splitlines(), done.stderr) == (world.printed, "")',
+        ),
     ),
     Mutant(
         "a prepared batch is applied at once",
         "protocol/peer.py",
         "        batch.replies = {",
         "        self.model.commit(decision)\n        batch.replies = {",
-        differential=aborted_batches("both_ways", 2),
+        violates("which nobody has written"),
+        differential=fails(
+            "master/test_aborted_batches.py::test_random_scripts_match_both_ways", "assert wrong == []", "--seeds=2"
+        ),
     ),
     Mutant(
         "a committed batch is not applied",
         "protocol/peer.py",
         "        self._apply(decision, now)\n        self.batches.prepared = None\n",
         "        self.batches.prepared = None\n",
+        violates("but has heard of"),
     ),
     Mutant(
         "exchanges continue while a batch is prepared",
         "protocol/batch.py",
         "return self.prepared is not None",
         "return False",
+        violates("but has heard of"),
     ),
     Mutant(
         "a stray put takes the dots of a prepared batch",
         "protocol/peer.py",
         "        self.check_not_paused()\n        decision = ",
         "        decision = ",
+        violates(", not Value"),
     ),
     Mutant(
         "a new batch replaces a prepared one",
         "protocol/batch.py",
         " and self.prepared is None:",
         ":",
-        pytest_run("tests/protocol/test_batch.py", "-k", "only_its_own"),
+        fails(
+            "protocol/test_batch.py::test_only_its_own_commit_or_discard_ends_a_batch",
+            "assert peer.batches.open(6, 1) is None",
+        ),
     ),
     Mutant(
         "a sub-batch is prepared after the discard",
         "protocol/batch.py",
         "if (batch := self.open(batch_id, 0)) is not None:",
         "if (batch := self.latest).batch_id == batch_id:",
+        violates("are still prepared after the batch"),
     ),
     Mutant(
         "the log is replaced while a batch is prepared",
         "protocol/peer.py",
         "        if self.batches.prepared is not None:\n            return False\n",
         "",
+        violates("has come back with"),
     ),
     Mutant(
         "a running server keeps a discarded batch in its log",
         "protocol/peer.py",
         "self._log.discard_batch(self.model)",
         "pass",
+        violates("which nobody has written"),
     ),
     Mutant(
         "the truncation of a discarded batch is not synced",
         "storage.py",
         'if self._persistent or self._fsync != "never":',
         'if self._fsync != "never":',
+        violates("which nobody has written"),
     ),
     Mutant(
         "a failed truncation is ignored",
         "storage.py",
         "                log.sync()\n        except (StorageError, OSError):\n",
         "                log.sync()\n        except (StorageError, OSError):\n            return\n",
+        violates("which nobody has written"),
     ),
     Mutant(
         "a failed server keeps a discarded batch",
         "protocol/batch.py",
         "for server in (*losses, *unconfirmed):",
         "for server in unconfirmed:",
+        violates("which nobody has written"),
     ),
     Mutant(
         "a server that fails to discard keeps the batch",
         "protocol/batch.py",
         "for server in (*losses, *unconfirmed):",
         "for server in losses:",
+        violates("which nobody has written"),
     ),
     Mutant(
         "a client remembers a discarded batch",
         "protocol/batch.py",
         "calls.undo(client)",
         "pass",
-        differential=aborted_batches("both_ways", 2),
+        violates("a discarded batch has changed the session of"),
+        differential=fails(
+            "master/test_aborted_batches.py::test_random_scripts_match_both_ways", "assert wrong == []", "--seeds=2"
+        ),
     ),
     Mutant(
         "batch answers have no size limit",
         "protocol/peer.py",
         "if self.model.answer_bytes(operations) > self._batch_limit:",
         "if False:",
-        pytest_run("tests/master/test_batching.py", "-k", "too_large"),
+        fails(
+            "master/test_batching.py::test_answers_too_large_for_batch",
+            'assert (result.stderr, result.status) == ("", 0)',
+        ),
     ),
     Mutant(
         "misses shrink batches",
         "protocol/batch_planner.py",
         "if misses:",
         "if False:",
-        pytest_run(ATOMIC, "-k", "run_alone"),
+        fails(
+            "master/test_atomic_batches.py::test_only_gets_that_fail_over_run_alone",
+            'assert (events["failover"], events["group"], events["command"]) == (1, 1 + 5,',
+        ),
     ),
     Mutant(
         "the history invokes a discarded command twice",
         "console/script_runner.py",
         "steps[runner.history.in_flight :]",
         "steps",
-        pytest_run(ATOMIC, "-k", "run_alone"),
+        fails(
+            "master/test_atomic_batches.py::test_only_gets_that_fail_over_run_alone",
+            'assert Counter(entry["type"] for entry in entries) == {"invoke": commands, "ok": commands}',
+        ),
     ),
     Mutant(
         "a death is reported at the first line of its batch",
         "control/supervisor.py",
         "member.state = State.POSTPONED",
         "pass",
-        pytest_run(ATOMIC, "-k", "first_command"),
+        fails(
+            "master/test_atomic_batches.py::test_death_is_reported_by_first_command_that_uses_the_process[1-server 1]",
+            'assert output.errors[0] == f"get: {frozen} made no progress for {waited} s, and was killed"',
+        ),
     ),
 ]

@@ -1,6 +1,6 @@
 """Mutants of `why` and `status`."""
 
-from mutants.mutant import Mutant, pytest_run
+from mutants.mutant import Mutant, fails
 
 MUTANTS = [
     Mutant(
@@ -8,13 +8,16 @@ MUTANTS = [
         "control/explain.py",
         "if facts.unresponsive:",
         "if False:",
-        pytest_run("tests/control/test_explain.py"),
+        fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET)[1:] == ["),
     ),
     Mutant(
         "a new pid is not marked as a change",
         "console/status.py",
         "summary[server] = overview.servers[server], overview.links[server], *facts",
         "summary[server] = overview.links[server], *facts",
-        pytest_run("tests/console/test_status.py", "-k", "changed"),
+        fails(
+            "console/test_status.py::test_changed_rows_are_marked",
+            'assert [line.split()[0] for line in draw(revived, 100, before=before)[1:4]] == ["0", "1", "*2"]',
+        ),
     ),
 ]

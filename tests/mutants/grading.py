@@ -1,12 +1,6 @@
 """Mutants of the grader."""
 
-from mutants.mutant import Mutant, pytest_run
-
-
-def catcher(subject: str, selection: str) -> tuple[str, ...]:
-    """Return the interpreter arguments that run some of the grader's tests."""
-    return pytest_run(f"tests/tools/grading/test_{subject}.py", "-k", selection)
-
+from mutants.mutant import Mutant, fails
 
 MUTANTS = [
     Mutant(
@@ -14,69 +8,96 @@ MUTANTS = [
         "tools/grading/owners.py",
         "is_disputed = len({claim.owner for claim in rivals}) > 1",
         "is_disputed = False",
-        catcher("marksheet", "doubtful"),
+        fails(
+            "tools/grading/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle teams]",
+            'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
+        ),
     ),
     Mutant(
         "a group id is read as a participant number",
         "tools/grading/owners.py",
         " if _is_participant(one, account.name)]",
         "]",
-        catcher("roster", "moodle_owner"),
+        fails(
+            "tools/grading/test_roster.py::test_moodle_owner[teams9-Team 1_3-expected9]",
+            'assert owners(tmp_path, "Identifier,Full name,Group,Grade\\n" + rows, file) == expected',
+        ),
     ),
     Mutant(
         "a loose name may contradict its group's",
         "tools/grading/owners.py",
         "if ours - theirs and theirs - ours:",
         "if False:",
-        catcher("roster", "loosely"),
+        fails(
+            "tools/grading/test_roster.py::test_loosely_named_submissions[teams4-names4-expected4]",
+            'assert owners(tmp_path, "Identifier,Full name,Group,Grade\\n" + rows, *(f"{name}.py" for name',
+        ),
     ),
     Mutant(
         "work that is missing from a download gets a zero",
         "tools/grading/marksheet.py",
         "if _may_have_work(student):",
         "if False:",
-        catcher("marksheet", "doubtful"),
+        fails(
+            "tools/grading/test_marksheet.py::test_no_cell_is_guessed[doubtful-Moodle]",
+            'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
+        ),
     ),
     Mutant(
         "a grade is not scaled",
         "tools/grading/gradebook.py",
         " * self.maximum / self._points",
         "",
-        catcher("marksheet", "certain"),
+        fails(
+            "tools/grading/test_marksheet.py::test_no_cell_is_guessed[certain-Canvas]",
+            'assert float(cell.replace(",", ".")) == pytest.approx(grade, abs=0.005), context',
+        ),
     ),
     Mutant(
         "extra answers cost nothing",
         "tools/grading/marking.py",
         " - len(matched.extra)",
         "",
-        catcher("matching", "extra"),
+        fails("tools/grading/test_matching.py::test_extra_line_costs_one_answer[0]", "assert result.gained == 5"),
     ),
     Mutant(
         "a zero with wrong answers is excused",
         "tools/grading/marking.py",
         "if case.questions and verdict.answers_correct",
         "if case.questions",
-        catcher("attention", "zero"),
+        fails(
+            "tools/grading/test_attention.py::test_zero_for_correct_answers[no exit-settings0]",
+            "assert assess(wrong, **settings)[1] == []",
+        ),
     ),
     Mutant(
         "a pattern may contain a value",
         "tools/grading/patterns.py",
         "(layout := _layout(case, line)) and _is_general(case, line):",
         "(layout := _layout(case, line)):",
-        catcher("patterns", "contains"),
+        fails(
+            "tools/grading/test_patterns.py::test_no_pattern_contains_a_key_or_value[a=red b=big]",
+            "assert [*candidate_patterns([(case(), line)])] in ([], [*candidate_patterns([(case(),",
+        ),
     ),
     Mutant(
         "a merged reading forgets its last answer",
         "tools/grading/readings.py",
         "if line <= last_line:",
         "if line < last_line:",
-        catcher("readings", "merged"),
+        fails(
+            "tools/grading/test_readings.py::test_merged_reading_keeps_the_undisputed_answers",
+            "ValueError: not enough values to unpack",
+        ),
     ),
     Mutant(
         "a store that was cut off is a violation",
         "tools/grading/readings.py",
         "return self._output.cut_off and position == len(self._pairs)",
         "return False",
-        catcher("verdict", "cut_off"),
+        fails(
+            "tools/grading/test_verdict.py::test_store_that_is_cut_off_violates_nothing",
+            "ValueError: too many values to unpack",
+        ),
     ),
 ]

@@ -1,38 +1,42 @@
-"""The description of a mutant, and the commands that should detect one."""
+"""The description of a mutant, and of the failure that it must cause."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-SIMULATOR = ("scripts/simulate.py", "--schedules", "4000", "--no-shrink")
+
+class Catcher(NamedTuple):
+    """A test, or the simulator, and a part of the failure that it must report."""
+
+    test: str | None
+    """A node id below tests/, or None for the simulator."""
+    failure: str
+    options: tuple[str, ...] = ()
+    hangs: bool = False
 
 
-def pytest_run(*arguments: str) -> tuple[str, ...]:
-    """Return the interpreter arguments that run these tests."""
-    return ("-m", "pytest", "-x", "--tb=line", "--hypothesis-profile=unshrunk", *arguments)
+def violates(invariant: str) -> Catcher:
+    """The simulator replays the mutant's schedule, and raises an InvariantError that contains this text."""
+    return Catcher(None, invariant)
 
 
-def aborted_batches(which: str, seeds: int) -> tuple[str, ...]:
-    """Return the interpreter arguments that run random scripts with aborted batches."""
-    return pytest_run(
-        "tests/master/test_aborted_batches.py", "-k", f"random_scripts and {which}", "--seeds", str(seeds)
-    )
+def fails(test: str, failure: str, *options: str) -> Catcher:
+    """The test fails, and the statement that fails or its error contains this text."""
+    return Catcher(test, failure, options)
 
 
-PUZZLES = pytest_run("tests/checking/history/test_checker.py", "-k", "puzzles")
-
-RELAYS = pytest_run("tests/checking/history/test_checker.py", "-k", "relay")
-
-OUTCOMES = pytest_run("tests/checking/outcomes/test_analysis.py", "-k", "matches_brute_force", "--seeds", "24")
+def hangs(test: str, failure: str) -> Catcher:
+    """The test waits for something that never happens. Only such a test runs with a short timeout."""
+    return Catcher(test, failure, hangs=True)
 
 
 class Mutant(NamedTuple):
-    """A deliberate bug: the text *right* in *file* is replaced by *wrong*. The *catcher* command must then fail."""
+    """A deliberate bug: the text *right* in *file* is replaced by *wrong*."""
 
     name: str
     file: str
     right: str
     wrong: str
-    catcher: tuple[str, ...] = SIMULATOR
-    differential: tuple[str, ...] = ()
+    catcher: Catcher
+    differential: Catcher | None = None
     """A second catcher, which compares runs of random scripts with and without batching."""

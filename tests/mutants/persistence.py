@@ -1,13 +1,6 @@
 """Mutants of restores and copies of a data directory, and of the end of a run."""
 
-from __future__ import annotations
-
-from mutants.mutant import Mutant, pytest_run
-
-RESTORES = "tests/control/test_restores.py"
-CORRUPTION = "tests/storage/test_corruption.py"
-LARGEST = "tests/storage/test_largest_timestamp.py"
-UPGRADE = "tests/storage/test_upgrade.py"
+from mutants.mutant import Mutant, fails, violates
 
 MUTANTS = [
     Mutant(
@@ -15,80 +8,110 @@ MUTANTS = [
         "control/data_directory.py",
         "last + 1 + self._random_below(MAX_OFFSET_STEP)",
         "last + 1",
+        violates("names both"),
     ),
     Mutant(
         "a restored clock is trusted",
         "control/data_directory.py",
         "bound = max(bound, self.read_clock())",
         "bound = self.read_clock()",
+        violates("but an earlier one stored"),
     ),
     Mutant(
         "records after the last timestamp record are ignored",
         "storage.py",
         "max([timestamp, *map(largest_timestamp_in, scan.deltas(index))])",
         "timestamp",
+        violates("but an earlier one stored"),
     ),
     Mutant(
         "an incarnation is a timestamp",
         "control/launcher.py",
         " + self._incarnation_offset",
         "",
-        pytest_run(RESTORES, "-k", "incarnations"),
+        fails(
+            "control/test_restores.py::test_incarnations_ascend_but_are_not_timestamps",
+            'assert started[1] > int((tmp_path / "clock").read_text())',
+        ),
     ),
     Mutant(
         "two copies issue the same timestamps",
         "control/data_directory.py",
         "bound + self._random_below(MAX_SKIP)",
         "bound",
-        pytest_run("tests/control/test_data_directory.py", "-k", "copies"),
+        fails(
+            "control/test_data_directory.py::test_copies_start_differently",
+            "assert len({copy.recover_clock(lambda: 0, pytest.fail) for copy in copies}) > len(copies) // 2",
+        ),
     ),
     Mutant(
         "the reservation is kept at the exit",
         "control/cluster.py",
         "self._clock.release()",
         "pass",
-        pytest_run(RESTORES, "-k", "reservation"),
+        fails(
+            "control/test_restores.py::test_exit_gives_back_the_reservation",
+            'assert int((tmp_path / "clock").read_text()) <= time.time_ns() // 1000',
+        ),
     ),
     Mutant(
         "a log records its largest timestamp only once",
         "storage.py",
         " or log.size - offset >= TIMESTAMP_BYTES",
         "",
-        pytest_run(LARGEST, "-k", "only_the_end"),
+        fails(
+            "storage/test_largest_timestamp.py::test_only_the_end_is_read",
+            "assert bytes_read(tmp_path, monkeypatch) < 100_000",
+        ),
     ),
     Mutant(
         "the last puts are not synced",
         "storage.py",
         "may delete the older ones\n            sync_path(path)",
         "may delete the older ones\n            pass",
-        pytest_run("tests/storage/test_power_loss.py", "-k", "last_sync"),
+        fails(
+            "storage/test_power_loss.py::test_interval_keeps_all_after_the_last_sync",
+            "assert recover(image).state() == replica.state()",
+        ),
     ),
     Mutant(
         "a deleted log acknowledges puts",
         "storage.py",
         "self._persistent and self._generations.log.is_detached()",
         "False",
-        pytest_run(RESTORES, "-k", "deleted"),
+        fails(
+            "control/test_restores.py::test_deleted_folder",
+            'assert master.do("put 5 b v\\nget 5 a") == (b"a:v\\n", [refused])',
+        ),
     ),
     Mutant(
         "a log before an empty one may not be torn",
         "storage.py",
         "elif scan.records or scan.corruptions:",
         "else:",
-        pytest_run(UPGRADE, "-k", "any_moment and torn"),
+        fails(
+            "storage/test_upgrade.py::test_crash_at_any_moment_of_the_upgrade[4a4d5ae-server-0-torn]",
+            "assert (restarted.corruptions, restarted.state()) == ([], expected)",
+        ),
     ),
     Mutant(
         "a new header counts the torn record of the previous log",
         "storage.py",
         "{scan.path: scan.end for",
         "{scan.path: scan.size for",
-        pytest_run(UPGRADE, "-k", "two_kills"),
+        fails(
+            "storage/test_upgrade.py::test_two_kills_during_the_upgrade[4a4d5ae-server-0]",
+            "assert (restarted.corruptions, restarted.state()) == ([], expected)",
+        ),
     ),
     Mutant(
         "a stray file counts as a generation",
         "storage.py",
         ".generation == number:",
         ".generation is not None:",
-        pytest_run(CORRUPTION, "-k", "stray"),
+        fails(
+            "storage/test_corruption.py::test_stray_files[log.20260131-True]",
+            "assert sorted(recovered.corruptions) == [",
+        ),
     ),
 ]

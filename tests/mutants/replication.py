@@ -1,6 +1,6 @@
 """Mutants of the model, the clocks and the protocol."""
 
-from mutants.mutant import Mutant, pytest_run
+from mutants.mutant import Mutant, fails, hangs, violates
 
 MUTANTS = [
     Mutant(
@@ -8,55 +8,63 @@ MUTANTS = [
         "vector_clock.py",
         'rank = attrgetter("timestamp", "server", "incarnation", "counter")',
         'rank = attrgetter("counter", "server", "incarnation")',
+        violates("but was sent a loser of"),
     ),
     Mutant(
         "concurrent clocks compare as before",
         "vector_clock.py",
         "below, above = self <= other, other <= self",
         "below, above = not other <= self, other <= self",
-        pytest_run("tests/test_vector_clock.py"),
+        fails("test_vector_clock.py::test_order_is_reflexive", "assert clock.compare(clock) is Causality.EQUAL"),
     ),
     Mutant(
         "the last write to arrive wins",
         "model.py",
         "= prune(candidates)",
         "= candidates[-1:]",
+        violates("but was sent a loser of"),
     ),
     Mutant(
         "the context is sent with a partial answer",
         "model.py",
         "PullAnswer(pack_delta(chunk, None, clock), (",
         "PullAnswer(pack_delta(chunk, self.context, clock), (",
+        violates("but was sent a loser of"),
     ),
     Mutant(
         "a chunked pull skips its final pass",
         "model.py",
         "PullAnswer(pack_delta(chunk, None, clock), None)",
         "PullAnswer(pack_delta(chunk, self.context, clock), None)",
+        violates("know of the same writes, but hold"),
     ),
     Mutant(
         "context comparison ignores the cloud",
         "vector_clock.py",
         "return not beyond.vector and not beyond.cloud",
         "return not beyond.vector",
+        violates("gossip has stopped, but servers"),
     ),
     Mutant(
         "the version vector skips a gap",
         "vector_clock.py",
         "self.cloud.setdefault(replica, Ranges()).add(start, stop)",
         "self.vector[replica] = stop - 1",
+        violates("the context of server"),
     ),
     Mutant(
         "contexts are trusted after corruption",
         "model.py",
         "None if corrupted else context",
         "context",
+        violates("know of the same writes, but hold"),
     ),
     Mutant(
         "a restarted server reuses its dots",
         "model.py",
         "        self.replica = replica\n        self.context = Context()",
         "        self.replica = Replica(replica.server, 0)\n        self.context = Context()",
+        violates("which no server created"),
     ),
     Mutant(
         "a put is applied before it is logged",
@@ -64,6 +72,7 @@ MUTANTS = [
         "        decision = self._decide_and_log(operations, None)\n",
         "        self.model.commit(decision := self.model.decide(operations))\n"
         "        if decision.writes:\n            self._log.append(pack_delta(decision.writes), self.model)\n",
+        violates("which nobody has written"),
     ),
     Mutant(
         "logging lags one put behind",
@@ -72,30 +81,35 @@ MUTANTS = [
         "            if hasattr(self, 'late'):\n"
         "                self._log.append(self.late, self.model, batch_id)\n"
         "            self.late = pack_delta(decision.writes)\n",
+        violates("which nobody has written"),
     ),
     Mutant(
         "gossiped writes are not logged",
         "protocol/peer.py",
         "            self._log.append(answer.pull.delta, self.model)\n",
         "",
+        violates("has the siblings"),
     ),
     Mutant(
         "an answer crosses a cut link",
         "protocol/peer.py",
         "if answer is None or self._peer.link(self.neighbour) is not self.link:",
         "if answer is None:",
+        violates("has learnt something over a link that was broken"),
     ),
     Mutant(
         "a non-neighbour is answered",
         "protocol/peer.py",
         "if request.joined_at != table.joined_at(sender) or self.link(sender) is None:",
         "if request.joined_at != table.joined_at(sender):",
+        violates("has answered a server that it has no link to"),
     ),
     Mutant(
         "fail-over drops the session token",
         "protocol/session.py",
         "                unsatisfied = True",
         "                unsatisfied = self._versions.pop(key)",
+        violates(", not Unsatisfied"),
     ),
     Mutant(
         "a put does not fail over",
@@ -103,37 +117,45 @@ MUTANTS = [
         "                self.mark(server, False)\n"
         "                may_have_executed = may_have_executed or loss.may_have_executed",
         "                return UncertainPut(timestamp)",
+        violates("a put of"),
     ),
     Mutant(
         "a session forgets its writes",
         "protocol/session.py",
         "                self._versions[key] = answer.version\n                if answer.value is not None:\n",
         "                if answer.value is not None:\n                    self._versions[key] = answer.version\n",
+        violates(", not Unsatisfied"),
     ),
     Mutant(
         "a session forgets its reads",
         "protocol/session.py",
         "self._versions[key] = answer.version",
         "if answer.value is None: self._versions[key] = answer.version",
+        violates(", not Unsatisfied"),
     ),
     Mutant(
         "a missing value satisfies any session",
         "protocol/session.py",
         "return answer is None or (",
         "return answer is not None and (",
+        violates(", not Unsatisfied"),
     ),
     Mutant(
         "a session cannot read its own write",
         "protocol/session.py",
         "is_older(answer.version, seen)",
         "not is_older(seen, answer.version)",
+        violates(", not Value"),
     ),
     Mutant(
         "a snapshot uses the live context",
         "model.py",
         "self.context.copy(), self.clock.read())",
         "self.context, self.clock.read())",
-        pytest_run("tests/storage/test_compaction.py", "-k", "snapshot_context"),
+        fails(
+            "storage/test_compaction.py::test_snapshot_context_excludes_later_writes",
+            "assert held.version >= write.version",
+        ),
     ),
     Mutant(
         "membership is updated from a refused answer",
@@ -141,122 +163,143 @@ MUTANTS = [
         "        if answer.pull is not None and self.model.would_change(",
         "        self.router.table.update(answer.entries)\n"
         "        if answer.pull is not None and self.model.would_change(",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_full_disk_rejects_whole_answer", "assert 2 not in receiver.router.table"),
     ),
     Mutant(
         "a new master ignores the reserved bound",
         "vector_clock.py",
         "self._last = bound",
         "self._last = 0",
+        violates("the clock has issued"),
     ),
     Mutant(
         "a request from an old incarnation is answered",
         "protocol/peer.py",
         "if request.joined_at != table.joined_at(sender) or self.link(sender) is None:",
         "if self.link(sender) is None:",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_request_from_old_incarnation", "assert one.answer_pull(stale, 5.0) is None"),
     ),
     Mutant(
         "a new server sends no membership entries",
         "protocol/peer.py",
         "entries = [] if self._neighbour_epoch is None else table.since(self._neighbour_epoch)",
         "entries = []",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_unknown_sender_is_introduced", "NotLinkedError"),
     ),
     Mutant(
         "a restored link reuses the old link",
         "protocol/peer.py",
         "                    self._forget_link(neighbour)\n",
         "                    pass\n",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_shape_survives_cut", "assert server.link(1) is None"),
     ),
     Mutant(
         "stabilize does not scatter",
         "control/stabilize.py",
         "        steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})\n",
         "        pass\n",
+        violates("stabilize does not terminate"),
     ),
     Mutant(
         "breakConnection does not notify the servers",
         "control/cluster.py",
         '            self._notify_ends("unlink", first.id, second.id)\n',
         "",
-        pytest_run("tests/master/test_scripts.py", "-k", "random and 0.002"),
+        hangs(
+            "master/test_transcripts.py::test_transcript[gossip-never-crosses-a-broken-connection]",
+            "still waiting for b'printStore 1'",
+        ),
     ),
     Mutant(
         "a client keeps a broken connection",
         "control/cluster.py",
         '            self._supervisor.ask_client(client, "disconnect", server)\n',
         "",
-        pytest_run("tests/master/test_transcripts.py", "-k", "session or break"),
+        fails(
+            "master/test_transcripts.py::test_transcript[answers-err-dep-leaves-session-unchanged]",
+            "assert actual == lines",
+        ),
     ),
     Mutant(
         "only the last failed server makes a put uncertain",
         "protocol/session.py",
         "may_have_executed = may_have_executed or loss.may_have_executed",
         "may_have_executed = loss.may_have_executed",
-        pytest_run("tests/protocol/test_session.py", "-k", "cut_short"),
+        fails(
+            "protocol/test_session.py::test_put_cut_short_is_uncertain",
+            'assert session().execute(b"k", b"v", 7, ask_and_lose) == UncertainPut(7)',
+        ),
     ),
     Mutant(
         "falsy answers pass validation",
         "formats/messages.py",
         "[row for row in rows if row is not None]",
         "[row for row in rows if row]",
-        pytest_run("tests/formats/test_messages.py", "-k", "invalid_reply"),
+        fails(
+            "formats/test_messages.py::test_invalid_reply[rows1-pasts1]",
+            "Failed: DID NOT RAISE any of (ValueError, TypeError)",
+        ),
     ),
     Mutant(
         "the dot index is never sorted",
         "model.py",
         "            self._unsorted.add(replica)\n",
         "            pass\n",
+        violates("know of the same writes, but hold"),
     ),
     Mutant(
         "a client keeps the socket of a broken connection",
         "client.py",
         "        self._lost.pop(server, None)\n        self._close(server)\n\n    def exposed_server_up",
         "        self._lost.pop(server, None)\n\n    def exposed_server_up",
-        pytest_run("tests/control/test_processes.py", "-k", "broken_connection"),
+        hangs("control/test_processes.py::test_broken_connection_frees_resources", "descriptors and threads"),
     ),
     Mutant(
         "a get reports the wrong timestamp",
         "formats/messages.py",
         "return Value(value, server, timestamp)",
         "return Value(value, server, timestamp + 1)",
-        pytest_run("tests/checking/history/test_checker.py", "-k", "random_scripts", "--seeds", "1"),
+        fails(
+            "checking/history/test_checker.py::test_random_scripts",
+            'assert [(seed, verdict.why) for seed, verdict in found if verdict.verdict != "valid"] == []',
+        ),
     ),
     Mutant(
         "a message overtakes an earlier one",
         "protocol/shaping.py",
         "self._last = max(self._last, now + delay)",
         "self._last = now + delay",
-        pytest_run("tests/protocol/test_shaping.py"),
+        fails("protocol/test_shaping.py::test_delivery_is_ordered_within_jitter", "assert delivery.due >= last"),
     ),
     Mutant(
         "a message can be lost forever",
         "protocol/shaping.py",
         "if lost and losses < MAX_LOSSES:",
         "if lost:",
-        pytest_run("tests/protocol/test_shaping.py"),
+        fails("protocol/test_shaping.py::test_max_latency", "assert losses <= MAX_LOSSES"),
     ),
     Mutant(
         "both directions of a link share a seed",
         "protocol/shaping.py",
         'f"{seed}: {callee} answers {caller}"',
         'f"{seed}: {caller} calls {callee}"',
-        pytest_run("tests/protocol/test_shaping.py"),
+        fails(
+            "protocol/test_shaping.py::test_same_seed_same_deliveries",
+            "assert all(deliveries(1, 0, 1)[number][0] != deliveries(1, 0, 1)[number][1] for number in (0,",
+        ),
     ),
     Mutant(
         "messages queue behind those of a cut link",
         "protocol/peer.py",
         "                channels.clear()\n",
         "                pass\n",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_shape_survives_cut", "assert again.channels.calls.send(0.0).due == 0.2"),
     ),
     Mutant(
         "an exchange survives reshaping",
         "protocol/peer.py",
         "            self._links[neighbour] = link._replace(channels=channels)\n",
         "            pass\n",
-        pytest_run("tests/protocol/test_peer.py"),
+        fails("protocol/test_peer.py::test_reshaping_fails_exchange", "Failed: DID NOT RAISE NotLinkedError"),
     ),
 ]

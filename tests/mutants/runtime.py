@@ -1,6 +1,6 @@
 """Mutants of storage, RPC and failure detection."""
 
-from mutants.mutant import Mutant, pytest_run
+from mutants.mutant import Mutant, fails, hangs, violates
 
 MUTANTS = [
     Mutant(
@@ -8,130 +8,168 @@ MUTANTS = [
         "storage.py",
         "log_size = scans[-1].end if scans else 0",
         "log_size = scans[-1].size if scans else 0",
+        violates("reports corruption in intact files"),
     ),
     Mutant(
         "record checksums are ignored",
         "formats/wal.py",
         "if zlib.crc32(payload) == payload_crc:",
         "if payload:",
-        pytest_run("tests/formats/test_wal.py", "-k", "flipped"),
+        fails("formats/test_wal.py::test_flipped_byte_in_log[False]", "assert recovered.corruptions"),
     ),
     Mutant(
         "the old log is deleted before the snapshot is complete",
         "storage.py",
         "            self._switch_to(self._new_log())",
         "            new = self._new_log()\n            self.log.discard()\n            self._switch_to(new)",
+        violates("reports corruption in intact files"),
     ),
     Mutant(
         "a snapshot is renamed before it is synced",
         "storage.py",
         "                if self._syncs_snapshots:\n                    file.sync()\n            part.rename(path)",
         "            part.rename(path)",
-        pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),
+        fails(
+            "storage/test_power_loss.py::test_compaction_loses_no_flushed_data[inline]",
+            "assert isinstance(held, Write)",
+        ),
     ),
     Mutant(
         "appends wait for the snapshot",
         "storage.py",
         "executor = self._start_executor() if self._start_executor is not None else None",
         "executor = None",
-        pytest_run("tests/storage/test_compaction.py", "-k", "no_append"),
+        fails(
+            "storage/test_compaction.py::test_no_append_waits_for_compaction",
+            "assert threading.get_ident() != appending, path",
+        ),
     ),
     Mutant(
         "an emptied log is treated as new",
         "storage.py",
         "if self._had_header(generation, files):",
         "if False:",
-        pytest_run("tests/storage/test_corruption.py", "-k", "emptied_log or two_empty or first_header"),
+        fails(
+            "storage/test_corruption.py::test_truncated_first_header[0]",
+            "assert len(restarted.corruptions) == expected",
+        ),
     ),
     Mutant(
         "a log is reused after a failed fsync",
         "storage.py",
         "        self.renew(source)\n",
         "        self._generations.log.failure = None\n",
-        pytest_run("tests/storage/test_power_loss.py", "-k", "failing_syncs"),
+        fails(
+            "storage/test_power_loss.py::test_failing_syncs_lose_nothing[interval-0]",
+            "assert held.version >= write.version",
+        ),
     ),
     Mutant(
         "another server's log is accepted",
         "formats/wal.py",
         "        elif self.lineage not in (None, lineage):",
         "        elif False:",
-        pytest_run("tests/storage/test_corruption.py", "-k", "swapped"),
+        fails(
+            "storage/test_corruption.py::test_files_swapped_between_servers[log]",
+            'assert recovered.corruptions == [f"{folder}/log.{generation}: offset 0: the file belongs to',
+        ),
     ),
     Mutant(
         "old files are deleted before the snapshot is synced",
         "storage.py",
         "self._syncs_snapshots = durable or persistent",
         "self._syncs_snapshots = durable",
-        pytest_run("tests/storage/test_power_loss.py", "-k", "compaction_loses"),
+        fails(
+            "storage/test_power_loss.py::test_compaction_loses_no_flushed_data[inline]",
+            "assert isinstance(held, Write)",
+        ),
     ),
     Mutant(
         "the tail of a long torn record survives a short append",
         "formats/wal.py",
         "self._dirty_tail = os.fstat(self._fd).st_size > size",
         "self._dirty_tail = False",
-        pytest_run("tests/formats/test_wal.py", "-k", "long_torn"),
+        fails("formats/test_wal.py::test_long_torn_record_is_removed", "assert last.corruptions == []"),
     ),
     Mutant(
         "a server stops accepting when it runs out of descriptors",
         "rpc/connection.py",
         "_RETRY_ACCEPT = (errno.ECONNABORTED, errno.EMFILE, errno.ENFILE,",
         "_RETRY_ACCEPT = (errno.ECONNABORTED,",
-        pytest_run("tests/control/test_failures.py", "-k", "accept_recovers"),
+        fails(
+            "control/test_failures.py::test_accept_recovers_from_descriptor_limit",
+            'assert master.do() == (b"k:v\\nk:v\\n", [])',
+        ),
     ),
     Mutant(
         "answers to notifications are never read",
-        "control/supervisor.py",
-        "client.remote.notify(name, *args)",
-        "client.remote.send(name, *args)",
-        pytest_run("tests/control/test_failures.py", "-k", "idle_client"),
+        "rpc/transport.py",
+        "        self.read_answers()\n",
+        "",
+        hangs("rpc/test_transport.py::test_notifications_never_block_the_peer", "AssertionError: the peer is blocked"),
     ),
     Mutant(
         "answers are not delayed",
         "rpc/delayed_calls.py",
         "    yield from _transmit(channels.answers,",
         "    _transmit(channels.answers,",
-        pytest_run("tests/rpc/test_delayed_calls.py", "-k", "equal_seeds"),
+        fails(
+            "rpc/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
+            'assert sum(name == "delayed" for name, _ in first) == 32',
+        ),
     ),
     Mutant(
         "a put's lost message is not retransmitted",
         "rpc/delayed_calls.py",
         "        if not retransmit:\n",
         "        if True:\n",
-        pytest_run("tests/rpc/test_delayed_calls.py", "-k", "equal_seeds"),
+        fails(
+            "rpc/test_delayed_calls.py::test_equal_seeds_lose_equal_messages",
+            'assert sum(name == "delayed" for name, _ in first) == 32',
+        ),
     ),
     Mutant(
         "an interrupted compaction is not finished",
         "storage.py",
         "if plan.compaction_unfinished or ",
         "if ",
-        pytest_run("tests/storage/test_compaction.py", "-k", "short_runs"),
+        fails("storage/test_compaction.py::test_short_runs_finish_compaction", "assert len(contents) <= 4"),
     ),
     Mutant(
         "the compaction threshold ignores the incoming record",
         "storage.py",
         "self.total_bytes() + incoming >=",
         "self.total_bytes() >=",
-        pytest_run("tests/storage/test_compaction.py", "-k", "overshoot"),
+        fails(
+            "storage/test_compaction.py::test_batches_do_not_overshoot_threshold",
+            "assert sum(map(len, files(replica.folder).values())) < 1.5 * replica.model.live_bytes +",
+        ),
     ),
     Mutant(
         "a pause counts against timeouts",
         "rpc/deadline.py",
         "step if was_paused else elapsed",
         "elapsed",
-        pytest_run("tests/rpc/test_deadline.py", "-k", "pause"),
+        fails("rpc/test_deadline.py::test_pause_does_not_count", "assert deadline.remaining > 0.15"),
     ),
     Mutant(
         "waiting for a CPU counts against timeouts",
         "rpc/fair_deadline.py",
         "            if is_runnable:",
         "            if False:",
-        pytest_run("tests/rpc/test_fair_deadline.py", "-k", "starved"),
+        fails(
+            "rpc/test_fair_deadline.py::test_starved_process_keeps_its_time[True]",
+            "assert steps_until_expiry(*waiting_for_it, pid, limit=2 * STEPS) == 2 * STEPS",
+        ),
     ),
     Mutant(
         "a stopped run leaves part of a batch",
         "control/cluster.py",
         "if self._unfinished_batch is not None:",
         "if False:",
-        pytest_run("tests/master/test_atomic_batches.py", "-k", "stopped_run"),
+        fails(
+            "master/test_atomic_batches.py::test_stopped_run_leaves_no_part_of_a_batch[2]",
+            'assert run(script, "--data-dir", str(tmp_path)) == (b"before:v\\n", "", 0)',
+        ),
     ),
 ]

@@ -1,8 +1,8 @@
-"""Mutation tests: every deliberate bug must be caught.
+"""Mutation tests: every deliberate bug must be caught, by the failure that it should cause.
 
-Each mutant changes one line in a copy of the project, where a test or the simulator must then fail. The simulator has
-to report a violated invariant; a crash doesn't count. It replays the mutant's shrunk schedule from tests/schedules/,
-and with --search it must also find the bug among a few thousand random schedules.
+Each mutant changes one line in a copy of the project, where a test or the simulator must then fail as the mutant says.
+Any other failure, such as a crash or a timeout, doesn't count. The simulator replays the mutant's shrunk schedule from
+tests/schedules/, and with --search it must also find the bug among a few thousand random schedules.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -27,8 +29,9 @@ from mutants import (
     runtime,
     siblings,
 )
-from mutants.mutant import SIMULATOR, Mutant, pytest_run
-from support.sources import FOLDERS
+from mutants.mutant import Catcher, Mutant
+from support import forking
+from support.sources import FOLDERS, link
 
 from tools.dev.driver import ROOT
 
@@ -50,72 +53,94 @@ MUTANTS = [
 ]
 
 
-def copy(folder: Path) -> None:
+PRELOADED = ("pytest", "hypothesis.stateful", "rpyc", "msgpack", "ssl")
+"""What a catcher's process has imported in advance. None of it may be ours, or the mutant would have no effect."""
+
+HANG_SECONDS = 10
+
+
+def name_of(mutant: Mutant) -> str:
+    return mutant.name.replace(" ", "-")
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Copy the source and the tests, including compiled files and their timestamps."""
-    for pattern in PARTS:
-        for path in ROOT.glob(pattern):
-            if path.is_dir():
-                shutil.copytree(path, folder / path.name, copy_function=link)
-            else:
-                link(str(path), str(folder / path.name))
+    folder = tmp_path_factory.mktemp("mutants")
+    for path in (path for pattern in PARTS for path in ROOT.glob(pattern)):
+        if path.is_dir():
+            shutil.copytree(path, folder / path.name, copy_function=link, ignore=shutil.ignore_patterns("*.pyc.*"))
+        else:
+            link(str(path), str(folder / path.name))
+    return folder
 
 
-def link(path: str, to: str) -> None:
-    """Hard-link a file if possible. Unlink the copy before changing it."""
+@contextmanager
+def applied(mutant: Mutant, project: Path) -> Iterator[None]:
+    file = project / mutant.file
+    text = file.read_text()
+    assert text.count(mutant.right) == 1
+    replace(file, text.replace(mutant.right, mutant.wrong))
     try:
-        os.link(path, to)
-    except OSError:  # another file system
-        shutil.copy2(path, to)
+        yield
+    finally:
+        replace(file, text)
 
 
-def run(folder: Path, catcher: tuple[str, ...]) -> subprocess.CompletedProcess[str]:
-    environment = os.environ | {"DAADKVS_PATIENCE": "15"}  # a mutant may hang
-    command = [sys.executable, *catcher]
-    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+def replace(file: Path, text: str) -> None:
+    """Replace a hard link by a new file. Its compiled form goes too: it may have the same size and time."""
+    for path in (file, *file.parent.glob(f"__pycache__/{file.stem}.*")):
+        path.unlink()
+    file.write_text(text)
 
 
-@pytest.mark.parametrize(
-    "mutant",
-    [
-        # Replaying a schedule takes a second; running a test takes longer.
-        pytest.param(mutant, marks=() if mutant.catcher is SIMULATOR else pytest.mark.long)
-        for mutant in MUTANTS
-    ],
-    ids=lambda mutant: mutant.name.replace(" ", "-"),
-)
-def test_mutant_is_caught(mutant: Mutant, tmp_path: Path, request: pytest.FixtureRequest) -> None:
-    make(mutant, tmp_path)
-    if mutant.catcher is not SIMULATOR or request.config.getoption("--search"):
-        assert_catches(tmp_path, mutant.catcher)
-    if mutant.catcher is SIMULATOR:
-        done = run(tmp_path, ("scripts/simulate.py", "--replay", str(schedule_of(mutant))))
-        assert done.returncode == 1, done.stdout + done.stderr
-        assert re.search("^InvariantError: ", done.stdout, re.MULTILINE), done.stdout
+def python(project: Path, *arguments: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    command, environment = [sys.executable, *arguments], os.environ | variables
+    return forking.run(command, preload=PRELOADED, cwd=project, env=environment, capture_output=True, text=True)
+
+
+def run_catcher(mutant: Mutant, catcher: Catcher, project: Path) -> subprocess.CompletedProcess[str]:
+    if catcher.test is None:
+        return python(project, "scripts/simulate.py", "--replay", schedule_of(mutant))
+    options = ("-x", "--tb=short", "--show-capture=no", "--disable-warnings", "--hypothesis-profile=unshrunk")
+    variables = {"DAADKVS_PATIENCE": str(HANG_SECONDS)} if catcher.hangs else {}
+    return python(project, "-m", "pytest", *options, f"tests/{catcher.test}", *catcher.options, **variables)
+
+
+def failure_in(output: str) -> str:
+    """Return the simulator's violated invariant, or the innermost statement of a test's traceback with its error."""
+    found = re.search(r"^InvariantError: .*|(?:^    .*\n)+(?:^E .*\n)+", output, re.MULTILINE)
+    return found[0] if found else ""
+
+
+def assert_caught(mutant: Mutant, catcher: Catcher, project: Path) -> None:
+    with applied(mutant, project):
+        done = run_catcher(mutant, catcher, project)
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert catcher.failure in failure_in(done.stdout), done.stdout + done.stderr
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "mutant", [mutant for mutant in MUTANTS if mutant.differential], ids=lambda mutant: mutant.name.replace(" ", "-")
-)
-def test_random_scripts_catch_batch_mutants(mutant: Mutant, tmp_path: Path) -> None:
-    make(mutant, tmp_path)
-    assert_catches(tmp_path, mutant.differential)
+@pytest.mark.parametrize("mutant", MUTANTS, ids=name_of)
+def test_mutant_is_caught(mutant: Mutant, project: Path, pytestconfig: pytest.Config) -> None:
+    assert_caught(mutant, mutant.catcher, project)
+    if mutant.catcher.test is None and pytestconfig.getoption("--search"):
+        with applied(mutant, project):
+            done = python(project, "scripts/simulate.py", "--schedules", "4000", "--no-shrink")
+        assert re.search("^seed .*: InvariantError: ", done.stdout, re.MULTILINE), done.stdout + done.stderr
 
 
-def make(mutant: Mutant, folder: Path) -> None:
-    """Copy the project and apply the mutant."""
-    copy(folder)
-    file = folder / mutant.file
-    text = file.read_text()
-    assert text.count(mutant.right) == 1, f"{mutant.file} has {text.count(mutant.right)} times {mutant.right!r}"
-    file.unlink()
-    file.write_text(text.replace(mutant.right, mutant.wrong))
+@pytest.mark.long
+@pytest.mark.parametrize("mutant", [mutant for mutant in MUTANTS if mutant.differential], ids=name_of)
+def test_random_scripts_catch_batch_mutants(mutant: Mutant, project: Path) -> None:
+    assert_caught(mutant, mutant.differential, project)
 
 
-def assert_catches(folder: Path, catcher: tuple[str, ...]) -> None:
-    done = run(folder, catcher)
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert re.search("^(seed .*: InvariantError: |FAILED tests/)", done.stdout, re.MULTILINE), done.stdout
+@pytest.mark.long
+@pytest.mark.parametrize("mutant", MUTANTS[:2], ids=name_of)
+def test_unmodified_copy_passes(mutant: Mutant, project: Path) -> None:
+    done = run_catcher(mutant, mutant.catcher, project)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def schedule_of(mutant: Mutant) -> Path:
@@ -124,20 +149,13 @@ def schedule_of(mutant: Mutant) -> Path:
 
 
 def test_every_schedule_has_a_mutant() -> None:
-    assert sorted(SCHEDULES.iterdir()) == sorted(schedule_of(m) for m in MUTANTS if m.catcher is SIMULATOR)
-
-
-@pytest.mark.long
-def test_unmodified_copy_passes(tmp_path: Path) -> None:
-    """Otherwise a broken copy would appear to catch every mutant."""
-    copy(tmp_path)
-    for catcher in (("scripts/simulate.py", "--schedules", "100"), pytest_run("tests/test_router.py")):
-        done = run(tmp_path, catcher)
-        assert done.returncode == 0, done.stdout + done.stderr
+    assert sorted(SCHEDULES.iterdir()) == sorted(schedule_of(one) for one in MUTANTS if one.catcher.test is None)
 
 
 def test_every_mutant_applies() -> None:
-    """Detect quickly that the code or the test file that a mutant names has changed."""
+    """Detect quickly that the code or the test that a mutant names has changed."""
     assert [one.name for one in MUTANTS if (ROOT / one.file).read_text().count(one.right) != 1] == []
-    paths = {arg.partition("::")[0] for one in MUTANTS for arg in (*one.catcher, *one.differential) if ".py" in arg}
-    assert [path for path in paths if not (ROOT / path).exists()] == []
+    tests = [catcher.test for one in MUTANTS for catcher in (one.catcher, one.differential) if catcher and catcher.test]
+    for test in tests:
+        file, name = re.split(r"::|\[", test)[:2]
+        assert re.search(rf"\b{name}\b", (ROOT / "tests" / file).read_text()), test
