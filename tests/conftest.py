@@ -5,16 +5,17 @@ from __future__ import annotations
 import faulthandler
 import gc
 import os
+import re
 import signal
+import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import closing
+from pathlib import Path
 
 import pytest
 from hypothesis import Phase, settings
+from support import forking
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
-from support.forked_masters import ForkingStarter
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders
@@ -38,6 +39,10 @@ __all__ = [
 
 for variable in [name for name in os.environ if name.startswith("PYTHON")]:
     del os.environ[variable]  # keep them from affecting child processes
+# A version manager's `python3` is a shell script that takes ten times as long to start as the interpreter behind it.
+os.environ["PATH"] = os.pathsep.join(
+    f"{sys.base_prefix}/bin:{folder}" if folder.endswith("/shims") else folder for folder in os.get_exec_path()
+)
 if sys.flags.optimize:
     raise pytest.UsageError("python -O and PYTHONOPTIMIZE disable the tests' assertions")
 
@@ -46,7 +51,7 @@ settings.load_profile("default")
 settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
 
 
-SEARCHES = {"seeds": 6, "schedules": 4_000, "hosts": 0, "search": False}
+SEARCHES = {"seeds": 6, "schedules": 600, "hosts": 0, "search": False}
 """Options that make tests search for longer, with their defaults."""
 
 
@@ -61,27 +66,20 @@ def ordinary_signals() -> None:
             signal.signal(signum, lambda *_: None)
 
 
-FORKED = (
-    *("tests/master/", "tests/promises/", "tests/scripts/", "tests/tools/report/", "tests/test_every_command.py"),
-    *(f"tests/console/test_{name}.py" for name in ("json_output", "player")),
-    *(f"tests/control/test_{name}.py" for name in ("advice", "failures", "history", "shapes", "trace_events")),
+NOT_FORKED = (
+    "tests/install/",
+    *(f"tests/control/test_{name}.py" for name in ("cleanup", "directory_permissions", "processes", "shutdown")),
 )
-"""The tests whose masters are forked if tools/dev/driver.py starts them. Start-up isn't their subject."""
-
-
-@pytest.fixture(scope="session")
-def forking_starter(ordinary_signals: None) -> Iterator[ForkingStarter]:
-    with closing(ForkingStarter()) as starter:
-        yield starter
+"""Tests of how masters start and end. In all others, tools/dev/driver.py forks its masters (support/forking.py)."""
 
 
 @pytest.fixture(autouse=True)
-def forked_masters(request: pytest.FixtureRequest, forking_starter: ForkingStarter) -> Iterator[None]:
-    """Fork the masters of the tests in `FORKED`."""
-    with pytest.MonkeyPatch.context() as patch:
-        if request.node.nodeid.startswith(FORKED):
-            patch.setattr(driver, "starter", forking_starter)
-        yield
+def forked_masters(request: pytest.FixtureRequest, ordinary_signals: None) -> None:
+    driver.launcher = subprocess if request.node.nodeid.startswith(NOT_FORKED) else forking
+
+
+def pytest_unconfigure() -> None:
+    forking.servers.close()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -105,10 +103,18 @@ class FailOnSkip:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Include long tests if tests were selected by path or keyword, and apply --fail-on-skip."""
+    forking.servers.environment = dict(os.environ)
     if config.args_source != config.ArgsSource.TESTPATHS or config.option.keyword:
         config.option.all = True
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Don't even import a module whose tests are all long, unless --all is given. Each worker would have to."""
+    if config.option.all or not collection_path.match("test_*.py"):
+        return None
+    return bool(re.search(r"^pytestmark = \[?pytest\.mark\.long", collection_path.read_text(), re.MULTILINE)) or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

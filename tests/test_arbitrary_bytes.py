@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -12,6 +11,7 @@ from xml.etree import ElementTree
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from support import forking
 
 from control.explain import format_value
 from daadkvs import Run, Text
@@ -52,7 +52,7 @@ def assert_round_trip(pairs: list[tuple[bytes, bytes]], folder: Path) -> None:
         run.join_server(0)
         assert store_of(run, 0) == expected
 
-    check = subprocess.run([sys.executable, ROOT / "scripts" / "check.py", history], capture_output=True, check=False)
+    check = forking.run([sys.executable, ROOT / "scripts" / "check.py", history], capture_output=True, check=False)
     assert check.returncode == 0, check.stdout
 
     timeline = build_timeline(read_run(trace))
@@ -70,8 +70,8 @@ def test_edge_cases(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@settings(max_examples=5)
-@given(st.lists(st.tuples(BYTES, BYTES), min_size=30, max_size=60))
+@settings(max_examples=3)
+@given(st.lists(st.tuples(BYTES, BYTES), min_size=8, max_size=16))
 def test_random_bytes(pairs: list[tuple[bytes, bytes]]) -> None:
     with tempfile.TemporaryDirectory() as folder:
         assert_round_trip(pairs, Path(folder))

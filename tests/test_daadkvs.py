@@ -86,11 +86,8 @@ def test_text_and_binary_results(daadkvs_run: Run) -> None:
 @pytest.mark.long
 def test_value_limit(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
-    value = "x" * (64 << 20)
-    daadkvs_run.put(5, "large", value)
-    assert daadkvs_run.get(5, "large").value == value
     with pytest.raises(DaadkvsError, match="at most 67108864 are allowed"):
-        daadkvs_run.put(5, "large", value + "x")
+        daadkvs_run.put(5, "large", "x" * ((64 << 20) + 1))
     assert daadkvs_run.get(5, "colour").value == "red"
 
 

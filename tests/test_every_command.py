@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import json
 import shlex
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
+from support import forking
 
 from control.grammar import COMMANDS
 from formats.commands import COMMAND_NAMES
@@ -48,7 +48,7 @@ class RecordedRun(NamedTuple):
     def tool(self, *arguments: str, status: int = 0) -> str:
         """Run a subcommand in the run's folder, and return its output. It must exit with *status*."""
         command = [sys.executable, str(ROOT / "scripts" / f"{arguments[0]}.py"), *arguments[1:]]
-        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        done = forking.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stdout + done.stderr
         return done.stderr if status else done.stdout
 
@@ -101,6 +101,8 @@ def test_report(recorded: RecordedRun) -> None:
     assert (recorded.folder / "report.html").stat().st_size > 0
     timeline = build_timeline(read_run(recorded.folder / "trace"))
     assert [line.text.split()[0] for line in timeline.lines] == [line.split()[0] for line in recorded.lines]
+    operations = [name for name, *_ in map(str.split, recorded.lines) if "key" in COMMANDS[name].words]
+    assert [operation.name for operation in timeline.operations] == operations
     assert "".join(f"{line.answer}\n" for line in timeline.lines if line.answer) == recorded.stdout
 
 

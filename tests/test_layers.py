@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
@@ -69,7 +70,11 @@ def imported_by(path: Path) -> Iterator[str]:
                 yield name
 
 
-IMPORTS = {name: set(imported_by(path)) for name, path in MODULES.items()}
+@cache
+def imports() -> dict[str, set[str]]:
+    return {name: set(imported_by(path)) for name, path in MODULES.items()}
+
+
 RANKS = {name: rank for rank, line in enumerate(LAYERS) for name in line.split()}
 
 
@@ -83,17 +88,17 @@ def test_each_module_has_a_layer() -> None:
 
 
 def test_imports_run_downwards_only() -> None:
-    upwards = {f"{a} -> {b}" for a, imported in IMPORTS.items() for b in imported if rank(b) < rank(a)}
+    upwards = {f"{a} -> {b}" for a, imported in imports().items() for b in imported if rank(b) < rank(a)}
     assert upwards == set()
 
 
 def test_imports_make_no_cycle() -> None:
-    downwards = {a: {b for b in imported if rank(b) >= rank(a)} for a, imported in IMPORTS.items()}
+    downwards = {a: {b for b in imported if rank(b) >= rank(a)} for a, imported in imports().items()}
     TopologicalSorter(downwards).prepare()  # raises CycleError, which names the cycle
 
 
 def test_observers_import_no_process() -> None:
-    imported = {b for a in IMPORTS if a.startswith(OBSERVERS) for b in IMPORTS[a]}
+    imported = {b for a in imports() if a.startswith(OBSERVERS) for b in imports()[a]}
     assert imported.isdisjoint(PROCESSES)
     assert {name for name in imported if name.startswith("rpc.")} <= {"rpc.tracing"}
 
@@ -106,7 +111,7 @@ def test_source_does_not_import_tests() -> None:
 
 
 def test_history_checker_is_independent_of_the_store() -> None:
-    checker = {name for name in IMPORTS if name.startswith("checking.history")}
+    checker = {name for name in imports() if name.startswith("checking.history")}
     shared = {"formats.causes", "formats.commands", "formats.text", "formats.limits"}
     assert "checking.history.checker" in checker
-    assert {b for a in checker | shared for b in IMPORTS[a]} <= checker | shared
+    assert {b for a in checker | shared for b in imports()[a]} <= checker | shared

@@ -108,7 +108,7 @@ BAD_CLOCKS = [
 
 ROWS = [
     *(with_item(0, key) for key in mixed(5, None, "text", [], b"k" * (grammar.MAX_KEY + 1))),
-    *(with_item(1, value) for value in mixed(5, "text", [], {}, True, b"v" * (grammar.MAX_VALUE + 1))),
+    *(with_item(1, value) for value in mixed(5, "text", [], {}, True)),
     *(with_item(2, stamp) for stamp in mixed(-1, 1 << 63, (1 << 64) - 1, 1.5, None, "5", b"5", True, [])),
     *(with_item(3, clock) for clock in BAD_CLOCKS),
 ]

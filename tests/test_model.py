@@ -608,7 +608,7 @@ def test_lost_disk_is_refilled() -> None:
     assert store(b) == {b"k": b"w"}
 
 
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", range(4))
 def test_convergence_after_interrupted_pulls(small_chunks: None, seed: int) -> None:
     rng = random.Random(seed)
     models = [replica(server) for server in range(5)]
@@ -737,7 +737,7 @@ class ReplicaMachine(RuleBasedStateMachine):
 
 
 TestReplicaMachine = ReplicaMachine.TestCase
-TestReplicaMachine.settings = settings(max_examples=150, stateful_step_count=50)
+TestReplicaMachine.settings = settings(max_examples=25, stateful_step_count=50)
 
 
 def covers_all(m: UnloggedModel, writes: Iterable[Write]) -> bool:

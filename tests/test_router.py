@@ -446,4 +446,4 @@ class MembershipMachine(RuleBasedStateMachine):
 
 
 TestMembershipMachine = MembershipMachine.TestCase
-TestMembershipMachine.settings = settings(max_examples=60, stateful_step_count=40)
+TestMembershipMachine.settings = settings(max_examples=25, stateful_step_count=40)

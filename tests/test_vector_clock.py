@@ -458,7 +458,7 @@ class ContextMachine(RuleBasedStateMachine):
 
 
 TestContextMachine = ContextMachine.TestCase
-TestContextMachine.settings = settings(max_examples=60, stateful_step_count=30)
+TestContextMachine.settings = settings(max_examples=25, stateful_step_count=30)
 
 
 # -- the hybrid logical clock ------------------------------------------------------------------------------

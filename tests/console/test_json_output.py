@@ -16,6 +16,7 @@ from typing import Any
 import jsonschema
 import pytest
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
+from support.scripts import FAULTS, generated
 
 from rpc.tracing import read_run
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, command, processes, run, run_directory, wait_until
@@ -311,37 +312,12 @@ def test_why_matches_report_in_lessons(lesson: Path, tmp_path: Path) -> None:
     assert live == reported
 
 
-def moving_script(rng: Random) -> list[str]:
-    """Generate a script in which clients move between servers that are often partitioned and sometimes killed."""
-    lines = [f"joinServer {server}" for server in range(3)] + [
-        f"joinClient {10 + item} {item % 3}" for item in range(4)
-    ]
-    lines += [f"breakConnection 0 {server}" for server in (1, 2)]
-    for number in range(60):
-        client, server, other = rng.randint(10, 13), *rng.sample(range(3), 2)
-        move = [
-            f"createConnection {client} {server}",
-            *(f"breakConnection {client} {item}" for item in {0, 1, 2} - {server}),
-        ]
-        lines += [f"put {client} k{number % 3} v{number}", f"get {client} k{rng.randrange(3)}"]
-        lines += rng.choice([[], move, move, move, [f"createConnection {client} {other}"], ["stabilize"]])
-        lines += [f"get {client} k{rng.randrange(3)}"]
-        if number % 15 == 14:
-            lines += [
-                f"killServer {server}",
-                f"get {client} k1",
-                f"joinServer {server}",
-                f"breakConnection {server} {other}",
-            ]
-    return lines
-
-
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(2))
 def test_why_matches_report_in_random_scripts(seed: int, tmp_path: Path) -> None:
     trace = tmp_path / "trace"
-    lines = moving_script(Random(seed))
-    result = run("\n".join(lines), "--json", "--gossip-interval", "0", "--trace", str(trace))
+    script = generated("--operations", "200", "--keys", "3", "--seed", str(seed), *FAULTS, "--move-every", "3")
+    result = run(script, "--json", "--gossip-interval", "0", "--trace", str(trace))
     live = {message["line"]: message["why"] for message in objects_of(result.stdout) if "why" in message}
     timeline = build_timeline(read_run(trace))
     assert live == {int(done.where.split()[-1]): done.why for done in timeline.operations if done.outcome == "ERR_DEP"}
@@ -349,7 +325,7 @@ def test_why_matches_report_in_random_scripts(seed: int, tmp_path: Path) -> None
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(3))
 def test_matches_plain_output(seed: int) -> None:
     lines = [line.rstrip(b"\r\n") for line in random_script(Random(seed), 120)]
     script = b"\n".join(lines)

@@ -134,7 +134,7 @@ def test_tiny_terminal(tmp_path: Path, term: str, columns: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("columns", [*NARROW, 8, 9])
+@pytest.mark.parametrize("columns", [0, 1, 9])
 def test_progress_on_tiny_terminal(tmp_path: Path, columns: int) -> None:
     script = tmp_path / "script"
     script.write_text("joinServer 0\njoinClient 5 0\n" + "put 5 k v\nget 5 k\nstabilize\n" * 1500 + "nonsense\n")

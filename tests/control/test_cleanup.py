@@ -353,7 +353,7 @@ def owner_text(process: subprocess.Popen[bytes], stores: Path) -> str:
 
 
 @needs_other_user
-@pytest.mark.parametrize("mode", [0o700, 0o755, 0o777], ids=oct)
+@pytest.mark.parametrize("mode", [0o700, 0o777], ids=oct)
 def test_foreign_directories_are_ignored(checkout: Path, started: list[IdleRun], shared: Path, mode: int) -> None:
     """They name a process as the master, or a live run as their stores."""
     started.append(IdleRun(checkout))
@@ -401,7 +401,7 @@ def test_foreign_owner_file_is_ignored(
         assert not (tmp_path / "note").exists() or (tmp_path / "note").read_text() == text
 
 
-@pytest.mark.parametrize("separator", ["\n", "\n/", "\r\n", " ", "\t"], ids=repr)
+@pytest.mark.parametrize("separator", ["\n", "\n/", " "], ids=repr)
 def test_whitespace_in_names(
     checkout: Path, started: list[IdleRun], shared: Path, tmp_path: Path, separator: str
 ) -> None:

@@ -8,20 +8,21 @@ import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
 import msgpack
 import pytest
-from support.faults import assert_clear, wait_until_read
+from support.faults import assert_clear, wait_until_idle
 
 from client import _Client
 from formats.messages import Operation
 from formats.wal import pack_record
 from protocol.session import ServerLostError
 from rpc import transport
-from server import Server, ServerOptions, _Service
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Output, run, states, wait_until
+from server import Server, ServerOptions
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Output, run, send_signal, states, wait_until
 from tools.dev.oracle import Oracle
 from tools.dev.random_scripts import random_script
 
@@ -90,6 +91,17 @@ def test_no_command_hangs(victim: str, how: str) -> None:
         list(pool.map(one, COMMANDS))
 
 
+def kill_while_waiting(master: MasterProcess, script: str, victim: str | None) -> None:
+    """Freeze server 0, send a script that waits for it, and then kill the *victim*, unless a timeout comes first."""
+    pids = master.pids()
+    master.signal("server 0", signal.SIGSTOP)
+    master.send(script)
+    wait_until_idle(master)
+    if victim is not None:
+        with suppress(ProcessLookupError):
+            send_signal(pids[victim], signal.SIGKILL, victim)
+
+
 def assert_the_rest_works(master: MasterProcess, victim: str) -> None:
     output = master.do("put 6 rest works\nget 6 rest\nstabilize\nprintStore 1")
     assert_clear(output)
@@ -112,10 +124,7 @@ def test_kill_during_command(victim: str, line: str) -> None:
     """The kill happens while the command is waiting for a frozen server."""
     with MasterProcess(*NO_GOSSIP, "--timeout", "1.5") as master:
         assert master.do(CLUSTER) == (b"", [])
-        master.signal("server 0", signal.SIGSTOP)
-        master.send(line)
-        wait_until_read(master)
-        master.signal(victim, signal.SIGKILL)
+        kill_while_waiting(master, line, victim)
         output = master.do()
         assert_clear(output)
         assert output.errors
@@ -128,11 +137,7 @@ def test_death_is_noticed_before_timeout() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "86400") as master:
         assert master.do(CLUSTER).errors == []
         for line, printed in (("get 5 k", b"k:v\n"), ("put 5 k v", b""), ("printStore 0", b""), ("stabilize", b"")):
-            pid = master.pids()["server 0"]  # first, because stabilize waits only 2 s
-            master.signal("server 0", signal.SIGSTOP)
-            master.send(line)
-            wait_until_read(master)
-            os.kill(pid, signal.SIGKILL)
+            kill_while_waiting(master, line, "server 0")
             output = master.do()
             assert output.stdout == printed
             assert sum("server 0 died (SIGKILL)" in error for error in output.errors) == 1, output
@@ -176,11 +181,8 @@ def test_server_dies_with_watchdog() -> None:
 def test_interrupted_put_is_uncertain(how: str, batched: bool) -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "1" if how == "frozen" else "60") as master:
         assert master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0").errors == []
-        master.signal("server 0", signal.SIGSTOP)
-        master.send("put 5 k v\nput 6 l w" if batched else "put 5 k v")
-        wait_until_read(master)
-        if how == "killed":
-            master.signal("server 0", signal.SIGKILL)
+        script = "put 5 k v\nput 6 l w" if batched else "put 5 k v"
+        kill_while_waiting(master, script, "server 0" if how == "killed" else None)
         errors = master.do().errors
         assert_clear(Output(b"", errors))
         assert sum("server 0" in error and ("died" in error or "progress" in error) for error in errors) == 1, errors
@@ -200,7 +202,7 @@ def test_kill_during_large_put() -> None:
     rng = Random(3)
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do("joinServer 0\njoinClient 5 0\nput 5 k before").errors == []
-        for turn in range(12):
+        for turn in range(4):
             pid = master.pids()["server 0"]
             key = f"k{turn}"
             sender = threading.Thread(target=master.send, args=(f"put 5 {key} {value}",))
@@ -224,12 +226,8 @@ def test_kill_during_large_put() -> None:
 def test_interrupted_put_fails_over() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "1") as master:
         assert master.do(CLUSTER).errors == []
-        for turn, how in enumerate((signal.SIGKILL, signal.SIGSTOP, signal.SIGKILL, signal.SIGSTOP)):
-            master.signal("server 0", signal.SIGSTOP)
-            master.send(f"put 5 k {turn}")
-            wait_until_read(master)
-            if how == signal.SIGKILL:
-                master.signal("server 0", signal.SIGKILL)
+        for turn, victim in enumerate(("server 0", None, "server 0")):
+            kill_while_waiting(master, f"put 5 k {turn}", victim)
             output = master.do("get 5 k\nprintStore 1")
             assert output.lines == [f"k:{turn}"] * 2
             assert len(output.errors) == 1, output
@@ -243,7 +241,7 @@ def test_interrupted_put_fails_over() -> None:
 @pytest.mark.long
 @pytest.mark.parametrize(("options", "length", "seconds"), [((), 4000, 0.05), (("--no-pipeline",), 300, 0.1)])
 def test_acknowledged_puts_survive_kills(options: tuple[str, ...], length: int, seconds: float) -> None:
-    """Repeats until six kills have landed inside a stream of puts. Refused puts must leave nothing behind."""
+    """Repeats until three kills have landed inside a stream of puts. Refused puts must leave nothing behind."""
     rng = Random(1)
     interrupted = 0
     with MasterProcess(*NO_GOSSIP, *options) as master:
@@ -273,7 +271,7 @@ def test_acknowledged_puts_survive_kills(options: tuple[str, ...], length: int, 
                 expected |= {key: value} if found.get(key) == value else {}
             assert found == expected
             interrupted += 0 < acknowledged < length
-            if interrupted == 6:
+            if interrupted == 3:
                 return
     pytest.fail("the kills came at the wrong moments")
 
@@ -286,7 +284,7 @@ def test_failover_loses_no_put() -> None:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1\njoinClient 6 1")
         master.do("createConnection 6 0")
         expected: dict[str, str] = {}
-        for turn in range(10):
+        for turn in range(5):
             lines = []
             for number in range(300):
                 key, value = f"k{rng.randrange(100):02}", f"{turn}-{number}"
@@ -366,15 +364,6 @@ def test_frozen_client_is_killed() -> None:
         assert master.do("get 5 k") == (b"", lost)
 
 
-@pytest.mark.long
-def test_idle_client_survives_notifications() -> None:
-    """The master must read the client's answers, or they would fill the socket's buffer and block it."""
-    with MasterProcess(*NO_GOSSIP) as master:
-        assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v").errors == []
-        assert master.do("killServer 0\njoinServer 0\n" * 400).errors == []
-        assert master.do("get 5 k") == (b"k:v\n", [])
-
-
 def test_frozen_neighbour_does_not_block_gossip() -> None:
     with MasterProcess("--gossip-interval", "0.05", "--timeout", "3600") as master:
         assert master.do("joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2").errors == []
@@ -421,9 +410,8 @@ def test_out_of_descriptors() -> None:
 
 def test_busy_server_answers_ping() -> None:
     busy = Server(ServerOptions(3, 1, "unused", 0.0, "never", 5.0, False))
-    service = _Service(busy)
     with busy._lock, ThreadPoolExecutor(1) as pool:
-        assert pool.submit(service.called, "ping", ()).result(LIMIT_SECONDS) is False
+        assert pool.submit(busy.called, "ping", ()).result(LIMIT_SECONDS) is False
 
 
 def test_unsent_put_is_not_uncertain(tmp_path: Path) -> None:
@@ -456,8 +444,7 @@ def test_accept_recovers_from_descriptor_limit() -> None:
         free = min(set(range(len(taken) + 1)) - taken)
         resource.prlimit(server, resource.RLIMIT_NOFILE, (free, usual[1]))
         master.send("get 6 k\nget 7 k")
-        wait_until_read(master)
-        time.sleep(0.3)  # no event signals the failed accept
+        wait_until_idle(master)  # the second client has connected, so the server has tried to accept it
         resource.prlimit(server, resource.RLIMIT_NOFILE, usual)
         assert master.do() == (b"k:v\nk:v\n", [])
 

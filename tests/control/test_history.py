@@ -139,7 +139,7 @@ def test_arbitrary_bytes_round_trip(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
     script = b"".join(random_script(Random(seed), 250))
     plain = run(script, "--gossip-interval", "0")

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
-from support.faults import master_with_hanging_disks, wait_until_read
+from support.faults import master_with_hanging_disks, wait_until_idle
 
 from rpc.process_table import descendants, descriptors
 from tools.dev.driver import MasterProcess, wait_until
@@ -20,7 +20,6 @@ pytestmark = pytest.mark.long
 TIMEOUT = 2
 OPTIONS = ("--gossip-interval", "0", "--timeout", str(TIMEOUT))
 CLUSTER = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 0\nput 5 k v\nget 6 k"
-STAGGER_SECONDS = 0.2
 
 
 def signal_all(pids: Iterable[int], signum: int) -> None:
@@ -30,13 +29,13 @@ def signal_all(pids: Iterable[int], signum: int) -> None:
 
 def pause_run(master: MasterProcess, resumed_last: int) -> None:
     """Stop all processes for longer than any timeout. One resumes late, so the others find no answer waiting."""
-    time.sleep(STAGGER_SECONDS)  # no event shows that the call has reached its last hop
+    wait_until_idle(master)  # the call has reached its last hop
     pids = {master.process.pid, *descendants(master.process.pid)}
     signal_all(pids, signal.SIGSTOP)
     try:
-        time.sleep(2.5 * TIMEOUT)
+        time.sleep(2.5 * TIMEOUT)  # the pause itself
         signal_all(pids - {resumed_last}, signal.SIGCONT)
-        time.sleep(STAGGER_SECONDS)
+        wait_until_idle(master)
     finally:
         signal_all(descendants(master.process.pid), signal.SIGCONT)
 
@@ -57,7 +56,6 @@ def test_paused_run(awaited: str, script: str, stdout: bytes) -> None:
         pids = master.pids()
         master.signal(awaited, signal.SIGSTOP)
         master.send(script)
-        wait_until_read(master)
         pause_run(master, pids[awaited])
         assert master.do() == (stdout, [])
         assert pids.items() <= master.pids().items()

@@ -74,10 +74,12 @@ def test_short_garbage_is_a_torn_tail(folders: Folders) -> None:
 # -- corruption --------------------------------------------------------------------------------------------
 
 
+FLIPS = (0x01, 0xFF, 0x80)
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("bits", [0x01, 0x80, 0xFF])
 @pytest.mark.parametrize("compacted", [False, True])
-def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool, bits: int) -> None:
+def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool) -> None:
     replica = folders.start()
     written, states = small_history(replica, compacted)
     log = data_file(replica.folder, "log").name
@@ -85,7 +87,7 @@ def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool, bit
     intact = folders.recovered(replica.folder)
     for offset in range(ends[-1]):
         folder = folders.copy(replica.folder)
-        flip(folder / log, offset, bits)
+        flip(folder / log, offset, FLIPS[offset % 3])
         content = (folder / log).read_bytes()
         recovered = Incarnation(folder, 2)
         assert_reported(recovered, log, content)
@@ -106,15 +108,14 @@ def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool, bit
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("bits", [0x01, 0x80, 0xFF])
-def test_flipped_byte_in_snapshot(eager: None, folders: Folders, bits: int) -> None:
+def test_flipped_byte_in_snapshot(eager: None, folders: Folders) -> None:
     replica = folders.start()
     written, states = small_history(replica, compacted=True)
     snapshot = data_file(replica.folder, "snapshot").name
     intact = folders.recovered(replica.folder)
     for offset in range((replica.folder / snapshot).stat().st_size):
         folder = folders.copy(replica.folder)
-        flip(folder / snapshot, offset, bits)
+        flip(folder / snapshot, offset, FLIPS[offset % 3])
         content = (folder / snapshot).read_bytes()
         recovered = Incarnation(folder, 2)
         assert_reported(recovered, snapshot, content)
@@ -144,7 +145,7 @@ def test_truncated_snapshot(eager: None, folders: Folders) -> None:
 def test_truncated_earlier_log(eager: None, folders: Folders) -> None:
     replica, written = between_generations(folders)
     intact = folders.recovered(replica.folder)
-    for cut in range((replica.folder / "log.0").stat().st_size):
+    for cut in range(0, (replica.folder / "log.0").stat().st_size, 5):
         folder = folders.copy(replica.folder)
         os.truncate(folder / "log.0", cut)
         content = (folder / "log.0").read_bytes()
@@ -159,9 +160,9 @@ def test_truncated_earlier_log(eager: None, folders: Folders) -> None:
 def test_flipped_byte_in_earlier_log(eager: None, folders: Folders) -> None:
     replica, written = between_generations(folders)
     intact = folders.recovered(replica.folder)
-    for offset in range((replica.folder / "log.0").stat().st_size):
+    for offset in range(0, (replica.folder / "log.0").stat().st_size, 5):
         folder = folders.copy(replica.folder)
-        flip(folder / "log.0", offset, (0x01, 0xFF, 0x80)[offset % 3])
+        flip(folder / "log.0", offset, FLIPS[offset % 3])
         content = (folder / "log.0").read_bytes()
         recovered = Incarnation(folder, 2)
         assert_reported(recovered, "log.0", content)

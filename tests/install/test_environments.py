@@ -56,28 +56,29 @@ def assert_runs(argv: list[str], folder: Path, variables: dict[str, str]) -> Non
 
 
 @needs_venv
-@pytest.mark.parametrize("variable", [*VARIABLES, *FATAL])
-def test_python_variables_are_ignored(variable: str, checkout: Path, user_modules: Path) -> None:
-    value = {**VARIABLES, **FATAL}[variable]
+def test_launcher_ignores_python_variables(checkout: Path, user_modules: Path) -> None:
     assert make(checkout).returncode == 0
-    assert_runs([str(checkout / "master")], user_modules.parent, {variable: value})
-    if variable not in FATAL:
-        assert_runs([sys.executable, str(checkout / "master.py")], user_modules.parent, {variable: value})
+    assert_runs([str(checkout / "master")], user_modules.parent, VARIABLES | FATAL)
+
+
+@pytest.mark.parametrize("variable", VARIABLES)
+def test_master_py_ignores_python_variables(variable: str, user_modules: Path) -> None:
+    assert_runs([sys.executable, str(ROOT / "master.py")], user_modules.parent, {variable: VARIABLES[variable]})
 
 
 @needs_venv
 @pytest.mark.parametrize("options", [["-P"], ["-I"], ["-E"], ["-O"], ["-X", "utf8"], ["-W", "error"]], ids=" ".join)
-def test_python_options_have_no_effect(options: list[str], checkout: Path, user_modules: Path) -> None:
+def test_python_options_have_no_effect(options: list[str], user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE), (bare_python(), {})):
-        assert_runs([python, *options, str(checkout / "master.py")], user_modules.parent, variables)
+        assert_runs([python, *options, str(ROOT / "master.py")], user_modules.parent, variables)
 
 
 @needs_venv
 @pytest.mark.parametrize("script", sorted(path.name for path in (ROOT / "scripts").glob("*.py") if os.access(path, 1)))
-def test_scripts_ignore_variables(script: str, checkout: Path, user_modules: Path) -> None:
+def test_scripts_ignore_variables(script: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE)):
         done = subprocess.run(
-            [python, str(checkout / "scripts" / script), "--help"],
+            [python, str(ROOT / "scripts" / script), "--help"],
             cwd=user_modules.parent,
             env={**os.environ, **variables},
             capture_output=True,

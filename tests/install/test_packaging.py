@@ -92,13 +92,17 @@ def test_sdist_builds_the_same_wheel(wheel: Path, tmp_path: Path) -> None:
     assert wheel_files(project / "dist" / wheel.name) == wheel_files(wheel)
 
 
+def pip_for(folder: Path) -> list[str]:
+    """Return a command that runs our pip on another virtual environment."""
+    return [sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"), "--disable-pip-version-check"]
+
+
 @pytest.fixture(scope="module")
 def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Create a virtual environment with only requirements.txt and the wheel."""
     folder = tmp_path_factory.mktemp("installed")
-    venv.create(folder, with_pip=True)
-    python = str(folder / "bin" / "python")
-    pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    venv.create(folder)
+    pip = [*pip_for(folder), "install", "--quiet", "--no-compile"]
     environment = {**os.environ, "PIP_USER": "0"}
     requirements = [*pip, "--require-hashes", "-r", str(ROOT / "requirements.txt")]
     done = subprocess.run(requirements, env=environment, capture_output=True, text=True, check=False)
@@ -130,7 +134,7 @@ def test_only_daadkvs_is_installed(installed: Path) -> None:
     assert not {"client.py", "server.py", "model.py", "master.py", "control", "scripts"} & {
         path.name for path in packages.iterdir()
     }
-    check = [str(installed / "bin" / "python"), "-m", "pip", "check"]
+    check = [*pip_for(installed), "check"]
     assert subprocess.run(check, capture_output=True, check=False).returncode == 0
 
 

@@ -19,51 +19,18 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.scripts import FAULTS, generated
 from support.stalls import slept
 
 from checking.history.verdict import check
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, state, wait_until
 from tools.dev.random_scripts import random_script
 
-EPISODES = 12
-
 
 def dense_script(rng: Random) -> str:
-    """Generate episodes that consist mostly of puts and gets, each with its own servers and clients."""
-    lines: list[str] = []
-    for base in range(0, 100 * EPISODES, 100):
-        servers = [base + number for number in range(rng.randint(1, 4))]
-        clients = [base + 20 + number for number in range(rng.randint(1, 5))]
-        keys = [f"k{number}" for number in range(rng.choice((1, 2, 5)))]
-        lines += [f"joinServer {server}" for server in servers]
-        lines += [f"joinClient {client} {rng.choice(servers)}" for client in clients]
-        for number in range(rng.randint(20, 200)):
-            client, key, chance = rng.choice(clients), rng.choice(keys), rng.random()
-            if chance < 0.45:
-                lines.append(f"put {client} {key} v{number}")
-            elif chance < 0.9:
-                lines.append(f"get {client} {key}")
-            elif chance < 0.92:
-                lines.append(rng.choice((f"put {client} {key}", f"get {base + 19} {key}", "# nothing", "nonsense")))
-            else:
-                server = rng.choice(servers)
-                lines.append(
-                    rng.choice(
-                        (
-                            f"breakConnection {rng.choice(servers + clients)} {server}",
-                            f"createConnection {rng.choice(servers + clients)} {server}",
-                            f"createConnection {rng.choice(servers + clients)} {server}",
-                            f"killServer {server}",
-                            f"joinServer {server}",
-                            f"joinServer {server}",
-                            "stabilize",
-                            f"printStore {server}",
-                        )
-                    )
-                )
-        lines += ["stabilize", *(f"printStore {server}" for server in servers)]
-        lines += [f"killServer {server}" for server in servers]
-    return "\n".join(lines) + "\n"
+    """Generate mostly puts and gets of a few keys, by clients that move between servers."""
+    size = f"--servers {rng.randint(1, 4)} --clients {rng.randint(1, 5)} --keys {rng.choice((1, 2, 5))}"
+    return generated(*size.split(), "--operations", "500", "--seed", str(rng.randrange(1000)), *FAULTS)
 
 
 def assert_same_for_seeds(write: Callable[[Random], str | bytes], seeds: int) -> None:
@@ -79,13 +46,12 @@ def assert_same_for_seeds(write: Callable[[Random], str | bytes], seeds: int) ->
 
 @pytest.mark.long
 def test_dense_scripts_match_serial(pytestconfig: pytest.Config) -> None:
-    """Each run has 12 random scripts, one after another. --seeds is the number of runs."""
     assert_same_for_seeds(dense_script, pytestconfig.getoption("--seeds"))
 
 
 @pytest.mark.long
 def test_mixed_scripts_match_serial(pytestconfig: pytest.Config) -> None:
-    assert_same_for_seeds(lambda rng: b"".join(random_script(rng, 300)), pytestconfig.getoption("--seeds"))
+    assert_same_for_seeds(lambda rng: b"".join(random_script(rng, 150)), pytestconfig.getoption("--seeds"))
 
 
 def test_clients_interleave_in_script_order() -> None:
@@ -162,7 +128,7 @@ def batch_script() -> list[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("after", range(0, 24000, 1500))
+@pytest.mark.parametrize("after", range(0, 24000, 6000))
 def test_server_killed_in_batch(after: int) -> None:
     """From some command on, all commands at server 0 fail, and all others work. What was printed before is valid."""
     script = batch_script()
@@ -185,7 +151,7 @@ def test_server_killed_in_batch(after: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("after", range(0, 24000, 4000))
+@pytest.mark.parametrize("after", range(0, 24000, 8000))
 def test_client_killed_in_batch(after: int) -> None:
     with killed_during_script(batch_script(), "client 10", after, "--timeout", "2") as (master, printed, errors):
         got = {int(line.partition(":v")[2]) for line in printed}
@@ -260,10 +226,9 @@ def test_discard_resets_session(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("count", "size"), [(200, 500_000), (1_670, 60_000)])
-def test_many_large_values(tmp_path: Path, count: int, size: int) -> None:
+def test_many_large_values(tmp_path: Path) -> None:
     """The values are too large for one message together, so they must be split into several batches."""
-    script = tmp_path / "script"
+    script, count, size = tmp_path / "script", 1_670, 60_000
     lines = [f"put 5 k{number % 7} {number:0{size}d}" for number in range(count)]
     script.write_text("\n".join(["joinServer 0", "joinClient 5 0", *lines, "get 5 k1"]))
     result = run("", "--gossip-interval", "0", str(script))

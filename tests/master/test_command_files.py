@@ -17,14 +17,19 @@ from support.transcripts import COMMAND_FILES
 from checking.outcomes.analysis import outcomes
 from control import grammar
 from formats.text import clean
-from tools.dev.driver import ROOT
+from tools.dev.driver import ROOT, run
 
 each_script = pytest.mark.parametrize("script", COMMAND_FILES, ids=lambda path: path.stem)
 
 
 @each_script
 def test_output(script: Path) -> None:
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    assert run(script.read_bytes()) == (script.with_suffix(".out").read_bytes(), "", 0)
+
+
+def test_python3_master_py() -> None:
+    """The command of the README, in a new interpreter. test_slow_machines.py runs all scripts that way."""
+    script, path = COMMAND_FILES[0], f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     with script.open("rb") as stdin:
         done = subprocess.run(
             ["python3", "master.py"], stdin=stdin, capture_output=True, cwd=ROOT, env=os.environ | {"PATH": path}
@@ -50,7 +55,7 @@ def test_exactly_the_nine_commands_are_used() -> None:
 
 @pytest.mark.long
 def test_grade_gives_full_marks() -> None:
-    command = [sys.executable, "scripts/grade.py", "tests/commands", "--master", "./master"]
+    command = [sys.executable, "scripts/grade.py", "tests/commands", "--master", ROOT / "master.py"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)
     assert (done.returncode, done.stderr) == (0, "")
     assert f"{len(COMMAND_FILES)} of {len(COMMAND_FILES)} points" in done.stdout

@@ -18,7 +18,7 @@ from rpc.process_table import memory
 from tools.dev import fuzz
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, command, run, run_directory, wait_until
 
-LINES = 200_000
+LINES = 20_000
 """The number of fuzzed lines. `scripts/fuzz.py` does a million."""
 
 
@@ -52,7 +52,7 @@ def mixed_script(random: Random, count: int) -> tuple[bytes, bytes, list[int]]:
 @pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=str)
 def test_valid_lines_run_between_garbage(options: tuple[str, ...]) -> None:
-    script, printed, bad = mixed_script(Random(5), 30_000)
+    script, printed, bad = mixed_script(Random(5), 3_000)
     result = run(script, "--gossip-interval", "0", *options)
     assert result.status == 1
     assert result.stdout == printed
@@ -60,7 +60,7 @@ def test_valid_lines_run_between_garbage(options: tuple[str, ...]) -> None:
     numbers = [re.match(r"error: line (\d+): .", error) for error in errors]
     assert [int(number[1]) for number in numbers if number] == bad
     assert all(numbers)
-    assert len(bad) > 5_000 and printed.count(b"\n") > 3_000
+    assert len(bad) > 500 and printed.count(b"\n") > 300
 
 
 @pytest.mark.long

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
-from contextlib import closing
+import subprocess
 from pathlib import Path
 
 import pytest
 from support.elsewhere import environment
-from support.forked_masters import ForkingStarter
-from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output
+from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
 from tools.dev import driver
 from tools.dev.driver import ROOT, MasterProcess
@@ -20,23 +17,9 @@ pytestmark = pytest.mark.long
 ALL_NINE = ROOT / "tests" / "commands" / "all-nine-commands.txt"
 
 
-def uses_the_system_differently(path: Path) -> bool:
-    """Return whether a script has faults, options, batches, shaped links or restarts.
-
-    The others differ from `ALL_NINE` only in what the pure modules decide.
-    """
-    return bool(re.search(rb"^(@|\+ |shapeConnection)|^killServer.*^joinServer", path.read_bytes(), re.M | re.S))
-
-
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return environment(tmp_path_factory.mktemp("elsewhere"))
-
-
-@pytest.fixture(scope="module")
-def starter(python: Path) -> Iterator[ForkingStarter]:
-    with closing(ForkingStarter(str(python))) as forking:
-        yield forking
 
 
 class OtherSystem(Backend):
@@ -50,15 +33,13 @@ class OtherSystem(Backend):
         return MasterProcess(*options, begin=(str(self._python), str(ROOT / "master.py")))
 
 
-def test_master_starts(tmp_path: Path, python: Path) -> None:
+def test_master_starts(tmp_path: Path, python: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(driver, "launcher", subprocess)
     assert_expected_output(ALL_NINE, OtherSystem(tmp_path / "data", python))
 
 
 @pytest.mark.parametrize(
     "path", list(filter(uses_the_system_differently, TRANSCRIPTS + COMMAND_FILES)), ids=lambda path: path.stem
 )
-def test_transcript(
-    path: Path, tmp_path: Path, python: Path, starter: ForkingStarter, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(driver, "starter", starter)
+def test_transcript(path: Path, tmp_path: Path, python: Path) -> None:
     assert_expected_output(path, OtherSystem(tmp_path / "data", python))

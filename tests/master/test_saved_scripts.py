@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import subprocess
 import sys
 from collections.abc import Iterator
 from functools import cache
@@ -11,6 +10,7 @@ from itertools import product
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from control import line_reader
 from control.script_reader import Script, ScriptStep
@@ -52,7 +52,7 @@ SAVED = {
 @cache
 def outcomes(script: bytes) -> bytes:
     command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "--json", "-"]
-    return subprocess.run(command, input=script, capture_output=True, check=True).stdout
+    return forking.run(command, input=script, capture_output=True, check=True).stdout
 
 
 @pytest.mark.long

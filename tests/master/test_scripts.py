@@ -34,7 +34,7 @@ def test_random_scripts_match_oracle(interval: str) -> None:
             raise AssertionError(f"seed {seed}, gossip interval {interval}: {mismatch}") from None
 
     with ThreadPoolExecutor(2) as pool:
-        oracles = list(pool.map(compare, range(24)))
+        oracles = list(pool.map(compare, range(INTERVALS.index(interval), 24, len(INTERVALS))))
     assert any(oracle.seen for oracle in oracles)
 
 
@@ -71,7 +71,7 @@ def test_stabilized_scripts_are_deterministic() -> None:
     store = "".join(f"{key}:{last[key]}\n" for key in sorted(last)).encode()
     data = "\n".join(script)
     with ThreadPoolExecutor(2) as pool:
-        results = list(pool.map(lambda interval: run(data, "--gossip-interval", interval), INTERVALS * 4))
+        results = list(pool.map(lambda interval: run(data, "--gossip-interval", interval), INTERVALS))
     for result in results:
         assert_silent(result)
         assert result.stdout.endswith(store * 4)
@@ -162,7 +162,7 @@ def test_lockstep_harness(options: tuple[str, ...]) -> None:
     assert process.stdin is not None and process.stdout is not None
     try:
         process.stdin.write(PAIR.encode() + b"joinClient 6 0\n")
-        for number in range(300):
+        for number in range(50):
             process.stdin.write(b"put 5 k %d\nget 6 k\n" % number)
             assert read_line(process.stdout.fileno()) == b"k:%d\n" % number
             process.stdin.write(b"get 5 k")  # an incomplete line must not be answered

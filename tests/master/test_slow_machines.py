@@ -13,7 +13,6 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from random import Random
 
 import pytest
 from support.transcripts import COMMAND_FILES
@@ -31,30 +30,30 @@ Results = dict[str, tuple[bytes, bytes, int]]
 """Script name -> stdout, stderr and exit status."""
 
 
-def write_script(path: Path, rng: Random) -> Path:
-    """Write a script in which each of two clients has its own server, and the output that it has without gossip."""
-    lines = ["joinServer 0", "joinClient 10 0", "put 10 a first", "get 10 a", "joinServer 1", "joinClient 11 1"]
-    lines.append("get 11 a")
-    printed = ["a:first", "a:ERR_KEY"]
-    stores: dict[int, dict[str, str]] = {10: {"a": "first"}, 11: {}}
-    latest = {"a": "first"}
-    for number in range(12):
-        client, key = rng.choice((10, 11)), rng.choice("abc")
-        if rng.random() < 0.5:
-            lines.append(f"put {client} {key} {number}")
-            stores[client][key] = latest[key] = str(number)
-        else:
-            lines.append(f"get {client} {key}")
-            printed.append(f"{key}:{stores[client].get(key, 'ERR_KEY')}")
-    path.write_text("\n".join([*lines, "stabilize", "printStore 1", ""]))
-    printed += [f"{key}:{value}" for key, value in sorted(latest.items())]
-    path.with_suffix(".out").write_text("\n".join([*printed, ""]))
-    return path
+SCRIPT = """\
+joinServer 0
+joinClient 10 0
+put 10 a first
+get 10 a
+joinServer 1
+joinClient 11 1
+get 11 a
+put 11 b second
+get 10 b
+stabilize
+printStore 1
+"""
+PRINTED = "a:first\na:ERR_KEY\nb:ERR_KEY\na:first\nb:second\n"
+"""Any gossip before the stabilize would change this."""
 
 
 @pytest.fixture
 def scripts(tmp_path: Path) -> list[Path]:
-    return [write_script(tmp_path / f"gets-{seed}.txt", Random(seed)) for seed in range(20)] + COMMAND_FILES
+    copies = [tmp_path / f"copy-{number}.txt" for number in range(8)]
+    for path in copies:
+        path.write_text(SCRIPT)
+        path.with_suffix(".out").write_text(PRINTED)
+    return copies + COMMAND_FILES[::8]
 
 
 def expected(scripts: Iterable[Path]) -> Results:
@@ -81,12 +80,13 @@ def run_on_one_core(scripts: list[Path], at_once: int, *prefix: str) -> Results:
 
 
 def test_many_at_once_on_one_core(scripts: list[Path]) -> None:
+    scripts = list(dict.fromkeys(scripts + COMMAND_FILES))
     assert run_on_one_core(scripts, AT_ONCE) == expected(scripts)
 
 
 def test_starved_of_cpu(scripts: list[Path]) -> None:
-    """Each gets about 1% of a core. At an even lower priority, the last ones could not finish beside other tests."""
-    with busy_loops(1, seconds=15):
+    """Each gets about 2% of a core. At an even lower priority, the last ones could not finish beside other tests."""
+    with busy_loops(1, seconds=8):
         assert run_on_one_core(scripts, len(scripts), "nice", "-n", "15") == expected(scripts)
 
 

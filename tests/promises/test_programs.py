@@ -75,7 +75,7 @@ ROOT = HERE.parents[1]
 PROGRAMS = sorted(path for path in HERE.glob("programs/*") if path.suffix in (".py", ".sh"))
 
 LIMIT_SECONDS = 300
-NO_COPY = shutil.ignore_patterns(".*", "__pycache__", "promises", "master", "lesson", "book")
+NO_COPY = shutil.ignore_patterns(".*", "*.pyc.*", "promises", "master", "lesson", "book")
 
 
 @pytest.fixture(scope="module")

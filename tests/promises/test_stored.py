@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from daadkvs import Run
 from tools.dev import driver
@@ -42,7 +43,7 @@ CUT_OFF = b"colour:green\noften:overwritten\nshape:round\nsize:large\n" + BYTES
 def python(program: str, *arguments: str | Path) -> subprocess.CompletedProcess[bytes]:
     """Run a program of Daadkvs."""
     command = [sys.executable, str(ROOT / program), *map(str, arguments)]
-    return subprocess.run(command, capture_output=True, check=False, timeout=driver.LIMIT_SECONDS)
+    return forking.run(command, capture_output=True, check=False, timeout=driver.LIMIT_SECONDS)
 
 
 def printed(data: Path, script: bytes) -> bytes:

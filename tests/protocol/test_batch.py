@@ -240,3 +240,10 @@ def test_sub_batch_after_discard_is_rejected() -> None:
     peer.discard_batch(5)
     assert peer.batches.open(5, 1) is None
     assert peer.batches.open(6, 1) is not None
+
+
+def test_size_counts_keys_and_values() -> None:
+    batch = Batch(lambda client: None)
+    batch.add(5, b"key", b"value")
+    batch.add(5, b"other key", None)
+    assert (batch.size, batch.bytes) == (2, 17)

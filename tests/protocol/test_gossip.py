@@ -90,7 +90,7 @@ def possible_faults(graph: Graph) -> list[frozenset[int]]:
 # -- faults --------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(15))
 def test_small_partition_survives_any_faults(seed: int) -> None:
     """The faults start before any gossip, and the partition may have been cut from a larger cluster."""
     rng = Random(seed)
@@ -108,7 +108,7 @@ def test_small_partition_survives_any_faults(seed: int) -> None:
     assert cluster.spread(source, 10) == hops, "one interval per hop of the shortest healthy path"
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 2))])
 def test_large_partition_survives_one_fault(seed: int) -> None:
     """The faults are the servers with the most links, and one link of each. The first starts before any gossip."""
     rng = Random(seed)
@@ -245,7 +245,7 @@ def test_announced_late_put_is_still_pulled() -> None:
     cluster.converge()
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", range(20))
 def test_cancelled_rounds_lose_nothing(seed: int) -> None:
     """Stabilize comes between random changes, and a late put may arrive before its result does."""
     rng = Random(seed)

@@ -340,7 +340,7 @@ class SessionMachine(RuleBasedStateMachine):
 
 
 TestSessionMachine = SessionMachine.TestCase
-TestSessionMachine.settings = settings(max_examples=100, stateful_step_count=40)
+TestSessionMachine.settings = settings(max_examples=30, stateful_step_count=40)
 
 
 def test_put_cut_short_is_uncertain() -> None:

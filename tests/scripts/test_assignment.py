@@ -77,7 +77,7 @@ def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
         assert score(variant, cases) == pytest.approx(100)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 4))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 2))])
 def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> None:
     assignment(tmp_path, "--hidden", "10", "--seed", str(seed))
     hidden = [case for case in read_suite(tmp_path / "private-tests").cases if case.settings.is_generated_hidden]

@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 from support.histories import (
     HEADER,
     failover_get,
@@ -22,7 +23,7 @@ CHECK = (sys.executable, str(ROOT / "scripts" / "check.py"))
 
 
 def run_check(*options: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*CHECK, *options], capture_output=True, text=True, check=False)
+    return forking.run([*CHECK, *options], capture_output=True, text=True, check=False)
 
 
 def test_status_and_output(tmp_path: Path) -> None:
@@ -50,7 +51,7 @@ def test_status_and_output(tmp_path: Path) -> None:
 def test_standard_input(redirection: str, tmp_path: Path) -> None:
     path = tmp_path / "history"
     path.write_text(to_jsonl(HEADER, [*put_and_get()[:-1], put_and_get()[-1] | {"value": ["k", "blue"]}]))
-    result = subprocess.run(["sh", "-c", redirection, path, *CHECK, "-"], capture_output=True, text=True, check=False)
+    result = forking.run(["sh", "-c", redirection, path, *CHECK, "-"], capture_output=True, text=True, check=False)
     assert (result.returncode, result.stderr) == (1, "")
     assert result.stdout == run_check(str(path)).stdout.replace(str(path), "standard input")
 
@@ -61,7 +62,7 @@ def test_closed_stdout(tmp_path: Path) -> None:
     reading, writing = os.pipe()
     os.close(reading)
     command = [*CHECK, str(path)]
-    result = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, check=False)
+    result = forking.run(command, stdout=writing, stderr=subprocess.PIPE, check=False)
     os.close(writing)
     assert (result.returncode, result.stderr) == (0, b"")
 
@@ -78,7 +79,7 @@ def test_output_is_escaped(tmp_path: Path) -> None:
     environment = {**os.environ, "LC_ALL": "C"}
 
     def verdict() -> str:
-        done = subprocess.run(checker, capture_output=True, env=environment, check=False)
+        done = forking.run(checker, capture_output=True, env=environment, check=False)
         assert done.stderr == b""
         assert b"\x1b" not in done.stdout
         return done.stdout.decode("utf-8")
@@ -97,7 +98,7 @@ def test_output_is_escaped(tmp_path: Path) -> None:
 
 def test_invalid_history_from_a_pipe() -> None:
     text = to_jsonl(HEADER, failover_get())
-    result = subprocess.run([*CHECK, "/dev/stdin"], input=text, capture_output=True, text=True, check=False)
+    result = forking.run([*CHECK, "/dev/stdin"], input=text, capture_output=True, text=True, check=False)
     assert (result.returncode, result.stderr) == (1, "")
     assert text.splitlines()[-1] in result.stdout
 
@@ -107,7 +108,7 @@ def test_invalid_history_from_a_pipe() -> None:
 @pytest.mark.parametrize(("kibibytes", "cause"), [(1_500_000, "limit of 512 MiB"), (300_000, "not enough memory")])
 def test_endless_line(kibibytes: int, cause: str) -> None:
     command = ["sh", "-c", f'ulimit -v {kibibytes}; exec "$@"', "sh", *CHECK, "/dev/zero"]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
+    result = forking.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
     assert (result.returncode, result.stdout) == (2, "")
     (error,) = result.stderr.splitlines()
     assert cause in error

@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support import forking
 from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 
@@ -21,18 +22,18 @@ from checking.history.verdict import check
 from scripts.workload import WorkloadPlan, add_options
 from tools.dev.driver import ROOT, run
 
-pytestmark = pytest.mark.long
+GENERATE = (sys.executable, str(ROOT / "scripts" / "generate.py"))
+
+with_and_without_gossip = pytest.mark.parametrize(("seed", "interval"), [(0, "0"), (1, "0.005")])
 
 
 @cache
 def generate(*options: str) -> subprocess.CompletedProcess[str]:
     """Run the program, once for each command line."""
-    return subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / "generate.py"), *options], capture_output=True, text=True, check=False
-    )
+    return forking.run([*GENERATE, *options], capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.long
 @pytest.mark.parametrize(
     "options",
     [
@@ -46,9 +47,9 @@ def generate(*options: str) -> subprocess.CompletedProcess[str]:
     ],
     ids=lambda options: " ".join(options[:4]) or "defaults",
 )
-@pytest.mark.parametrize("interval", ["0", "0.005"])
+@with_and_without_gossip
 def test_scripts_are_valid(options: tuple[str, ...], seed: int, interval: str, tmp_path: Path) -> None:
-    script = generate("--operations", "600", "--seed", str(seed), *options)
+    script = generate("--operations", "300", "--seed", str(seed), *options)
     assert (script.returncode, script.stderr) == (0, "")
     history = tmp_path / "history"
     result = run(script.stdout, "--gossip-interval", interval, "--history", str(history))
@@ -67,8 +68,8 @@ def assert_valid(history: Path, script: str) -> None:
     assert verdict.operations == len(script.splitlines())
 
 
-@pytest.mark.parametrize("seed", range(2))
-@pytest.mark.parametrize("interval", ["0", "0.005"])
+@pytest.mark.long
+@with_and_without_gossip
 def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
     """The client is paused repeatedly for more than half the timeout, so its server aborts batches."""
     options = "--topology tree --servers 4 --clients 12 --keys 3 --value-size 1-300 --operations 600"
@@ -81,18 +82,19 @@ def test_stalled_client(seed: int, interval: str, tmp_path: Path) -> None:
     assert_valid(history, script.read_text())
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_large_answers(seed: int, tmp_path: Path) -> None:
+@pytest.mark.long
+def test_large_answers(tmp_path: Path) -> None:
     """Several clients of a server ask for more data than one batch may return."""
-    options = "--servers 2 --clients 3 --reads 0.98 --value-size 40000 --operations 3000 --keys 2"
+    options = "--servers 2 --clients 3 --reads 0.98 --value-size 40000 --operations 2000 --keys 2"
     script, history = tmp_path / "script", tmp_path / "history"
-    script.write_text(generate(*options.split(), "--stabilize-every", "1000", "--seed", str(seed)).stdout)
+    script.write_text(generate(*options.split(), "--stabilize-every", "1000", "--seed", "1").stdout)
     batched = run_file(script, "--gossip-interval", "0", "--history", str(history))
     is_same = batched == run_file(script, "--gossip-interval", "0", "--no-pipeline")
     assert is_same  # pytest would take very long to diff tens of MB
     assert_valid(history, script.read_text())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("interval", ["0", "0.005"])
 def test_slow_and_lossy_links(interval: str, tmp_path: Path) -> None:
     faults = ("--partition-every", "40", "--kill-every", "60", "--move-every", "30", "--stabilize-every", "50")
@@ -105,8 +107,9 @@ def test_slow_and_lossy_links(interval: str, tmp_path: Path) -> None:
 
 
 def test_seed_determines_the_script() -> None:
-    uncached = generate.__wrapped__
-    first, again, other = (uncached("--operations", "300", *FAULTS, "--seed", seed).stdout for seed in "112")
+    """Each run is a new interpreter, with a hash seed of its own."""
+    command = [*GENERATE, "--operations", "300", *FAULTS, "--seed"]
+    first, again, other = (subprocess.check_output([*command, seed]) for seed in "112")
     assert first == again != other
 
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from tools.dev.driver import ROOT
 
@@ -18,7 +18,7 @@ def test_make_lesson(tmp_path: Path) -> None:
         (["ARGS=--operations 60 --kill-every 20"], "a random script"),
         (["SCRIPT=examples/tour.txt"], "examples/tour.txt"),
     ):
-        done = subprocess.run(
+        done = forking.run(
             ["make", "lesson", f"LESSON={tmp_path}/lesson", *options],
             cwd=ROOT,
             capture_output=True,
@@ -35,7 +35,7 @@ def test_make_lesson(tmp_path: Path) -> None:
 
 def test_script_from_stdin(tmp_path: Path) -> None:
     command = [sys.executable, str(ROOT / "scripts" / "lesson.py"), "-"]
-    result = subprocess.run(command, input="joinServer 0\n", cwd=tmp_path, capture_output=True, text=True, check=True)
+    result = forking.run(command, input="joinServer 0\n", cwd=tmp_path, capture_output=True, text=True, check=True)
     assert result.stdout.startswith(
         "Report: lesson/report.html\nOutput: lesson/printed\nHistory: lesson/history\nvalid"
     )

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from tools.dev.driver import ROOT, run, run_directory, wait_until
 
@@ -24,7 +25,7 @@ SCRIPTS = {
 
 
 def many(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*MANY, *map(str, arguments)], capture_output=True, text=True, check=False)
+    return forking.run([*MANY, *map(str, arguments)], capture_output=True, text=True, check=False)
 
 
 @pytest.fixture

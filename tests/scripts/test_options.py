@@ -9,13 +9,14 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 
 def run_script(name: str, *options: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(ROOT / "scripts" / name), *options]
-    return subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
+    return forking.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
 
 
 @pytest.mark.long
@@ -64,7 +65,7 @@ def test_wrong_numbers(name: str, options: str, message: str) -> None:
 def test_missing_package(package: str, name: str, options: str, requirements: str) -> None:
     hide = f"import runpy, sys; sys.modules[{package!r}] = None; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
     command = [sys.executable, "-c", hide, ROOT / "scripts" / name, *options.split()]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
+    done = forking.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
     assert (done.returncode, done.stdout) == (2, "")
     how = f".venv/bin/python -m pip install -r scripts/{requirements}"
     assert done.stderr == f"error: the package {package} is missing: {how}\n"

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 from support.terminal import Terminal
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run
@@ -22,7 +23,7 @@ def daadkvs(folder: Path, arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a subcommand in *folder*, with its file `mine` as standard input."""
     command = [sys.executable, str(ROOT / "scripts" / "subcommands.py"), *arguments.split()]
     with (folder / "mine").open() as stdin:
-        return subprocess.run(
+        return forking.run(
             command, cwd=folder, stdin=stdin, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS
         )
 
@@ -83,7 +84,7 @@ def test_lesson_replaces_its_results_but_no_foreign_trace(folder: Path) -> None:
 
 def test_book_empties_only_an_earlier_site(folder: Path) -> None:
     command = [sys.executable, str(ROOT / "scripts" / "book.py"), "-o", "theirs"]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    done = forking.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert done.stderr.endswith("error: theirs: the site would replace the files in this directory\n")
 
 

@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 from support.checkouts import SCRIPT, make, needs_venv
 from support.examples import assert_examples_work
 
@@ -28,8 +29,9 @@ def test_help_shows_invoked_name(checkout: Path) -> None:
 
 
 @needs_venv
-@pytest.mark.parametrize("name", ["", *(name for name in PROGRAMS if name != "play")])  # that would open a browser
+@pytest.mark.parametrize("name", ["", "cleanup", "generate"])
 def test_help_examples_run(name: str, checkout: Path) -> None:
+    """tests/install/test_packaging.py runs the examples of the other subcommands."""
     assert make(checkout).returncode == 0
     assert_examples_work(["./daadkvs", *name.split()], checkout)
 
@@ -49,14 +51,12 @@ def test_script_names_and_typos(checkout: Path) -> None:
         assert (done.stdout, done.stderr, done.returncode) == (stdout, stderr, status)
 
 
-@needs_venv
 @pytest.mark.parametrize("name", [name for name in PROGRAMS if name not in ("run", "cleanup")])
-def test_broken_pipe_is_silent(name: str, checkout: Path) -> None:
-    assert make(checkout).returncode == 0
+def test_broken_pipe_is_silent(name: str) -> None:
     reader, writer = os.pipe()
     os.close(reader)
-    argv = [str(checkout / "daadkvs"), name, "--help"]
-    done = subprocess.run(argv, stdout=writer, stderr=subprocess.PIPE, check=False)
+    argv = [sys.executable, ROOT / "scripts" / "subcommands.py", name, "--help"]
+    done = forking.run(argv, stdout=writer, stderr=subprocess.PIPE, check=False)
     os.close(writer)
     assert (done.stderr, done.returncode) == (b"", 2)
 
@@ -79,7 +79,7 @@ def test_ctrl_c_stops_lesson(checkout: Path) -> None:
 def test_newer_subcommands_do_not_hide_scripts(name: str, tmp_path: Path) -> None:
     def stdout(*arguments: str) -> str:
         command = [sys.executable, ROOT / "scripts" / "subcommands.py", name, *arguments]
-        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+        return forking.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
 
     (tmp_path / name).write_bytes(SCRIPT)
     (tmp_path / "more").write_text("get 5 k\n")

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 from submissions import variants
+from support import forking
 from support.grades import SCRIPT, hand_in
 
 from rpc.process_table import HAS_PROC
@@ -38,7 +39,7 @@ def program(folder: Path, code: str, script: str = SCRIPT) -> Path:
 def search(folder: Path, *options: str, status: int = 1) -> str:
     """Return stdout, or stderr for status 2. By default there are no random scripts."""
     argv = [*COMMAND, *MASTER, "--scripts", "0", "--time", "600", "--shrink-time", "600", *options]
-    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=False)
+    done = forking.run(argv, cwd=folder, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=False)
     assert (done.returncode, bool(done.stderr)) == (status, status == 2), done
     return done.stderr or done.stdout
 

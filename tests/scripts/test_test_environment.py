@@ -10,7 +10,7 @@ import venv
 from pathlib import Path
 
 import pytest
-from support import elsewhere
+from support import elsewhere, forking
 from support.grades import SCRIPT, hand_in, require_namespaces
 
 from rpc import process_table
@@ -48,7 +48,7 @@ for name, *words in map(str.split, sys.stdin):
 def run_test(
     project: Path, *options: str, python: str | Path = sys.executable, status: int = 0, **variables: str
 ) -> subprocess.CompletedProcess[str]:
-    done = subprocess.run(
+    done = forking.run(
         [python, ROOT / "scripts" / "test.py", *OPTIONS, *options],
         cwd=project,
         env=os.environ | variables,

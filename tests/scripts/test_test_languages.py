@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.grades import SCRIPT, hand_in, require_namespaces
+from support.grades import SCRIPT, hand_in, own_network
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
@@ -24,7 +24,7 @@ COMMANDS = {
 
 @pytest.mark.parametrize("language", COMMANDS)
 def test_correct_solution_passes(language: str, tmp_path: Path) -> None:
-    """Both modes are in one test, since two tests without namespaces could use the solution's ports at once."""
+    """Like those of students, the solutions use fixed ports."""
     tool = COMMANDS[language][1].split()[0]
     if not shutil.which(tool):
         pytest.skip(f"needs {tool}")
@@ -32,10 +32,8 @@ def test_correct_solution_passes(language: str, tmp_path: Path) -> None:
     if language == "go":  # Its author has run it before, which fills Go's cache.
         subprocess.run(["go", "run", "main.go"], cwd=folder, stdin=subprocess.DEVNULL, check=True)
     suite = hand_in(tmp_path, {"one.txt": SCRIPT})
-    command = [sys.executable, ROOT / "scripts" / "test.py", *COMMANDS[language], "--tests", suite]
+    command = [*own_network(), sys.executable, ROOT / "scripts" / "test.py", *COMMANDS[language], "--tests", suite]
     for mode in (["--no-namespaces"], []):
-        if not mode:
-            require_namespaces()
         options = [*mode, "--scripts", "2", "--seed", "0", "--output", tmp_path / "failures"]
         done = subprocess.run([*command, *options], cwd=folder, capture_output=True, timeout=10 * LIMIT_SECONDS)
         assert (done.returncode, done.stderr) == (0, b""), done.stdout

@@ -317,7 +317,7 @@ def corrupt_randomly(path: Path, rng: Random) -> None:
     path.write_bytes(data)
 
 
-@pytest.mark.parametrize("seed", range(150))
+@pytest.mark.parametrize("seed", range(90))
 def test_random_corruption_is_safe(eager: None, folders: Folders, seed: int) -> None:
     rng = Random(seed)
     if seed % 3:

@@ -129,8 +129,7 @@ def assert_held(replica: Incarnation, state: State) -> None:
 # -- always ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("background", [None, Background()])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
 def test_always_keeps_acknowledged_writes(
     eager: None, folders: Folders, seed: int, background: Background | None
 ) -> None:
@@ -165,7 +164,7 @@ def test_always_with_zero_padding(eager: None, folders: Folders) -> None:
         assert_safe(restarted, replica.written)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_repeated_power_loss(eager: None, folders: Folders, seed: int) -> None:
     """Power may also fail during recovery from the previous failure."""
     rng = Random(seed)
@@ -250,8 +249,7 @@ def test_batch_rollback_is_durable(folders: Folders) -> None:
 # -- interval and never ------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("background", [None, Background()])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
 def test_interval_keeps_synced_writes(eager: None, folders: Folders, seed: int, background: Background | None) -> None:
     """Later writes may survive too, and out of order, because a snapshot can reach the disk before the log."""
     rng = Random(seed)
@@ -296,8 +294,7 @@ def test_never_is_safe(eager: None, folders: Folders) -> None:
         assert_safe(recover(image), replica.written)
 
 
-@pytest.mark.parametrize("background", [None, Background()])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
 def test_compaction_loses_no_flushed_data(
     eager: None, folders: Folders, seed: int, background: Background | None
 ) -> None:
@@ -323,7 +320,7 @@ def test_compaction_loses_no_flushed_data(
 # -- syncs that fail ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("fsync", ["always", "interval"])
 def test_failing_syncs_lose_nothing(eager: None, folders: Folders, fsync: str, seed: int) -> None:
     rng = Random(seed)

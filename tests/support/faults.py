@@ -7,6 +7,7 @@ import sys
 import termios
 from pathlib import Path
 
+from rpc.process_table import descendants, read, threads
 from tools.dev.driver import ROOT, MasterProcess, Output, wait_until
 
 
@@ -17,6 +18,25 @@ def wait_until_read(master: MasterProcess) -> None:
     wait_until(
         lambda: not int.from_bytes(fcntl.ioctl(fd, termios.FIONREAD, b"\0" * 4), sys.byteorder), "the master to read"
     )
+
+
+def wait_until_idle(master: MasterProcess) -> None:
+    """Wait until the master has read its input, and all that can be done about it has been done.
+
+    That is so if no thread is runnable in two samples, and none has run in between.
+    """
+
+    def sample() -> list[str]:
+        pids = [master.process.pid, *descendants(master.process.pid)]
+        lines = (line for pid in pids for thread in threads(pid) for line in read(f"{thread}/status").splitlines())
+        return [line for line in lines if line.startswith(("State", "voluntary", "nonvoluntary"))]
+
+    def is_idle() -> bool:
+        first = sample()
+        return not any(line.startswith(("State:\tR", "State:\tD")) for line in first) and first == sample()
+
+    wait_until_read(master)
+    wait_until(is_idle, "the run to be idle")
 
 
 def assert_clear(output: Output) -> None:

@@ -17,6 +17,7 @@ from typing import Any
 
 import pytest
 
+from support import forking
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
@@ -34,7 +35,7 @@ def grade(
     tests: Path, *options: str | Path, script: str = "grade.py", wrapper: Sequence[str] = (), **variables: str
 ) -> subprocess.CompletedProcess[str]:
     """Run the script under the command *wrapper*, with its temporary files beside the folder of tests."""
-    return subprocess.run(
+    return forking.run(
         [*wrapper, sys.executable, str(ROOT / "scripts" / script), str(tests), *map(str, options)],
         capture_output=True,
         text=True,
@@ -105,3 +106,11 @@ def require_namespaces() -> None:
 def _has_namespaces() -> bool:
     command = [*UNSHARE, "--pid", "--fork", "--mount-proc", "true"]
     return bool(shutil.which("unshare")) and subprocess.run(command, capture_output=True).returncode == 0
+
+
+def own_network(setup: str = "") -> list[str]:
+    """Return a wrapper that runs a command in a new network, where no other test can take a fixed port."""
+    require_namespaces()
+    if not shutil.which("ip"):
+        pytest.skip("needs iproute2")
+    return [*UNSHARE, "sh", "-ec", f'ip link set lo up\n{setup}\nexec "$@"', "sh"]

@@ -10,13 +10,14 @@ import zlib
 from pathlib import Path
 from typing import Any
 
+from support import forking
 from tools.dev.driver import ROOT
 
 
 def report(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     """Run scripts/report.py."""
     command = [sys.executable, str(ROOT / "scripts" / "report.py"), *map(str, arguments)]
-    return subprocess.run(command, capture_output=True, text=True, check=False)
+    return forking.run(command, capture_output=True, text=True, check=False)
 
 
 def data_of(page: Path) -> str:

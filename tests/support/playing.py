@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
+from support import forking
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
 from tools.play.live_script import DONE, WAITING
 
@@ -81,9 +82,7 @@ def played(
 ) -> Iterator[PlayProcess]:
     """Run play with its temporary files in the empty *folder*. Assert that it leaves no file and prints no error."""
     pipe, environment = subprocess.PIPE, {**os.environ, "TMPDIR": str(folder)}
-    with subprocess.Popen(
-        [*command, *options], stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=environment
-    ) as process:
+    with forking.Popen([*command, *options], stdout=pipe, stderr=pipe, text=True, cwd=cwd, env=environment) as process:
         try:
             yield PlayProcess(process)
             process.send_signal(signal.SIGINT)

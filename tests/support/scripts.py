@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 
+from support import forking
 from tools.dev.driver import ROOT
 
 SESSIONS = """\
@@ -31,4 +31,4 @@ FAULTS = ("--partition-every", "60", "--kill-every", "60", "--move-every", "30",
 def generated(*options: str) -> str:
     """Return the script that scripts/generate.py writes with these options."""
     command = [sys.executable, str(ROOT / "scripts" / "generate.py"), *options]
-    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    return forking.run(command, capture_output=True, text=True, check=True).stdout

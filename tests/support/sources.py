@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from pathlib import Path
 
@@ -9,6 +10,14 @@ from tools.dev.driver import ROOT
 
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
 """The packages of the product."""
+
+
+def link(path: str, to: str) -> None:
+    """Hard-link a file if possible, which is faster than a copy. Unlink it before changing it."""
+    try:
+        os.link(path, to)
+    except OSError:  # another file system
+        shutil.copy2(path, to)
 
 
 def copy_sources(folder: Path) -> None:

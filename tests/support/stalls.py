@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
+from support import forking
 from tools.dev.driver import LIMIT_SECONDS, Result, command, processes, run_directory
 
 TIMEOUT_SECONDS = 1.0
@@ -43,7 +44,7 @@ def run_stalling(script: Path, *options: str, random: Random, stops: int) -> Res
     """
     limit = ("--timeout", str(TIMEOUT_SECONDS)) if stops else ()
     with script.open("rb") as stdin, tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
-        with subprocess.Popen(command(*limit, *options), stdin=stdin, stdout=stdout, stderr=stderr) as master:
+        with forking.Popen(command(*limit, *options), stdin=stdin, stdout=stdout, stderr=stderr) as master:
             try:
                 _stall(master, random, stops)
                 status = master.wait(LIMIT_SECONDS)

@@ -9,7 +9,6 @@ import select
 import shutil
 import signal
 import struct
-import subprocess
 import termios
 import time
 from collections.abc import Callable
@@ -20,6 +19,7 @@ from types import TracebackType
 import pyte
 import pytest
 
+from support import forking
 from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, send_signal, wait_until
 
 PROMPT = "daadkvs> "
@@ -66,14 +66,13 @@ class Terminal:
                 files.enter_context(open(path, mode)) if path else child_fd
                 for path, mode in ((stdin, "rb"), (stdout, "wb"), (stderr, "wb"))
             ]
-            self.process = subprocess.Popen(
+            self.process = forking.Popen(
                 [*program, *options] if program else command(*options),
                 stdin=streams[0],
                 stdout=streams[1],
                 stderr=streams[2],
                 env=variables,
-                preexec_fn=lambda: _take_terminal(child_fd),
-                pass_fds=(child_fd,),
+                terminal=True,
             )
         os.close(child_fd)
         self.directory: Path | None = None
@@ -100,7 +99,7 @@ class Terminal:
     def resize(self, rows: int, columns: int) -> None:
         fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
 
-    # -- output ------ -------------------------------------------------------------------------------------
+    # -- output --------------------------------------------------------------------------------------------
 
     @property
     def lines(self) -> list[str]:
@@ -152,13 +151,13 @@ class Terminal:
             f"prompt {count or ''}",
         )
 
-    # -- input ------- -------------------------------------------------------------------------------------
+    # -- input ---------------------------------------------------------------------------------------------
 
     def type(self, text: str | bytes) -> None:
         os.write(self.fd, text.encode() if isinstance(text, str) else text)
 
     def do(self, line: str) -> list[str]:
-        """Type a line at an empty prompt, and return output ------ below it, up to the next one."""
+        """Type a line at an empty prompt, and return the output below it, up to the next one."""
         self.until_prompt()
         count, row = self.prompts(), self.screen.cursor.y
         self.type(line + "\r")
@@ -204,12 +203,6 @@ class Terminal:
 
     def send_signal(self, signum: signal.Signals) -> None:
         self.process.send_signal(signum)
-
-
-def _take_terminal(child_fd: int) -> None:
-    """Become the leader of a session with this terminal. This runs in the child process."""
-    os.setsid()
-    fcntl.ioctl(child_fd, termios.TIOCSCTTY, 0)
 
 
 def paste(text: str) -> str:

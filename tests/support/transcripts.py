@@ -15,6 +15,14 @@ COMMAND_FILES = sorted((ROOT / "tests" / "commands").glob("*.txt"))
 SIGNALS = {"@kill": signal.SIGKILL, "@stop": signal.SIGSTOP, "@continue": signal.SIGCONT}
 
 
+def uses_the_system_differently(path: Path) -> bool:
+    """Return whether a script has faults, options, batches, shaped links or restarts.
+
+    The others differ from all-nine-commands.txt only in what the pure modules decide.
+    """
+    return bool(re.search(rb"^(@|\+ |shapeConnection)|^killServer.*^joinServer", path.read_bytes(), re.M | re.S))
+
+
 def is_printed(line: bytes) -> bool:
     return line.startswith((b"> ", b"! ")) or line in (b">", b"!")
 

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 from rpc.process_table import commands, started
 from rpc.process_table import states as states  # re-exported
@@ -25,7 +25,7 @@ from rpc.process_table import states as states  # re-exported
 ROOT = Path(__file__).resolve().parents[2]
 LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
 """The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
-workload, which takes half a minute alone and several times that beside other tests. Mutation tests lower it."""
+workload, which takes half a minute alone and several times that beside other tests. Mutants that hang lower it."""
 
 
 class Result(NamedTuple):
@@ -45,25 +45,8 @@ def command(*options: str) -> list[str]:
     return [sys.executable, str(ROOT / "master.py"), *options]
 
 
-class Starter:
-    """Starts each master in a new interpreter, with pipes as its standard streams."""
-
-    def start(self, argv: list[str], environment: dict[str, str]) -> subprocess.Popen[bytes]:
-        """Start a master, and return at once."""
-        pipe = subprocess.PIPE
-        return subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, env=environment)
-
-    def run(
-        self, argv: list[str], environment: dict[str, str], script: bytes, cwd: Path | None, timeout: float
-    ) -> subprocess.CompletedProcess[bytes]:
-        """Run a master on a script. Raises TimeoutExpired."""
-        return subprocess.run(
-            argv, input=script, capture_output=True, cwd=cwd, timeout=timeout, check=False, env=environment
-        )
-
-
-starter = Starter()
-"""How `run` and `MasterProcess` start masters. tests/conftest.py forks them instead where start-up doesn't matter."""
+launcher: Any = subprocess
+"""Provides `run` and `Popen` for masters. tests/conftest.py substitutes a module that forks them."""
 
 
 def run(
@@ -80,7 +63,8 @@ def run(
     """
     data = script.encode() if isinstance(script, str) else script
     variables = {**os.environ, **(environment or {})}
-    done = starter.run([*prefix, *command(*options)], variables, data, cwd, timeout)
+    argv = [*prefix, *command(*options)]
+    done = launcher.run(argv, input=data, capture_output=True, cwd=cwd, timeout=timeout, env=variables)
     return Result(done.stdout, done.stderr.decode("utf-8", "surrogateescape"), done.returncode)
 
 
@@ -107,7 +91,10 @@ class MasterProcess:
     ) -> None:
         """Start a master. *prefix* is a wrapper that execs it; *begin* replaces `python master.py`."""
         argv = [*prefix, *((*begin, *options) if begin else command(*options))]
-        self.process = starter.start(argv, {**os.environ, **(environment or {})})
+        pipe, variables = subprocess.PIPE, {**os.environ, **(environment or {})}
+        self.process: subprocess.Popen[bytes] = launcher.Popen(
+            argv, stdin=pipe, stdout=pipe, stderr=pipe, env=variables
+        )
         assert self.process.stderr is not None
         self._errors: queue.Queue[str | None] = queue.Queue()
         self._reader = threading.Thread(target=self._read_errors, daemon=True)
@@ -276,7 +263,7 @@ def send_signal(pid: int, signum: int, name: str) -> None:
 
 def titles(*pids: int) -> dict[int, str]:
     """Return the command lines of these processes (default: all), by pid."""
-    return {pid: " ".join(words).strip() for pid, words in commands(*pids).items() if any(words)}
+    return {pid: " ".join(words).strip() for pid, words in commands(*pids).items()}
 
 
 def wait_until(

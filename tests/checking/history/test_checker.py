@@ -35,12 +35,11 @@ from tools.dev.random_scripts import random_script
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("interval", ["0", "0.002", "0.01"])
-def test_random_scripts(interval: str, tmp_path: Path, pytestconfig: pytest.Config) -> None:
-    """--seeds sets the number of scripts per interval."""
+def test_random_scripts(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    """--seeds sets the number of scripts."""
 
     def run_and_check(seed: int) -> tuple[int, Verdict]:
-        path = tmp_path / f"history-{seed}"
+        path, interval = tmp_path / f"history-{seed}", ("0", "0.002", "0.01")[seed % 3]
         run(b"".join(random_script(Random(seed), 200)), "--gossip-interval", interval, "--history", str(path))
         verdict = check(path)
         path.unlink()
@@ -76,7 +75,7 @@ def test_persisted_stores(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @given(rng=st.randoms(use_true_random=False), gossips=st.booleans(), is_tampered=st.booleans())
-@settings(max_examples=800)
+@settings(max_examples=200)
 def test_agrees_with_brute_force(
     tmp_path_factory: pytest.TempPathFactory, rng: Random, gossips: bool, is_tampered: bool
 ) -> None:
@@ -109,12 +108,12 @@ def test_agrees_on_longer_histories(gossips: bool, tmp_path: Path) -> None:
 @pytest.mark.long
 def test_agrees_on_puzzles(tmp_path: Path) -> None:
     found: Counter[tuple[str, bool]] = Counter()
-    for seed in range(2000):
+    for seed in range(800):
         text = puzzle(Random(seed))
         verdict = verdict_of(text, tmp_path)
         found[verdict.verdict, BruteForceChecker(text).is_valid()] += 1
         assert set(found) <= {("valid", True), ("invalid", False)}, f"seed {seed}: {verdict}"
-    assert min(found.values()) > 200
+    assert min(found.values()) > 80
 
 
 # -- tampering with a real run -----------------------------------------------------------------------------

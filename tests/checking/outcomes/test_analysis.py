@@ -69,10 +69,10 @@ def chunks(script: str, rng: Random) -> Iterator[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("interval", ["0.0005", "0.002", "0.01"])
-def test_real_runs_are_allowed(interval: str, pytestconfig: pytest.Config) -> None:
+def test_real_runs_are_allowed(pytestconfig: pytest.Config) -> None:
     differing = runs = undecided = 0
     for seed in range(pytestconfig.getoption("--seeds")):
+        interval = ("0.0005", "0.002", "0.01")[seed % 3]
         rng = Random(f"{interval} {seed}")
         with MasterProcess("--gossip-interval", interval) as master:
             for number in range(RUNS_PER_SEED):
@@ -141,6 +141,7 @@ def compare(seed: object, deaths: int) -> bool:
     return len(expected) > 1
 
 
+@pytest.mark.long
 def test_matches_brute_force(pytestconfig: pytest.Config) -> None:
     count = TINY_SCRIPTS_PER_SEED * pytestconfig.getoption("--seeds")
     several = sum(compare(seed, deaths=0) for seed in range(count))

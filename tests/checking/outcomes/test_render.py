@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support import forking
 
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import page
@@ -23,7 +24,7 @@ PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 def call(*args: str, script: str | bytes = "") -> subprocess.CompletedProcess[bytes]:
     data = script.encode() if isinstance(script, str) else script
     command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), *args]
-    return subprocess.run(command, input=data, capture_output=True, check=False)
+    return forking.run(command, input=data, capture_output=True, check=False)
 
 
 def test_text() -> None:

@@ -12,7 +12,7 @@ from checking.outcomes.schedules import play
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(4))
 def test_schedules_reproduce_outputs(seed: int) -> None:
     played = 0
     for number in range(10):

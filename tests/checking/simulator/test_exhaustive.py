@@ -11,9 +11,15 @@ def joins(*servers: int) -> list[Change]:
     return [Change("joinServer", (server,)) for server in servers]
 
 
-@pytest.mark.parametrize("gossip_between", [False, True])
-@pytest.mark.parametrize("with_data", [False, True])
-@pytest.mark.parametrize(("few_neighbours", "depth"), [(0, 4), pytest.param(2, 5, marks=pytest.mark.long)])
+@pytest.mark.parametrize(
+    ("few_neighbours", "depth", "with_data", "gossip_between"),
+    [
+        (0, 4, False, False),
+        pytest.param(0, 4, True, True, marks=pytest.mark.long),
+        pytest.param(2, 5, False, True, marks=pytest.mark.long),
+        pytest.param(2, 5, True, False, marks=pytest.mark.long),
+    ],
+)
 def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, gossip_between: bool) -> None:
     with router_limits(few_neighbours):
         assert search(depth, with_data=with_data, gossip_between=gossip_between, max_stalls=1) > 50

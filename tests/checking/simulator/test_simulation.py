@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from checking.simulator.ghost_state import InvariantError
 from checking.simulator.random_schedules import SCHEDULES_PER_SEED, WEIGHTS, check_seed, check_seeds, decode
@@ -20,7 +20,7 @@ SCHEDULES = sorted((ROOT / "tests" / "schedules").glob("*.txt"))
 
 def test_random_schedules(request: pytest.FixtureRequest) -> None:
     seeds = request.config.getoption("--schedules") // SCHEDULES_PER_SEED
-    failure = check_seeds(range(seeds if request.config.option.all else max(1, seeds // 100)), os.cpu_count() or 1)
+    failure = check_seeds(range(seeds if request.config.option.all else 1), os.cpu_count() or 1)
     assert failure is None, failure
 
 
@@ -56,7 +56,7 @@ def test_step_round_trip() -> None:
 def test_invalid_step(tmp_path: Path, text: str) -> None:
     (tmp_path / "schedule").write_text(f"# nonsense\n\nput 1 2\n{text}\n")
     command = [sys.executable, str(ROOT / "scripts" / "simulate.py"), "--replay", str(tmp_path / "schedule")]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    done = forking.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr.startswith(f"error: {tmp_path}/schedule: line 4: ")
     assert ("a word and two whole numbers" in done.stderr) != ("unknown step 'jump'; there are join, " in done.stderr)

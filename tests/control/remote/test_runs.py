@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.hosts import BACKENDS
+from support.hosts import BACKENDS, parametrize_backends
 
 from rpc import tracing
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run, wait_until
@@ -18,7 +18,16 @@ from tools.dev.lab_cluster import (
     run_on,
 )
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("cluster", BACKENDS, indirect=True)]
+pytestmark = pytest.mark.long
+
+ALSO_WITH_DASK = ("test_round_robin", "test_placement_file", "test_traces_and_history")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if metafunc.definition.name in ALSO_WITH_DASK:
+        metafunc.parametrize("cluster", BACKENDS, indirect=True)
+    else:
+        parametrize_backends(metafunc)
 
 
 def hosts_of(master: LabMasterProcess) -> dict[str, str]:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from support.hosts import parametrize_backends
-from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output
+from support.transcripts import COMMAND_FILES, TRANSCRIPTS, Backend, assert_expected_output, uses_the_system_differently
 
 from tools.dev.driver import MasterProcess
 from tools.dev.lab_cluster import LabCluster, LabMasterProcess
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.long
 
 SCRIPTS = TRANSCRIPTS + COMMAND_FILES
 
-FEW = {path.stem.partition("-")[0]: path for path in reversed(SCRIPTS)}.values()
+FEW = {path.stem.partition("-")[0]: path for path in reversed(SCRIPTS) if uses_the_system_differently(path)}.values()
 """The first transcript of each family."""
 
 NUMBERS = count(1)

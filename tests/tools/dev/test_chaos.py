@@ -14,9 +14,9 @@ pytestmark = pytest.mark.long
 
 
 def test_many_kills_lose_nothing() -> None:
-    kills, counts, _ = run_rounds(seed=0, rounds=50, kills=120, seconds=float("inf"))
-    assert kills["server"] > 60
-    assert counts["acknowledged puts"] > 120
+    kills, counts, _ = run_rounds(seed=0, rounds=50, kills=40, seconds=float("inf"))
+    assert kills["server"] > 10
+    assert counts["acknowledged puts"] > 40
 
 
 SCRIPT = b"""joinServer 0

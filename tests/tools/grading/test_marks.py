@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
 import sys
 import tomllib
 from fractions import Fraction
@@ -13,6 +12,7 @@ from random import Random
 from typing import Any
 
 import pytest
+from support import forking
 from support.grades import require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
@@ -37,7 +37,7 @@ def expected_marks(name: str) -> dict[str, tuple[float, bool]]:
 def grade(*options: str) -> list[dict[str, Any]]:
     """Run the grader and return the submissions from its JSON."""
     require_namespaces()
-    done = subprocess.run(
+    done = forking.run(
         [sys.executable, str(ROOT / "scripts" / "grade.py"), str(FOLDER / "scripts"), "--json", "-", *options],
         capture_output=True,
         text=True,
@@ -65,14 +65,13 @@ def assert_marks(names: list[str], folder: Path, *options: str) -> None:
 
 
 @pytest.mark.long
-def test_sample_of_marks(tmp_path: Path) -> None:
-    assert_marks(TERMINATING[::5], tmp_path)
+def test_marks(tmp_path: Path) -> None:
+    assert_marks(Random(0).sample(TERMINATING, len(TERMINATING)), tmp_path, "--jobs", "7")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("jobs", [1, 2, 7])
-def test_marks_are_independent_of_order_and_jobs(tmp_path: Path, jobs: int) -> None:
-    assert_marks(Random(jobs).sample(TERMINATING, len(TERMINATING)), tmp_path, "--jobs", str(jobs))
+def test_marks_are_independent_of_order_and_jobs(tmp_path: Path) -> None:
+    assert_marks(TERMINATING[::8], tmp_path, "--jobs", "1")
 
 
 @pytest.mark.long

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import shutil
 import socket
 import sys
 from pathlib import Path
 
 import pytest
-from support.grades import UNSHARE, grade, hand_in, require_namespaces, scores
+from support.grades import grade, hand_in, own_network, scores
 
 STORE = """\
 import socket, sys, time
@@ -54,14 +53,6 @@ def store(
     start: str = "[serve(bind(PORT))]", reuse: bool = False, family: str = "AF_INET", linger: str = "", port: int = 7311
 ) -> str:
     return STORE.format(start=start, reuse=reuse, family=family, linger=linger, port=port)
-
-
-def own_network(setup: str = "") -> list[str]:
-    """Return a wrapper that grades in a new network, where no other test can take a fixed port."""
-    require_namespaces()
-    if not shutil.which("ip"):
-        pytest.skip("needs iproute2")
-    return [*UNSHARE, "sh", "-ec", f'ip link set lo up\n{setup}\nexec "$@"', "sh"]
 
 
 def in_another_language(program: str) -> dict[str, str]:

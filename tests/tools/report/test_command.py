@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support import forking
 from support.pages import report
 
 from tools.dev.driver import ROOT, run
@@ -79,7 +80,7 @@ def test_unwritable_output(small_report: Path, tmp_path: Path) -> None:
 
 
 def test_shiviz_writes_no_html(small_report: Path, tmp_path: Path) -> None:
-    done = subprocess.run(
+    done = forking.run(
         [sys.executable, str(ROOT / "scripts/report.py"), str(small_report.parent / "trace"), "--shiviz", "out.log"],
         cwd=tmp_path,
         check=True,
@@ -94,7 +95,7 @@ def test_svg_escapes_control_characters(tmp_path: Path) -> None:
     script = b"joinServer 0\njoinClient 5 0\nput 5 a&b \x1b[31m<red>\x07 \x9b\nget 5 a&b\n"
     assert run(script, "--gossip-interval", "0", "--trace", str(tmp_path / "trace")).status == 0
     command = [sys.executable, str(ROOT / "scripts" / "report.py"), str(tmp_path / "trace"), "--svg", "-"]
-    drawn = subprocess.run(command, capture_output=True, check=True).stdout
+    drawn = forking.run(command, capture_output=True, check=True).stdout
     texts = [text.text or "" for text in ElementTree.fromstring(drawn).iter("{http://www.w3.org/2000/svg}title")]
     assert any("\\x1b[31m<red>\\x07 \\x9b" in text for text in texts), texts
 
@@ -110,6 +111,6 @@ def test_default_title(tmp_path: Path) -> None:
         (["one.txt", "-"], "one.txt, standard input"),
     ):
         command = [sys.executable, str(ROOT / "master.py"), "--trace", "trace", *arguments]
-        subprocess.run(command, cwd=tmp_path, stdin=subprocess.DEVNULL, check=False, capture_output=True)
+        forking.run(command, cwd=tmp_path, stdin=subprocess.DEVNULL, check=False, capture_output=True)
         assert report(tmp_path / "trace", "-o", tmp_path / "report.html").returncode == 0
         assert f"<title>{title}</title>" in (tmp_path / "report.html").read_text("utf-8")

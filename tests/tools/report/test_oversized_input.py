@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support import forking
 
 from tools.dev.driver import ROOT
 
@@ -18,7 +19,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="ulimit -v works
 def run_limited(folder: Path, tool: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     limit = ["sh", "-c", 'ulimit -v 1500000 && exec "$@" < input', "sh"]
     command = [*limit, sys.executable, str(ROOT / "scripts" / f"{tool}.py"), *arguments]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    return forking.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
 @pytest.mark.parametrize("limit", [pytest.param("128 MiB", marks=pytest.mark.long), "500,000 lines"])

@@ -293,9 +293,8 @@ def test_zoom_has_limits(axis: str, busy: Any) -> None:
     busy.evaluate(zoom_out, 30)
     assert busy.evaluate("layout.height") == pytest.approx(height)
     assert busy.evaluate(shown) == total
-    for _ in range(30):
-        use(busy, "#in")
-        assert busy.evaluate(shown) > 0
+    zoom_in = f"Array.from({{length: 30}}, () => (document.getElementById('in').click(), {shown}))"
+    assert min(busy.evaluate(zoom_in)) > 0
     assert busy.evaluate("layout.height") < 8e6 * 1.01
     assert busy.locator(".mark").count() > 0
     # zoom all the way out again

@@ -1,4 +1,4 @@
-"""A master that support/forked_masters.py forks can stand in for one that is started as usual."""
+"""A master that support/forking.py forks can stand in for one that is started as usual."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.forked_masters import ForkedProcess
+from support.forking import ForkedProcess
 
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run
 
