@@ -99,9 +99,9 @@ def commands(*pids: int, user: int | None = None) -> dict[int, list[str]]:
         return found
     for pid in pids or all_pids():
         try:
-            line = Path(f"/proc/{pid}/cmdline").read_bytes()  # empty for a zombie or a kernel thread
-            if line and (user is None or set(status(pid)["Uid"].split()) == {str(user)}):
-                found[pid] = os.fsdecode(line).split("\0")
+            text = Path(f"/proc/{pid}/cmdline").read_bytes()  # empty for a zombie or a kernel thread
+            if text and (user is None or set(status(pid)["Uid"].split()) == {str(user)}):
+                found[pid] = os.fsdecode(text).split("\0")
         except OSError:
             pass  # it has just exited
     return found

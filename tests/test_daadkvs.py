@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.errors import died, not_running
 from support.pages import data_of
 
 import daadkvs
@@ -151,7 +152,7 @@ def test_outcomes() -> None:
 def test_errors_raise(daadkvs_run: Run) -> None:
     with pytest.raises(DaadkvsError) as refused:
         daadkvs_run.kill_server(3)
-    assert str(refused.value) == "killServer: server 3 is not running"
+    assert str(refused.value) == "killServer: " + not_running("server 3")
     assert [answer.type for answer in refused.value.answers] == ["error"]
     assert not isinstance(refused.value, Uncertain)
     for line, why in (("nonsense", "unknown command: nonsense"), ("", "not one command"), ("a\nb", "not one command")):
@@ -168,7 +169,7 @@ def test_script_continues_after_error(daadkvs_run: Run) -> None:
     assert raised.value.answers[-1].value == "v"
     answers = daadkvs_run.script(b"killServer 9\nget 5 k", check=False)
     assert [(answer.type, answer.error, answer.value) for answer in answers] == [
-        ("error", "server 9 is not running", None),
+        ("error", not_running("server 9"), None),
         ("ok", None, "v"),
     ]
     assert daadkvs_run.script("# nothing\n\n") == []
@@ -191,7 +192,7 @@ def test_deaths_and_uncertain_put() -> None:
         send_signal(pids[1], signal.SIGKILL, "server 1")
         answer = run.get(5, "colour")
         assert answer.value == "red"
-        assert answer.events == (daadkvs.Event("died", "server 1 died (SIGKILL)", (1,)),)
+        assert answer.events == (daadkvs.Event("died", died("server 1"), (1,)),)
         send_signal(pids[0], signal.SIGSTOP, "server 0")
         with pytest.raises(Uncertain, match="uncertain: the server was lost"):
             run.put(5, "colour", "blue")
@@ -221,7 +222,7 @@ def test_snapshots(daadkvs_run: Run) -> None:
     assert run.snapshot(before["number"])["stores"] == [{"id": 0, "entries": [["colour", "red", put.timestamp, 3]]}]
     os.kill(run.status().servers[0].pid or 0, signal.SIGKILL)
     wait_until(lambda: bool(run.snapshot() and run.events), "the death")
-    assert run.events == [daadkvs.Event("died", "server 0 died (SIGKILL)", (0,))]
+    assert run.events == [daadkvs.Event("died", died("server 0"), (0,))]
     with pytest.raises(DaadkvsError, match="not one command"):
         run.command("snapshot 0")
 

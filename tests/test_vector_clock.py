@@ -27,6 +27,7 @@ from vector_clock import (
     Replica,
     ReplicaClock,
     VectorClock,
+    _counters_of_past,
     clock_of,
     happened_before,
     is_older,
@@ -273,9 +274,9 @@ def test_siblings_agree_with_happened_before(history: History, data: st.DataObje
 def test_siblings_read_each_distinct_clock_once() -> None:
     shared = [Dot(Replica(server, 1), 1) for server in range(50)]
     versions = [version_of(server + 1, Dot(Replica(server, 1), 2), shared) for server in range(50)]
-    VectorClock.unpack.cache_clear()
+    _counters_of_past.cache_clear()
     assert siblings_among(versions) == versions[::-1]
-    assert VectorClock.unpack.cache_info()[:2] == (0, 1)
+    assert _counters_of_past.cache_info()[:2] == (0, 1)
 
 
 @given(causal_writes())

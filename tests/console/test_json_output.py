@@ -15,6 +15,7 @@ from typing import Any
 
 import jsonschema
 import pytest
+from support.errors import died, not_running, timed_out
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
 from support.scripts import FAULTS, generated
 
@@ -213,23 +214,23 @@ def test_deaths_and_uncertain_put() -> None:
     for line in ("joinServer 0", "joinServer 1", "joinServer 2", "joinClient 5 0", "joinClient 6 1", "put 5 a 1"):
         master.do(line)
     master.driver.signal("server 2", signal.SIGKILL)
-    died, listed = master.do("printStore 1")
-    assert without_times(died) == {"type": "died", "line": 7, "ids": [2], "error": "server 2 died (SIGKILL)"}
+    death, listed = master.do("printStore 1")
+    assert without_times(death) == {"type": "died", "line": 7, "ids": [2], "error": died("server 2")}
     assert (listed["type"], listed["store"]) == ("ok", [])
     master.driver.signal("server 0", signal.SIGSTOP)
-    died, put = master.do("put 5 a 2")
-    assert without_times(died) == {
+    death, put = master.do("put 5 a 2")
+    assert without_times(death) == {
         "type": "died",
         "line": 8,
         "ids": [0],
-        "error": "server 0 made no progress for 3 s, and was killed",
+        "error": timed_out("server 0", 3),
     }
     why = "uncertain: the server was lost before it answered; the value may still appear later"
     assert (put["type"], put["error"], put["key"]) == ("uncertain", why, "a")
     assert type(put["timestamp"]) is int
     master.driver.signal("client 6", signal.SIGKILL)
-    died, get = master.do("get 6 a")
-    assert (died["ids"], get["error"]) == ([6], "client 6 is not running")
+    death, get = master.do("get 6 a")
+    assert (death["ids"], get["error"]) == ([6], not_running("client 6"))
     (status,) = master.do("status")
     assert status["status"]["clients"][1] == {"id": 6, "state": "died", "connections": []}
     _, exit_status = master.end()

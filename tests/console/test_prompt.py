@@ -8,6 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from support.errors import not_running
 from support.terminal import (
     CTRL_C,
     CTRL_D,
@@ -45,7 +46,7 @@ def test_errors_have_no_line_number(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
         for line, expected in (
             ("nonsense", "nonsense"),
-            ("killServer 3", "server 3 is not running"),
+            ("killServer 3", not_running("server 3")),
             ("get 5", "usage: get clientId key"),
             ("put 5 k", "usage"),
             ("joinServer x", "x"),

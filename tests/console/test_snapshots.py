@@ -10,6 +10,7 @@ from typing import Any
 
 import jsonschema
 import pytest
+from support.errors import died
 from support.incarnations import Incarnation
 from support.programs import SCHEMA
 
@@ -131,7 +132,7 @@ def test_truncation_keeps_whole_characters(chain: Observer) -> None:
 def test_death_is_noticed_without_a_command(chain: Observer) -> None:
     os.kill(chain.after()["status"]["servers"][0]["pid"], signal.SIGKILL)
     wait_until(lambda: "status" in chain.after(), "the death")
-    assert chain.run.events == [("died", "server 0 died (SIGKILL)", (0,))]
+    assert chain.run.events == [("died", died("server 0"), (0,))]
 
 
 def test_large_changes_arrive_whole(chain: Observer) -> None:

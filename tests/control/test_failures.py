@@ -14,6 +14,7 @@ from random import Random
 
 import msgpack
 import pytest
+from support.errors import died, not_running, timed_out
 from support.faults import assert_clear, wait_until_idle
 
 from client import _Client
@@ -140,7 +141,7 @@ def test_death_is_noticed_before_timeout() -> None:
             kill_while_waiting(master, line, "server 0")
             output = master.do()
             assert output.stdout == printed
-            assert sum("server 0 died (SIGKILL)" in error for error in output.errors) == 1, output
+            assert sum(died("server 0") in error for error in output.errors) == 1, output
             assert master.do("joinServer 0").errors == []
 
 
@@ -148,10 +149,10 @@ def test_death_is_reported_once() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do(CLUSTER).errors == []
         master.signal("server 0", signal.SIGKILL)
-        assert master.do("get 5 k") == (b"k:v\n", ["get: server 0 died (SIGKILL)"])
+        assert master.do("get 5 k") == (b"k:v\n", ["get: " + died("server 0")])
         assert master.do("get 5 k") == (b"k:v\n", [])
         output = master.do("printStore 0")
-        assert output == (b"", ["printStore: server 0 is not running"])
+        assert output == (b"", ["printStore: " + not_running("server 0")])
         assert master.do("joinServer 0\nprintStore 0") == (b"k:v\n", [])
 
 
@@ -295,7 +296,7 @@ def test_failover_loses_no_put() -> None:
             time.sleep(rng.random() * 0.1)  # any moment will do
             master.signal(f"server {victim}", signal.SIGKILL)
             output = master.do("get 5 k00")
-            assert [error.partition(": ")[2] for error in output.errors] == [f"server {victim} died (SIGKILL)"]
+            assert [error.partition(": ")[2] for error in output.errors] == [died(f"server {victim}")]
             output = master.do(f"joinServer {victim}\nstabilize\nprintStore 0\nprintStore 1")
             assert output.errors == []
             assert output.lines == 2 * [f"{key}:{expected[key]}" for key in sorted(expected)]
@@ -307,22 +308,22 @@ def test_random_scripts_with_crashes(seed: int) -> None:
     rng = Random(seed)
     oracle = Oracle(gossip=False)
     with MasterProcess(*NO_GOSSIP) as master:
-        died: list[str] = []
+        deaths: list[str] = []
         for line in random_script(Random(500 + seed), 120):
             if oracle.topology.running and rng.random() < 0.07:
                 victim = rng.choice(sorted(oracle.topology.running))
                 master.signal(f"server {victim}", signal.SIGKILL)
                 oracle.topology.kill(victim)
-                died.append(f"server {victim} died (SIGKILL)")
+                deaths.append(died(f"server {victim}"))
             output = master.do(line)
             oracle.answers.extend(output.stdout.split(b"\n")[:-1])
             reported = [error.partition(": ")[2] for error in output.errors]
-            for death in [death for death in died if death in reported]:
+            for death in [death for death in deaths if death in reported]:
                 reported.remove(death)
-                died.remove(death)
+                deaths.remove(death)
             assert len(reported) == oracle.step(line), (line, output.errors)
             oracle.check_end()
-        assert died == []
+        assert deaths == []
 
 
 def test_gossip_routes_around_frozen_server() -> None:
@@ -348,7 +349,7 @@ def test_frozen_server_during_large_put() -> None:
         client = master.pids()["client 5"]
         master.signal("server 0", signal.SIGSTOP)
         assert master.do(f"put 5 k {'x' * (1 << 20)}").errors == [
-            "put: server 0 made no progress for 1 s, and was killed",
+            "put: " + timed_out("server 0", 1),
             "put: uncertain: the server was lost before it answered; the value may still appear later",
         ]
         assert master.do("joinServer 0\nget 5 k") == (b"k:before\n", [])
@@ -360,7 +361,7 @@ def test_frozen_client_is_killed() -> None:
     with MasterProcess(*NO_GOSSIP, "--timeout", "1") as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1")
         master.signal("client 5", signal.SIGSTOP)
-        lost = ["get: client 5 made no progress for 3 s, and was killed", "get: client 5 is not running"]
+        lost = ["get: " + timed_out("client 5", 3), "get: " + not_running("client 5")]
         assert master.do("get 5 k") == (b"", lost)
 
 
@@ -426,7 +427,7 @@ def test_shutdown_after_client_crash() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do("joinServer 0\njoinClient 5 0\njoinClient 6 0\nput 6 k v").errors == []
         master.signal("client 5", signal.SIGKILL)
-        assert master.do("get 5 k").errors == ["get: client 5 died (SIGKILL)", "get: client 5 is not running"]
+        assert master.do("get 5 k").errors == ["get: " + died("client 5"), "get: " + not_running("client 5")]
         master.process.kill()
         master.process.wait()
         wait_until(lambda: not master.pids(), "the end of all")
@@ -452,9 +453,9 @@ def test_accept_recovers_from_descriptor_limit() -> None:
 @pytest.mark.parametrize(
     ("victim", "report"),
     [
-        ("server 0", "server 0 died (SIGUSR1)"),
+        ("server 0", died("server 0", "SIGUSR1")),
         ("watchdog 0", "server 0 died with its watchdog (SIGUSR1)"),
-        ("client 5", "client 5 died (SIGUSR1)"),
+        ("client 5", died("client 5", "SIGUSR1")),
     ],
 )
 def test_death_names_the_signal(victim: str, report: str) -> None:

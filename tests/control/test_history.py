@@ -10,6 +10,7 @@ from random import Random
 from typing import Any
 
 import pytest
+from support.errors import died, not_running
 
 from checking.history.verdict import check
 from daadkvs import Run
@@ -74,7 +75,7 @@ put 5 colour blue
         ("ok", "master", "createConnection", [0, 1], {}),
         ("ok", "master", "stabilize", [], {}),
         ("ok", "master", "printStore", [["colour", "red"]], {"server": 1}),
-        ("fail", "master", "printStore", [7], {"error": "server 7 is not running", "cause": "not_running", "node": 7}),
+        ("fail", "master", "printStore", [7], {"error": not_running("server 7"), "cause": "not_running", "node": 7}),
         ("ok", "master", "killServer", [1], {}),
         (
             "fail",
@@ -202,7 +203,7 @@ def test_failover(tmp_path: Path) -> None:
         master.signal("server 0", signal.SIGKILL)
         master.do("put 5 k w\nget 5 k\njoinServer 0\nget 5 k\nstabilize\nget 5 k")
     lines = completions(read(path))[5:]
-    assert lines[0] == ("info", "master", "died", [0], {"error": "server 0 died (SIGKILL)"})
+    assert lines[0] == ("info", "master", "died", [0], {"error": died("server 0")})
     assert lines[1:3] == [
         ("ok", 5, "put", ["k", "w"], {"server": 1}),
         ("ok", 5, "get", ["k", "w"], {"server": 1}),
@@ -230,7 +231,7 @@ def test_client_death(tmp_path: Path) -> None:
         master.do(f"{PAIR}put 5 k v")
         master.signal("client 5", signal.SIGKILL)
         master.do("put 5 k w\nget 5 k\njoinClient 5 1\nget 5 k\nprintStore 0")
-    assert ("info", "master", "died", [5], {"error": "client 5 died (SIGKILL)"}) in completions(read(path))
+    assert ("info", "master", "died", [5], {"error": died("client 5")}) in completions(read(path))
     assert check(path).verdict == "valid"
 
 

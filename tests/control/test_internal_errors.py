@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import pytest
+from support.errors import not_running
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, Result
 
@@ -76,7 +77,7 @@ CLIENT = "client 5 failed, and was killed: "
         (
             "replace(S, 'exposed_join', only_server(0, fail, S.exposed_join))",
             "joinServer 0",
-            [f"joinServer: {FAILED}{ON_PURPOSE}", "joinServer: server 0 is not running"],
+            [f"joinServer: {FAILED}{ON_PURPOSE}", "joinServer: " + not_running("server 0")],
         ),
         (
             "replace(S, 'exposed_context', only_server(0, fail, S.exposed_context))",
@@ -101,7 +102,7 @@ CLIENT = "client 5 failed, and was killed: "
         (
             "replace(C, 'exposed_execute', fail)",
             "joinServer 0\njoinClient 5 0\nget 5 k",
-            [f"get: {CLIENT}{ON_PURPOSE}", "get: client 5 is not running"],
+            [f"get: {CLIENT}{ON_PURPOSE}", "get: " + not_running("client 5")],
         ),
         (
             "replace(P, 'exposed_start', fail)",

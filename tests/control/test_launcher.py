@@ -8,6 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from support.errors import not_running
 
 from tools.dev.driver import MasterProcess, run, send_signal, states, wait_until
 
@@ -24,7 +25,7 @@ joinClient 5 0
 """
 
 ERRORS = [
-    "joinClient: server 3 is not running",
+    "joinClient: " + not_running("server 3"),
     "joinServer: server 0 is already running",
     "joinClient: id 0 is taken by a server",
     "joinServer: id 6 is taken by a client",
@@ -49,7 +50,7 @@ def test_thousands_of_failed_joins() -> None:
     script = f"joinServer 0\njoinClient 5 0\nput 5 colour red\n{failing}joinServer 1\nstabilize\nprintStore 1\n"
     result = run(script, *NO_GOSSIP)
     assert result.stdout == b"colour:red\n" * 2001
-    assert len(result.errors) == 2000 and all(error.endswith("server 7 is not running") for error in result.errors)
+    assert len(result.errors) == 2000 and all(error.endswith(not_running("server 7")) for error in result.errors)
 
 
 def test_failed_joins_leave_no_trace_file(tmp_path: Path) -> None:
@@ -65,7 +66,7 @@ def test_unwritable_trace(tmp_path: Path) -> None:
         server, client, *more = master.do("joinServer 1\njoinClient 6 0\nget 5 k").errors
         assert server.endswith(f"{tmp_path}/trace/server-1.trace: No such file or directory")
         assert client == "joinClient: client 6 failed, and was killed: FileNotFoundError: No such file or directory"
-        assert more == ["joinClient: client 6 is not running"]
+        assert more == ["joinClient: " + not_running("client 6")]
         wait_until(lambda: "server 1" not in master.pids(), "the end of server 1")
 
 

@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+from support.errors import not_running
 
 from tools.dev.driver import ROOT, MasterProcess, run
 
@@ -37,4 +38,4 @@ def test_errors_name_a_deleted_run_directory(tmp_path: Path) -> None:
             errors = master.do(line).errors
             assert errors
             assert all(f"the run directory {master.run_directory}, which holds" in error for error in errors)
-        assert master.do("killServer 7").errors == ["killServer: server 7 is not running"]
+        assert master.do("killServer 7").errors == ["killServer: " + not_running("server 7")]

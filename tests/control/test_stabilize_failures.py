@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.errors import timed_out
 from support.faults import assert_clear, master_with_hanging_disks, wait_until_read
 
 from tools.dev.driver import ROOT, MasterProcess
@@ -36,7 +37,7 @@ def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
         for server in frozen:
             master.signal(f"server {server}", signal.SIGSTOP)
         errors = master.do("stabilize").errors
-        assert errors == [f"stabilize: server {server} made no progress for 2 s, and was killed" for server in frozen]
+        assert errors == ["stabilize: " + timed_out(f"server {server}", 2) for server in frozen]
 
 
 @pytest.mark.long
@@ -156,7 +157,7 @@ def test_everything_frozen() -> None:
         for name in master.pids():
             master.signal(name, signal.SIGSTOP)
         errors = master.do("stabilize").errors
-        assert errors == [f"stabilize: server {number} made no progress for 2 s, and was killed" for number in range(5)]
+        assert errors == ["stabilize: " + timed_out(f"server {number}", 2) for number in range(5)]
         assert [name for name in master.pids() if name.startswith("server")] == []
 
 
@@ -230,4 +231,4 @@ def test_stuck_server_that_answers_pings(method: str, fault: str, seconds: int) 
     program = STUCK.format(root=str(ROOT), method=method, fault=fault)
     with MasterProcess(*OPTIONS, begin=(sys.executable, "-c", program)) as master:
         output = master.do("joinServer 0\njoinServer 1\njoinClient 5 1\nput 5 k v\nstabilize")
-        assert output.errors == [f"stabilize: server 1 made no progress for {seconds} s, and was killed"]
+        assert output.errors == ["stabilize: " + timed_out("server 1", seconds)]

@@ -6,6 +6,7 @@ import signal
 import sys
 
 import pytest
+from support.errors import not_running, timed_out
 
 from daadkvs import Run
 from tools.dev.driver import MasterProcess, send_signal
@@ -46,8 +47,8 @@ def test_frozen_client_in_a_batch_kills_no_other() -> None:
         master.signal("client 5", signal.SIGSTOP)
         output = master.do("put 5 k w\n" + "get 6 l\n" * 300)
         assert output.errors == [
-            "put: client 5 made no progress for 2 s, and was killed",
-            "put: client 5 is not running",
+            "put: " + timed_out("client 5", 2),
+            "put: " + not_running("client 5"),
         ]
         assert len(output.lines) == 300
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from support.errors import timed_out
 from support.faults import master_with_hanging_disks, wait_until_idle
 
 from rpc.process_table import descendants, descriptors
@@ -93,5 +94,5 @@ def test_hung_disk_fails_probe(tmp_path: Path) -> None:
     with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
         assert master.do(f"{CLUSTER}\ncreateConnection 5 1").errors == []
         (tmp_path / "server-0").touch()
-        assert master.do("put 5 k w").errors == [f"put: server 0 made no progress for {TIMEOUT} s, and was killed"]
+        assert master.do("put 5 k w").errors == ["put: " + timed_out("server 0", TIMEOUT)]
         assert master.do("get 5 k") == (b"k:w\n", [])

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from support.errors import timed_out
+
 from control.trace_events import read_batch, read_command, read_problem
 from formats.causes import OTHER, Cause
 from formats.commands import Command
@@ -58,7 +60,7 @@ def test_old_commands() -> None:
 
 
 def test_old_messages() -> None:
-    reason = "server 1 made no progress for 2 s, and was killed"
+    reason = timed_out("server 1", 2)
     problem = read_problem({"text": f"a: b.txt: line 12: get: {reason}"})
     assert problem[1:] == ("a: b.txt: line 12", 12, "get", reason, Cause("died", 1))
     problem = read_problem({"text": "put: client 5 has no connection"})  # at the prompt

@@ -24,6 +24,7 @@ from typing import NamedTuple, TypeVar
 
 import pytest
 from support.columns import pack_columns
+from support.errors import died, not_running
 from support.stalls import TIMEOUT_ERRORS, run_file, run_stalling
 
 from checking.history.verdict import check
@@ -307,8 +308,8 @@ def test_last_put_wins_after_slow_client(signum: int, tmp_path: Path) -> None:
         master.signal("client 7", signum)
         output = master.do(LAST)
         assert output.lines[-4:] == ["k:new", "k:new", "k:new", "x:x"]
-        died = ["client 7 died (SIGKILL)", "client 7 is not running"] if signum == signal.SIGKILL else []
-        assert [error.partition(": ")[2] for error in output.errors] == died
+        deaths = [died("client 7"), not_running("client 7")] if signum == signal.SIGKILL else []
+        assert [error.partition(": ")[2] for error in output.errors] == deaths
     assert tracing.count_aborted_batches(tmp_path) == 1
 
 

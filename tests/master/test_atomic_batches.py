@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from support.errors import died, not_running, timed_out
 
 from checking.history.verdict import check
 from rpc import tracing
@@ -104,8 +105,8 @@ def test_two_deaths_leave_nothing(tmp_path: Path) -> None:
         master.signal("server 1", signal.SIGKILL)
         master.signal("server 0", signal.SIGKILL)
         assert master.do().errors == [
-            "put: server 0 died (SIGKILL)",
-            "put: server 1 died (SIGKILL)",
+            "put: " + died("server 0"),
+            "put: " + died("server 1"),
             "put: none of the servers of client 10 is running: 0, 1",
             "put: client 11 has only server 1, which is not running",
         ]
@@ -124,7 +125,7 @@ def test_server_that_dies_after_preparing_keeps_a_committed_batch(tmp_path: Path
         master.signal("server 0", signal.SIGKILL)
         master.signal("server 1", signal.SIGCONT)
         output = master.do("joinServer 0\nprintStore 0\nprintStore 1")
-        assert output == (b"a:1\na:1\nb:2\n", ["joinServer: server 0 died (SIGKILL)"])
+        assert output == (b"a:1\na:1\nb:2\n", ["joinServer: " + died("server 0")])
 
 
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM])
@@ -148,7 +149,7 @@ def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
         await_answers(tmp_path, 10)
         master.signal("client 11", signal.SIGKILL)
         output = master.do("stabilize\nprintStore 1")
-        assert output == (b"a:ERR_KEY\na:once\n", ["put: client 11 died (SIGKILL)", "put: client 11 is not running"])
+        assert output == (b"a:ERR_KEY\na:once\n", ["put: " + died("client 11"), "put: " + not_running("client 11")])
         assert (tmp_path / "server-0" / "log.0").read_bytes().count(b"once") == 1
 
 
@@ -160,5 +161,5 @@ def test_death_is_reported_by_first_command_that_uses_the_process(tmp_path: Path
         master.signal(frozen, signal.SIGSTOP)
         output = master.do("put 10 a 1\n" * earlier + "get 11 a\nget 10 a")
         waited = 1.5 if frozen == "server 1" else 3
-        assert output.errors[0] == f"get: {frozen} made no progress for {waited} s, and was killed"
+        assert output.errors[0] == "get: " + timed_out(frozen, waited)
         assert (output.stdout, master.numbers) == (b"a:1\n", [earlier + 1] * 2)

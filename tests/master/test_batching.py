@@ -19,6 +19,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.errors import died, timed_out
 from support.scripts import FAULTS, generated
 from support.stalls import slept
 
@@ -141,7 +142,7 @@ def test_server_killed_in_batch(after: int) -> None:
         uncertain = sum("uncertain" in error for error in errors)
         assert uncertain <= 1
         if len(mine) < len(everything):
-            assert sum(error.endswith("server 0 died (SIGKILL)") for error in errors) == 1
+            assert sum(error.endswith(died("server 0")) for error in errors) == 1
         wait_until(lambda: master.do("printStore 0").errors, "the death, which may have come after the script")
         stored = master.do("joinServer 0\nprintStore 0\nput 10 again x\nget 10 again").lines
         assert stored.pop() == "again:x"
@@ -159,7 +160,7 @@ def test_client_killed_in_batch(after: int) -> None:
         mine = sorted(number for number in got if number % 3 == 0)
         assert mine == list(range(0, 3000, 3))[: len(mine)]
         if len(mine) < 1000:
-            assert sum(error.endswith("client 10 died (SIGKILL)") for error in errors) == 1
+            assert sum(error.endswith(died("client 10")) for error in errors) == 1
         kept = {int(line.partition(":v")[2]) for line in master.do("printStore 0").lines}
         assert got - {number for number in got if number % 3 == 2} <= kept
         assert len({number for number in kept if number % 3 == 0} - set(mine)) <= 2
@@ -197,7 +198,7 @@ def test_batched_puts_fail_over(tmp_path: Path) -> None:
         master.send("get 11 own\nput 10 k early\nput 10 own 1\nput 11 k later\nget 11 own\nget 10 k")
         wait_until(lambda: b"later" in (data / "server-1" / "log.0").read_bytes(), "the later put")
         master.signal("server 0", signal.SIGKILL)
-        assert master.do() == (b"own:ERR_KEY\nown:1\nk:later\n", ["put: server 0 died (SIGKILL)"])
+        assert master.do() == (b"own:ERR_KEY\nown:1\nk:later\n", ["put: " + died("server 0")])
         assert master.do("put 10 own 2\nget 10 own\nget 11 own") == (b"own:2\nown:2\n", [])
         output = master.do("killServer 1\njoinServer 1\njoinServer 0\nstabilize\nprintStore 0")
         assert output == (b"k:later\nown:2\n", [])
@@ -252,7 +253,7 @@ def test_frozen_server_is_killed() -> None:
         master.do("\n".join(script[:10]))
         master.signal("server 0", signal.SIGSTOP)
         output = master.do("\n".join(script[10:70]))
-        assert output.errors[0] == "put: server 0 made no progress for 1 s, and was killed"
+        assert output.errors[0] == "put: " + timed_out("server 0", 1)
         assert len(output.errors) == 41
         assert len(output.lines) == 10
         assert master.do("joinServer 0\nprintStore 0").lines == []

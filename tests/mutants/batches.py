@@ -202,7 +202,7 @@ MUTANTS = [
         "pass",
         fails(
             "master/test_atomic_batches.py::test_death_is_reported_by_first_command_that_uses_the_process[1-server 1]",
-            'assert output.errors[0] == f"get: {frozen} made no progress for {waited} s, and was killed"',
+            'assert output.errors[0] == "get: " + timed_out(frozen, waited)',
         ),
     ),
 ]

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.errors import died, not_running, timed_out
 from support.terminal import Terminal
 
 from rpc import tracing
@@ -68,13 +69,13 @@ def test_server_freezes_during_shaping() -> None:
     with MasterProcess(*NO_GOSSIP, "--delay", "5ms", "--timeout", "1") as master:
         assert master.do(TWO + "joinClient 5 1\nput 5 k v").errors == []
         master.signal("server 0", signal.SIGSTOP)
-        lost = "shapeConnection: server 0 made no progress for 1 s, and was killed"
+        lost = "shapeConnection: " + timed_out("server 0", 1)
         assert master.do("shapeConnection 0 1 9ms\njoinServer 2\nstabilize\nprintStore 2") == (b"k:v\n", [lost])
         assert master.do("joinServer 0\nbreakConnection 1 2").errors == []
         master.signal("server 1", signal.SIGSTOP)
         output = master.do("createConnection 1 2\nstabilize\njoinServer 1\nstabilize\nprintStore 1")
-        lost = "createConnection: server 1 made no progress for 1 s, and was killed"
-        assert output == (b"k:v\n", [lost, "createConnection: server 1 is not running"])
+        lost = "createConnection: " + timed_out("server 1", 1)
+        assert output == (b"k:v\n", [lost, "createConnection: " + not_running("server 1")])
 
 
 # -- traces --------------------------------------------------------------------------------------------------
@@ -137,7 +138,7 @@ def test_server_death_wakes_client(tmp_path: Path) -> None:
         master.send("put 5 k v\n")
         wait_until_in_flight(tmp_path, "client-5")
         master.signal("server 0", signal.SIGKILL)
-        assert master.do().errors == ["put: server 0 died (SIGKILL)"]
+        assert master.do().errors == ["put: " + died("server 0")]
         assert master.do("printStore 1\n").stdout == b"k:v\n"
 
 
@@ -149,7 +150,7 @@ def test_server_death_wakes_stabilize(tmp_path: Path) -> None:
             lambda: events(tmp_path, "server-0", "delayed") or events(tmp_path, "server-1", "delayed"), "a message"
         )
         master.signal("server 1", signal.SIGKILL)
-        assert master.do().errors == ["stabilize: server 1 died (SIGKILL)"]
+        assert master.do().errors == ["stabilize: " + died("server 1")]
         assert master.do("printStore 2\n").stdout == b"k:v\n"
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgpack
 import pytest
+from support.errors import died
 from support.lone_server import MIB, Host, connect, hosted, used
 
 from protocol.peer import WireAnswer
@@ -90,7 +91,7 @@ def test_death_that_nobody_has_noticed(size: int, tmp_path: Path) -> None:
             master.signal(f"server {server}", signal.SIGCONT)
         traces = [tmp_path / f"server-{server}.trace" for server in range(1, size - 1)]
         wait_until(lambda: all("learnt" in (event.name for event in tracing.read(path)) for path in traces), "gossip")
-        assert master.do("printStore 2") == (b"k:v\n", ["printStore: server 0 died (SIGKILL)"])
+        assert master.do("printStore 2") == (b"k:v\n", ["printStore: " + died("server 0")])
 
 
 def test_many_faults_and_their_end() -> None:

@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 import pytest
+from support.errors import not_running
 from support.hosts import BACKENDS
 from support.terminal import Terminal
 
@@ -135,7 +136,7 @@ def check_others_survive(master: LabMasterProcess) -> None:
     assert len(output.errors) == 2
     assert master.do("get 10 a\nprintStore 1\nget 11 a") == (
         b"a:1\n",
-        ["printStore: server 1 is not running", "get: client 11 is not running"],
+        ["printStore: " + not_running("server 1"), "get: " + not_running("client 11")],
     )
 
 
@@ -376,7 +377,7 @@ def test_frozen_agent_blocks_no_other_host(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster) as master:
         host.signal(agent(master, host), signal.SIGSTOP)
         output = master.do("joinClient 20 0\njoinClient 21 99\nput 20 b 2\nstabilize\nget 10 b")
-        assert output == (b"b:2\n", ["joinClient: server 99 is not running"])
+        assert output == (b"b:2\n", ["joinClient: " + not_running("server 99")])
 
 
 def test_agent_frozen(fresh_cluster: LabCluster) -> None:
@@ -470,7 +471,7 @@ def test_client_start_on_disconnected_host(fresh_cluster: LabCluster) -> None:
         output = master.do("joinServer 0\njoinClient 7 0\njoinClient 8 0\njoinClient 9 0\nput 7 a b")
         assert output.errors == [
             "joinClient: client 7 could not be started: the agent on host beta is gone",
-            "put: client 7 is not running",
+            "put: " + not_running("client 7"),
         ]
         found = {name: host.name for name, (host, _) in master.where().items() if "client" in name}
         assert found == {"client 8": "gamma", "client 9": "alpha"}
@@ -592,7 +593,7 @@ def test_host_lost_during_batch(fresh_cluster: LabCluster) -> None:
         failed = master.do("")
         assert failed.stdout == b""
         assert deaths(failed.errors) == ["client 11", "server 1"]
-        assert failed.errors[-1] == "put: client 11 is not running"
+        assert failed.errors[-1] == "put: " + not_running("client 11")
         host.reconnect()
         assert master.do("joinServer 1\nprintStore 1") == (b"a:1\n", [])
         assert master.do("stabilize\nprintStore 1") == (b"a:1\nother:there\n", [])

@@ -6,6 +6,7 @@ import os
 import signal
 
 import pytest
+from support.errors import not_running
 from support.playing import INITIAL_LINES, PlayProcess
 
 from tools.dev.driver import processes, run
@@ -16,12 +17,12 @@ def test_master_prints_the_same(play: PlayProcess) -> None:
     play.do("put 10 colour red", "stabilize", "breakConnection 0 3", "put 10 colour blue", "joinClient 10 3")
     entries = play.do("breakConnection 10 0", "get 10 colour", "get 10 shape", "printStore 0", "killServer 7", "# note")
     assert "colour = blue in line 12" in entries[14]["why"][0]
-    assert entries[17]["error"] == "server 7 is not running"
+    assert entries[17]["error"] == not_running("server 7")
     output = [f"{entry['key']}:{entry['answer']}" for entry in entries if "answer" in entry]
     output += [f"{key}:{value}" for entry in entries for key, value in entry.get("store", ())]
     result = run("".join(f"{entry['text']}\n" for entry in entries), "--gossip-interval", "0")
     assert result.stdout.decode().splitlines() == output == ["colour:ERR_DEP", "shape:ERR_KEY", "colour:blue"]
-    assert result.errors == ["error: line 18: killServer: server 7 is not running"]
+    assert result.errors == ["error: line 18: killServer: " + not_running("server 7")]
 
 
 def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
@@ -55,7 +56,7 @@ def test_relations_reach_old_writes_and_survive_a_replay(play: PlayProcess) -> N
 def test_replay_forgets_external_kill(play: PlayProcess) -> None:
     before = play.until_done()
     os.kill(processes(play.cluster())["server 2"], signal.SIGKILL)
-    assert play.do("printStore 2", "stabilize")[-2]["error"] == "server 2 is not running"
+    assert play.do("printStore 2", "stabilize")[-2]["error"] == not_running("server 2")
     *replayed, store = play.do(after=INITIAL_LINES + 1)
     assert [entry["changes"] for entry in replayed] == [entry["changes"] for entry in before]
     assert store["store"] == []

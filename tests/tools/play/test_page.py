@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.errors import not_running
 from support.pages import axe
 from support.play_page import LECTURE, PHONE, centre, enter, expect, shown, texts, visited
 from support.playing import PlayProcess
@@ -129,7 +130,7 @@ def test_help_and_errors(page: Any) -> None:
     enter(page, "killServer 1", "killServer 2", "killServer 2", "killServer 3")
     shown(page, 12)
     assert texts(page, "#lines code")[-1] == "killServer 1, 2, 2, 3"
-    assert texts(page, "#lines .error") == ["server 2 is not running"]
+    assert texts(page, "#lines .error") == [not_running("server 2")]
 
 
 def test_awkward_user_data(page: Any, play: PlayProcess) -> None:

@@ -19,7 +19,14 @@ from tools.grading.sandbox import Limits
 from tools.grading.settings import SubmissionSettings
 from tools.grading.workers import ROOT
 
-_MODULES = ("tools/grading/**/*.py", "formats/commands.py", "formats/text.py", "formats/limits.py")
+_MODULES = (
+    "tools/grading/**/*.py",
+    "formats/commands.py",
+    "formats/text.py",
+    "formats/limits.py",
+    "rpc/deadline.py",
+    "rpc/process_table.py",
+)
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """The timestamp of every entry, so that the same tests produce the same bytes."""
@@ -73,7 +80,7 @@ def pack(
     with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
             _add(archive, name, Path(__file__).with_name(name).read_bytes(), 0o755)
-        for package in ("tools", "formats"):
+        for package in ("tools", "formats", "rpc"):
             _add(archive, f"{package}/__init__.py", b"", 0o644)
         for module in sorted(module for pattern in _MODULES for module in ROOT.glob(pattern)):
             _add(archive, str(module.relative_to(ROOT)), module.read_bytes(), 0o644)
