@@ -405,7 +405,7 @@ class World(SimulatedCluster):
 
     def check_touched(self) -> None:
         """Check all servers whose state may have changed, and the clocks of the clients."""
-        for server in self.touched:
+        for server in sorted(self.touched, key=lambda server: server.id):  # always report the same violation
             if server.running:
                 self.invariants.check_state(server)
                 model = server.peer.model
