@@ -48,6 +48,7 @@ if sys.flags.optimize:
 
 settings.register_profile("default", deadline=None, derandomize=True, database=None)
 settings.load_profile("default")
+settings.register_profile("quick", max_examples=30)
 settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
 
 
@@ -65,6 +66,8 @@ def ordinary_signals() -> None:
         if signal.getsignal(signum) == signal.SIG_IGN:
             signal.signal(signum, lambda *_: None)
 
+
+LONGEST = ("tests/install/test_packaging.py", "tests/promises/test_programs.py")
 
 NOT_FORKED = (
     "tests/install/",
@@ -106,6 +109,8 @@ def pytest_configure(config: pytest.Config) -> None:
     forking.servers.environment = dict(os.environ)
     if config.args_source != config.ArgsSource.TESTPATHS or config.option.keyword:
         config.option.all = True
+    if not config.option.all and not config.getoption("--hypothesis-profile"):
+        settings.load_profile("quick")
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())
 
@@ -118,7 +123,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect long tests unless --all is given."""
+    """Deselect long tests unless --all is given. Start with the longest, so that no worker finishes much later."""
+    items.sort(key=lambda item: not item.nodeid.startswith(LONGEST))
     if not config.option.all:
         long = [item for item in items if is_long(item)]
         config.hook.pytest_deselected(items=long)

@@ -19,6 +19,8 @@ from rpc.tracing import read_run
 from tools.dev.driver import ROOT, wait_until
 from tools.report.builder import build_timeline
 
+pytestmark = pytest.mark.long
+
 WHITESPACE = [chr(code).encode() for code in range(0x3001) if chr(code).isspace()]
 SPECIAL = [b"", b"\0", b"\xff", b"\xed\xb2\x80", b"\xef\xbb\xbf", b"\x1a", b"#", b":", b'"', b"\\", b"{", b"ERR_DEP"]
 BYTES = st.lists(st.sampled_from(WHITESPACE) | st.sampled_from(SPECIAL) | st.binary(), max_size=4).map(b"".join)
@@ -69,7 +71,6 @@ def test_edge_cases(tmp_path: Path) -> None:
     assert_round_trip(as_keys + as_values, tmp_path)
 
 
-@pytest.mark.long
 @settings(max_examples=3)
 @given(st.lists(st.tuples(BYTES, BYTES), min_size=8, max_size=16))
 def test_random_bytes(pairs: list[tuple[bytes, bytes]]) -> None:

@@ -28,6 +28,7 @@ def populate(run: Run) -> Run:
     return run
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", range(3), ids=["Run", "conflict", "outcomes"])
 def test_documented_examples(number: int) -> None:
     """Run an example of docs/python.md, comparing each commented expression with its comment."""
@@ -43,6 +44,7 @@ def test_documented_examples(number: int) -> None:
     exec(code, {"check": check})
 
 
+@pytest.mark.long
 def test_each_command(daadkvs_run: Run) -> None:
     run = daadkvs_run
     for server in (0, 1):
@@ -73,6 +75,7 @@ def test_each_command(daadkvs_run: Run) -> None:
     assert repr(stale).startswith("Answer(command='get 5 colour', type='ok', error='ERR_DEP', why=(")
 
 
+@pytest.mark.long
 def test_text_and_binary_results(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     for key, value in (("grün", "Straße 1"), (b"\xff", b"\xfe \x00"), ("k", b"\xc3"), ("#", "#"), ("a:b", "c:d\te")):
@@ -100,6 +103,7 @@ def test_large_binary_value() -> None:
         assert run.get(5, "large").raw == value
 
 
+@pytest.mark.long
 def test_ordinary_commands_stay_lines(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     for key, value in (("k", "two  words"), ("\x1ck\xa0", "\xa0v\f"), ("\rk", "a\rb"), ("{", "#")):
@@ -107,6 +111,7 @@ def test_ordinary_commands_stay_lines(daadkvs_run: Run) -> None:
         assert daadkvs_run.get(5, key).command == f"get 5 {key}"
 
 
+@pytest.mark.long
 def test_wrong_types(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     for number in (7, 7.5, None, ctypes.c_int64(7)):
@@ -118,6 +123,7 @@ def test_wrong_types(daadkvs_run: Run) -> None:
     assert daadkvs_run.store(0) == {"colour": "red"}
 
 
+@pytest.mark.long
 def test_numpy_integers(daadkvs_run: Run) -> None:
     numpy = pytest.importorskip("numpy")
     server, client = numpy.int64(0), numpy.uint8(5)
@@ -130,6 +136,7 @@ def test_numpy_integers(daadkvs_run: Run) -> None:
     assert daadkvs_run.store(server) == {"": "", "k": "v"}
 
 
+@pytest.mark.long
 def test_paths_expand_tilde(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
@@ -149,6 +156,7 @@ def test_outcomes() -> None:
         daadkvs.outcomes("<html>")
 
 
+@pytest.mark.long
 def test_errors_raise(daadkvs_run: Run) -> None:
     with pytest.raises(DaadkvsError) as refused:
         daadkvs_run.kill_server(3)
@@ -161,6 +169,7 @@ def test_errors_raise(daadkvs_run: Run) -> None:
     assert daadkvs_run.join_server(0).type == "ok"
 
 
+@pytest.mark.long
 def test_script_continues_after_error(daadkvs_run: Run) -> None:
     script = "joinServer 0\n\nnonsense\n# a comment\njoinClient 5 0\nkillServer 9\nput 5 k v\nget 5 k\n"
     with pytest.raises(DaadkvsError, match=r"^unknown command: nonsense$") as raised:
@@ -175,6 +184,7 @@ def test_script_continues_after_error(daadkvs_run: Run) -> None:
     assert daadkvs_run.script("# nothing\n\n") == []
 
 
+@pytest.mark.long
 def test_script_larger_than_pipes(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     value = "v" * 1000
@@ -199,6 +209,7 @@ def test_deaths_and_uncertain_put() -> None:
         assert [event.ids for event in run.events] == [(1,), (0,)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "why"),
     [
@@ -212,6 +223,7 @@ def test_startup_errors(options: tuple[str, ...], why: str) -> None:
         Run(*options)
 
 
+@pytest.mark.long
 def test_snapshots(daadkvs_run: Run) -> None:
     run = daadkvs_run
     run.join_server(0)
@@ -227,6 +239,7 @@ def test_snapshots(daadkvs_run: Run) -> None:
         run.command("snapshot 0")
 
 
+@pytest.mark.long
 def test_history_report_and_diagram(daadkvs_run: Run, tmp_path: Path) -> None:
     populate(daadkvs_run).script("breakConnection 0 1\ncreateConnection 5 1\nbreakConnection 5 0\nget 5 colour")
     history = daadkvs_run.history()
@@ -245,6 +258,7 @@ def test_history_report_and_diagram(daadkvs_run: Run, tmp_path: Path) -> None:
         daadkvs_run.report(tmp_path / "nowhere" / "report.html")
 
 
+@pytest.mark.long
 def test_recording_unavailable() -> None:
     with Run(trace=False) as run:
         populate(run)
@@ -258,6 +272,7 @@ def test_recording_unavailable() -> None:
             ask()
 
 
+@pytest.mark.long
 def test_stores_table(daadkvs_run: Run) -> None:
     populate(daadkvs_run).put(5, b"\xff<", "<b>")
     stores = daadkvs_run.stores()
@@ -270,6 +285,7 @@ def test_stores_table(daadkvs_run: Run) -> None:
     assert table.loc["colour", "server 0"] == "red" and table.loc["colour", "server 1"] is None
 
 
+@pytest.mark.long
 def test_data_dir_persists(tmp_path: Path) -> None:
     with Run(data_dir=tmp_path) as run:
         populate(run)
@@ -290,6 +306,7 @@ def test_imports_only_stdlib() -> None:
     assert loaded <= sys.stdlib_module_names
 
 
+@pytest.mark.long
 def test_matches_plain_output(daadkvs_run: Run) -> None:
     script = (ROOT / "examples" / "5-chain.txt").read_text()
     plain = run(script, "--gossip-interval", "0").stdout.decode()

@@ -48,6 +48,7 @@ def wait_for_cleanup(directory: Path) -> None:
     wait_until(lambda: not processes(directory) and not directory.exists(), f"the end of all in {directory}")
 
 
+@pytest.mark.long
 def test_threads(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     wrong: list[object] = []
@@ -68,6 +69,7 @@ def test_threads(daadkvs_run: Run) -> None:
     assert len(daadkvs_run.store(0)) == 9
 
 
+@pytest.mark.long
 def test_ctrl_c_keeps_run_usable(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     pid = freeze_server(daadkvs_run)
@@ -126,6 +128,7 @@ def alarm_during_command(run: Run) -> Iterator[None]:
         thread.join()
 
 
+@pytest.mark.long
 def test_interrupts_at_any_moment(daadkvs_run: Run) -> None:
     """A timer raises in the middle of commands, some larger than a pipe. Replies must still match their commands."""
     populate(daadkvs_run)
@@ -147,6 +150,7 @@ def test_interrupts_at_any_moment(daadkvs_run: Run) -> None:
     assert interrupted
 
 
+@pytest.mark.long
 def test_reentrant_call_is_refused(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     pid = freeze_server(daadkvs_run)
@@ -164,6 +168,7 @@ def test_reentrant_call_is_refused(daadkvs_run: Run) -> None:
     assert errors == ["this thread is already waiting for another command"]
 
 
+@pytest.mark.long
 def test_use_after_close() -> None:
     run = Run()
     directory = directory_of(populate(run))
@@ -191,6 +196,7 @@ def test_interrupted_close(turn: int) -> None:
     wait_for_cleanup(directory)
 
 
+@pytest.mark.long
 def test_close_after_interrupt(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     freeze_server(daadkvs_run)
@@ -211,6 +217,7 @@ def test_killed_master() -> None:
     wait_for_cleanup(directory)
 
 
+@pytest.mark.long
 def test_close_during_command() -> None:
     run = populate(Run(gossip_interval=0))
     directory = directory_of(run)
@@ -232,6 +239,7 @@ def test_close_during_command() -> None:
     wait_for_cleanup(directory)
 
 
+@pytest.mark.long
 def test_concurrent_close(monkeypatch: pytest.MonkeyPatch) -> None:
     """One thread finishes and closes the pipes just before the other reads from them."""
     run = populate(Run(gossip_interval=0))
@@ -250,6 +258,7 @@ def test_concurrent_close(monkeypatch: pytest.MonkeyPatch) -> None:
     wait_for_cleanup(directory)
 
 
+@pytest.mark.long
 def test_close_without_free_descriptors(daadkvs_run: Run) -> None:
     """Another thread is in a command, sees the master exit first, and also waits for the process."""
     populate(daadkvs_run)
@@ -269,6 +278,7 @@ def test_close_without_free_descriptors(daadkvs_run: Run) -> None:
     wait_for_cleanup(directory)
 
 
+@pytest.mark.long
 def test_garbage_collection() -> None:
     run = populate(Run())
     directory = directory_of(run)
@@ -289,6 +299,7 @@ sys.stdin.readline()
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "end",
     [
@@ -329,6 +340,7 @@ def test_run_ends_with_interpreter(end: str) -> None:
             stream.close()
 
 
+@pytest.mark.long
 def test_forked_child_is_refused(daadkvs_run: Run) -> None:
     populate(daadkvs_run)
     child = os.fork()

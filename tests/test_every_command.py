@@ -70,6 +70,7 @@ def test_every_command_has_a_syntax_and_an_example() -> None:
     assert [name for name, (lines, _) in EXAMPLES.items() if name not in lines.split()] == []
 
 
+@pytest.mark.long
 def test_history_and_check(recorded: RecordedRun) -> None:
     _, *entries = map(json.loads, (recorded.folder / "history").read_text().splitlines())
     assert [entry["f"] for entry in entries if entry["type"] == "ok"] == [line.split()[0] for line in recorded.lines]
@@ -77,11 +78,13 @@ def test_history_and_check(recorded: RecordedRun) -> None:
     assert (verdict["verdict"], verdict["operations"]) == ("valid", len(recorded.lines))
 
 
+@pytest.mark.long
 def test_outcomes(recorded: RecordedRun) -> None:
     found = json.loads(recorded.tool("outcomes", "--json", "tests/script.txt"))
     assert ([output["stdout"] for output in found["outputs"]], found["errors"]) == ([recorded.stdout], [])
 
 
+@pytest.mark.long
 def test_snapshots(recorded: RecordedRun) -> None:
     """The changes after each line add up to the stores of a complete snapshot."""
     polled = "".join(f"{line}\nsnapshot {number}\n" for number, line in enumerate(recorded.lines))
@@ -96,6 +99,7 @@ def test_snapshots(recorded: RecordedRun) -> None:
         assert stores[store["id"]] == {entry[0]: entry for entry in store["entries"]}
 
 
+@pytest.mark.long
 def test_report(recorded: RecordedRun) -> None:
     recorded.tool("report", "trace", "--history", "history", "--script", "tests/script.txt", "-o", "report.html")
     assert (recorded.folder / "report.html").stat().st_size > 0
@@ -106,6 +110,7 @@ def test_report(recorded: RecordedRun) -> None:
     assert "".join(f"{line.answer}\n" for line in timeline.lines if line.answer) == recorded.stdout
 
 
+@pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
 def test_grade(recorded: RecordedRun) -> None:
     master = shlex.join([sys.executable, str(ROOT / "master.py")])

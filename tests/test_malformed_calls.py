@@ -151,6 +151,7 @@ def test_malformed_operations(host: Host, method: str) -> None:
     assert (Path(host.path).parent / "store" / "log.0").read_bytes() == log
 
 
+@pytest.mark.long
 def test_malformed_sub_batch_aborts_batch(host: Host) -> None:
     with host.caller() as one, host.caller() as other:
         waiting = one.send("execute_group", 1, 5, 2, COLUMNS)
@@ -174,6 +175,7 @@ ENTRIES = [
 """Invalid lists of membership entries."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", ["join", "link", "unlink", "context"])
 def test_malformed_membership_entries(host: Host, method: str) -> None:
     arguments = {"join": [False], "link": [(9,)], "unlink": [(9,)], "context": []}[method]
@@ -203,6 +205,7 @@ REQUESTS = [
 ]
 
 
+@pytest.mark.long
 def test_malformed_pull_requests(host: Host) -> None:
     """A neighbour's context is stored, so a bad one would later crash the gossip thread."""
     with neighbour(host, lambda request: None):
@@ -292,6 +295,7 @@ ANSWERS: list[Any] = [
 ]
 
 
+@pytest.mark.long
 def test_malformed_pull_answers(host: Host) -> None:
     before = host.contents()
     current = b""
@@ -401,6 +405,7 @@ def test_client_rejects_bad_arguments(arguments: tuple[Any, ...]) -> None:
         assert caller.call("execute", b"k", None, 5) == (("unusable",), ())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "keys", [b"", b"\xc1", b"\x90\x90", *map(msgpack.packb, (5, None, [[]], [{}], [b"k", [b"l"]]))]
 )

@@ -38,6 +38,7 @@ def test_conflicting_options(options: tuple[str, ...], why: str) -> None:
     assert why in result.errors[-1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "options",
     [
@@ -70,6 +71,7 @@ def test_invalid_options(options: tuple[str, ...]) -> None:
     assert "nonsense" not in result.stderr.replace("--nonsense", "")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("option", ["--data-dir", "--trace"])
 def test_deleted_working_directory(option: str, tmp_path: Path) -> None:
     gone = tmp_path / "gone"

@@ -69,6 +69,7 @@ def next_reply(master: subprocess.Popen[bytes], name: str) -> dict[str, Any]:
     return next(reply for reply in map(json.loads, master.stdout) if reply.get("f") == name)
 
 
+@pytest.mark.long
 def test_only_complete_scripts_hold_gossip(tmp_path: Path) -> None:
     """The runs that must gossip put their keys last, so they show that the others have had the time for it."""
     script, shaped = tmp_path / "script", tmp_path / "shaped"

@@ -62,6 +62,7 @@ def test_command_suggestions() -> None:
     assert {suggestion.word for suggestion in suggestions(["help"], CLUSTER, [])} == {*grammar.ALL_COMMANDS, *TOPICS}
 
 
+@pytest.mark.long
 @given(st.text(max_size=30) | st.lists(st.sampled_from(["put", "get", "5", " ", "k", "help"])).map(" ".join))
 def test_hint_never_raises(text: str) -> None:
     hint(text)

@@ -135,6 +135,7 @@ def test_one_reply_per_line() -> None:
     ]
 
 
+@pytest.mark.long
 def test_oversized_line_has_no_text() -> None:
     result = run(b"x" * (70 << 20) + b"\njoinServer 0\n", "--json")
     _, long, after = objects_of(result.stdout)
@@ -180,6 +181,7 @@ def test_status_needs_json() -> None:
     assert (result.stdout, result.errors) == (b"", [f"error: line 1: unknown command: status; {advice}"])
 
 
+@pytest.mark.long
 def test_bytes_match_history(tmp_path: Path) -> None:
     key, value = b"\xff\xc3k", b"\xe9 gr\xc3\xbcn \x00\x7f"
     script = b"joinServer 0\njoinClient 5 0\nput 5 %s %s\nget 5 %s\nprintStore 0\n# \xfe\n" % (key, value, key)
@@ -273,6 +275,7 @@ WHY = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("case", WHY)
 def test_why(case: str) -> None:
     script, why = WHY[case]
@@ -341,6 +344,7 @@ def test_matches_plain_output(seed: int) -> None:
     assert (list(map(without_times, one_by_one)), status) == (list(map(without_times, objects[1:])), plain.status)
 
 
+@pytest.mark.long
 def test_commands_are_batched(tmp_path: Path) -> None:
     lines = [f"joinServer {server}" for server in range(2)] + [
         f"joinClient {10 + item} {item % 2}" for item in range(4)
@@ -373,6 +377,7 @@ def test_explicit_trace_and_history_stay(tmp_path: Path) -> None:
     assert (tmp_path / "history").exists()
 
 
+@pytest.mark.long
 def test_no_prompt_on_terminal() -> None:
     inside, outside = os.openpty()
     master = subprocess.Popen(command("--json"), stdin=outside, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -384,6 +389,7 @@ def test_no_prompt_on_terminal() -> None:
     assert (stderr, master.returncode) == (b"", 0)
 
 
+@pytest.mark.long
 def test_unreadable_input(tmp_path: Path) -> None:
     with open(tmp_path / "written", "wb") as unreadable:
         done = subprocess.run(command("--json"), stdin=unreadable, capture_output=True, check=False)
@@ -415,14 +421,17 @@ def assert_clean_exit(end: Callable[[subprocess.Popen[bytes]], object], *, statu
             pass  # the master has exited
 
 
+@pytest.mark.long
 def test_sigint() -> None:
     assert_clean_exit(lambda master: master.send_signal(signal.SIGINT), status=130)
 
 
+@pytest.mark.long
 def test_sigkill() -> None:
     assert_clean_exit(lambda master: master.kill(), status=-signal.SIGKILL)
 
 
+@pytest.mark.long
 def test_closed_stdout() -> None:
     def end(master: subprocess.Popen[bytes]) -> None:
         assert master.stdin and master.stdout

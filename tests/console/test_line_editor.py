@@ -148,6 +148,7 @@ def _is_subsequence(word: str, text: str) -> bool:
     return all(letter in rest for letter in word)
 
 
+@pytest.mark.long
 def test_tab_completion(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
@@ -161,6 +162,7 @@ def test_tab_completion(tmp_path: Path) -> None:
         assert terminal.lines[-3:-1] == [PROMPT + "get 345 long-key", "long-key:some value"]
 
 
+@pytest.mark.long
 def test_completion_menu(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         start_cluster(terminal)
@@ -175,6 +177,7 @@ def test_completion_menu(tmp_path: Path) -> None:
         assert status_rows(terminal.do("status"))["1"].startswith("up")
 
 
+@pytest.mark.long
 def test_enter_accepts_completion(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
@@ -191,6 +194,7 @@ def test_enter_accepts_completion(tmp_path: Path) -> None:
         assert status_rows(terminal.do("status"))["3"].startswith("up")
 
 
+@pytest.mark.long
 def test_hints(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
@@ -245,6 +249,7 @@ def test_type_any_bytes(tmp_path: Path, line: bytes, term: str) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
 def test_paste_control_characters(tmp_path: Path) -> None:
     out = tmp_path / "out"
     with Terminal(tmp_path, stdout=out) as terminal:
@@ -269,6 +274,7 @@ def test_paste_long_line(tmp_path: Path) -> None:
     assert out.read_text() == f"long:{value}\n"
 
 
+@pytest.mark.long
 def test_resize(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         start_cluster(terminal)
@@ -283,6 +289,7 @@ def test_resize(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
 def test_suspend_and_resume(tmp_path: Path) -> None:
     """The test acts as the shell."""
     with Terminal(tmp_path) as terminal:
@@ -295,6 +302,7 @@ def test_suspend_and_resume(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
 def test_history_persists(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.do("joinServer 70")
@@ -320,6 +328,7 @@ def test_history_persists(tmp_path: Path) -> None:
         assert status_rows(terminal.do("status")).keys() == {"701"}
 
 
+@pytest.mark.long
 def test_history_follows_xdg(tmp_path: Path) -> None:
     folder = tmp_path / "state"
     with Terminal(tmp_path, environment={"XDG_STATE_HOME": str(folder)}) as terminal:
@@ -328,6 +337,7 @@ def test_history_follows_xdg(tmp_path: Path) -> None:
     assert not (tmp_path / ".local").exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("obstacle", ["no folder", "a folder", "a pipe"])
 def test_unwritable_history(tmp_path: Path, obstacle: str) -> None:
     folder = tmp_path / "state"
@@ -347,6 +357,7 @@ def test_unwritable_history(tmp_path: Path, obstacle: str) -> None:
         assert terminal.end("exit\r") == 0
 
 
+@pytest.mark.long
 def test_paste_several_lines(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
@@ -371,6 +382,7 @@ def test_paste_several_lines(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
 def test_paste_within_line(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         start_cluster(terminal)
@@ -381,6 +393,7 @@ def test_paste_within_line(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
 def test_unbracketed_paste(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
@@ -396,6 +409,7 @@ def test_exit_within_paste(tmp_path: Path) -> None:
         assert not any("nonsense" in line for line in terminal.lines)
 
 
+@pytest.mark.long
 def test_pasted_colours_are_ignored(tmp_path: Path) -> None:
     """Without bracketed paste, colour codes arrive like typed keys."""
     with Terminal(tmp_path) as terminal:

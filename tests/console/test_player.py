@@ -65,6 +65,7 @@ def test_show_with_files_and_bytes(tmp_path: Path) -> None:
     assert [error.partition(" longer")[0] for error in result.errors] == [f"error: {second}: line 3: the line is"]
 
 
+@pytest.mark.long
 def test_show_interleaves_errors() -> None:
     """stdout and stderr are one descriptor, as at a terminal."""
     result = subprocess.run(
@@ -80,6 +81,7 @@ def test_show_does_not_read_ahead() -> None:
         assert shown[5:] == ["> mark-1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("term", "variables", "coloured"),
     [("xterm", {}, True), ("dumb", {}, False), ("", {}, False), ("xterm", {"NO_COLOR": "1"}, False)],

@@ -191,6 +191,7 @@ def imported_for(script: bytes) -> set[str]:
     return {line.rpartition("|")[2].strip() for line in listing.splitlines() if line.startswith("import time")}
 
 
+@pytest.mark.long
 def test_plain_script_skips_the_modules_of_options() -> None:
     unused = {"console.prompt", "console.help", "console.json_output", "control.history", "control.remote.host_list"}
     assert imported_for(b"stabilize\n") & {"control.cluster", *unused} == {"control.cluster"}

@@ -30,6 +30,7 @@ from rpc import transport
 from tools.dev.driver import ROOT, command, processes, wait_until
 
 
+@pytest.mark.long
 @both_terminals
 def test_commands_and_answers(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
@@ -41,6 +42,7 @@ def test_commands_and_answers(tmp_path: Path, term: str) -> None:
         assert terminal.do("printStore 1") == ["k:some value"]
 
 
+@pytest.mark.long
 @both_terminals
 def test_errors_have_no_line_number(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
@@ -60,6 +62,7 @@ def test_errors_have_no_line_number(tmp_path: Path, term: str) -> None:
         assert terminal.end("exit\r") == 1
 
 
+@pytest.mark.long
 @both_terminals
 def test_copied_lines(tmp_path: Path, term: str) -> None:
     """A copied prompt and any letter case are accepted. Control characters in values are escaped."""
@@ -72,6 +75,7 @@ def test_copied_lines(tmp_path: Path, term: str) -> None:
         assert terminal.do("get 5 k") == ["k:\\x1b[31mred\\x07"]
 
 
+@pytest.mark.long
 @both_terminals
 def test_typo_suggestions(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
@@ -84,6 +88,7 @@ def test_typo_suggestions(tmp_path: Path, term: str) -> None:
         assert terminal.do("help stablize") == ["(no help for stablize; did you mean stabilize?)"]
 
 
+@pytest.mark.long
 @both_terminals
 @pytest.mark.parametrize("ending", ["exit\r", "quit\r", CTRL_D, " exit \r"])
 def test_exit_commands(tmp_path: Path, ending: str, term: str) -> None:
@@ -92,6 +97,7 @@ def test_exit_commands(tmp_path: Path, ending: str, term: str) -> None:
         assert terminal.end(ending) == 0
 
 
+@pytest.mark.long
 def test_gossip(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0.01") as terminal:
         start_cluster(terminal)
@@ -174,6 +180,7 @@ def test_internal_error_is_one_line(capfd: pytest.CaptureFixture[str]) -> None:
     assert runner.failed
 
 
+@pytest.mark.long
 def test_readme_session(tmp_path: Path) -> None:
     session = (ROOT / "README.md").read_text("utf-8").partition("## A first session\n")[2].partition("\n## ")[0]
     (options,) = re.findall(r"`\./master(.*?)`", session)
@@ -190,6 +197,7 @@ PAGE = (ROOT / "docs/reference.md").read_text("utf-8")
 SESSIONS = re.findall(r"```console\n\$ \./master(.*?)\n(.*?)```", PAGE, re.S)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("options", "session"), SESSIONS, ids=["why", "versions", "status"])
 def test_reference_sessions(tmp_path: Path, options: str, session: str) -> None:
     """The output is the same, line by line, except for process ids and timestamps."""
@@ -206,6 +214,7 @@ def _without_pids(line: str) -> str:
     return re.sub(r"( up) +[0-9]+", r"\1 …", line)  # process ids may have fewer digits than those in the docs
 
 
+@pytest.mark.long
 def test_errors_are_coloured(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         assert terminal.do("nonsense") == ["error: unknown command: nonsense"]
@@ -214,6 +223,7 @@ def test_errors_are_coloured(tmp_path: Path) -> None:
         assert row[7].fg == "default"
 
 
+@pytest.mark.long
 def test_no_color(tmp_path: Path) -> None:
     """Without colour, hints are shown in brackets."""
     with Terminal(tmp_path, environment={"NO_COLOR": "1"}) as terminal:
@@ -256,6 +266,7 @@ def test_typeahead(tmp_path: Path, term: str) -> None:
     assert (tmp_path / "out").read_text() == "k:some value\nl:new value\n"
 
 
+@pytest.mark.long
 @both_terminals
 def test_stdout_has_only_answers(tmp_path: Path, term: str) -> None:
     out = tmp_path / "out"
@@ -269,6 +280,7 @@ def test_stdout_has_only_answers(tmp_path: Path, term: str) -> None:
     assert out.read_bytes() == b"k:some value\n" * 2
 
 
+@pytest.mark.long
 @both_terminals
 def test_redirected_stderr(tmp_path: Path, term: str) -> None:
     errors = tmp_path / "errors"
@@ -281,6 +293,7 @@ def test_redirected_stderr(tmp_path: Path, term: str) -> None:
     assert errors.read_text() == "error: unknown command: nonsense\n"
 
 
+@pytest.mark.long
 @both_terminals
 @pytest.mark.parametrize("comments", [0, 20], ids=["short", "several reads"])
 def test_ctrl_d_before_first_prompt(tmp_path: Path, term: str, comments: int) -> None:
@@ -292,6 +305,7 @@ def test_ctrl_d_before_first_prompt(tmp_path: Path, term: str, comments: int) ->
     assert (tmp_path / "out").read_text() == "k:v\n"
 
 
+@pytest.mark.long
 def test_ctrl_space_is_not_eof(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.type("joinServer 0\n")

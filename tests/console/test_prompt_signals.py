@@ -20,6 +20,7 @@ from support.terminal import (
 from tools.dev.driver import LIMIT_SECONDS, processes, state, wait_until
 
 
+@pytest.mark.long
 @both_terminals
 def test_ctrl_c_discards_line(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, term=term) as terminal:
@@ -88,6 +89,7 @@ def test_timeout_is_reported_after_ctrl_c(tmp_path: Path) -> None:
         assert terminal.do("get 5 k") == ["k:some value"]
 
 
+@pytest.mark.long
 def test_ctrl_c_discards_paste(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--timeout", "86400") as terminal:
         start_cluster(terminal)
@@ -102,6 +104,7 @@ def test_ctrl_c_discards_paste(tmp_path: Path) -> None:
         assert terminal.do("killServer 0") == []
 
 
+@pytest.mark.long
 @both_terminals
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
 def test_signal_while_editing(tmp_path: Path, signum: signal.Signals, term: str) -> None:
@@ -114,6 +117,7 @@ def test_signal_while_editing(tmp_path: Path, signum: signal.Signals, term: str)
         assert terminal.end() == 128 + signum
 
 
+@pytest.mark.long
 @both_terminals
 def test_signal_while_running(tmp_path: Path, term: str) -> None:
     """The signal may arrive just after a line was read, or while its answer is printed."""

@@ -54,6 +54,7 @@ def clocks(nodes: list[dict[str, Any]]) -> dict[tuple[int, str], list[tuple[int,
     return {(node["id"], one["key"]): counters(one["clock"]) for node in nodes for one in node["versions"]}
 
 
+@pytest.mark.long
 def test_only_changes_are_reported(chain: Observer) -> None:
     first = chain.after()
     assert [server["links"] for server in first["status"]["servers"]] == [[1], [0, 2], [1]]
@@ -72,6 +73,7 @@ def test_only_changes_are_reported(chain: Observer) -> None:
     assert everything["told"] == stable["told"]
 
 
+@pytest.mark.long
 def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
     written = chain.after("put 5 k red", "put 6 k blue")
     assert clocks(written["clocks"]) == {(0, "k"): [(0, 1)], (2, "k"): [(2, 1)]}
@@ -85,6 +87,7 @@ def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
     assert clocks(chain.after()["sessions"]) == {(5, "a"): five, (5, "b"): five, (6, "c"): six}
 
 
+@pytest.mark.long
 def test_clocks_of_servers_and_clients(chain: Observer) -> None:
     def node_clocks(snapshot: dict[str, Any]) -> dict[int, list[tuple[int, int]]]:
         return {node["id"]: counters(node["clock"]) for node in snapshot.get("node_clocks", [])}
@@ -121,6 +124,7 @@ def test_lost_messages(chain: Observer) -> None:
     assert {(message["from"], message["to"]) for message in lost} == {(5, 0), (0, 5)}
 
 
+@pytest.mark.long
 def test_truncation_keeps_whole_characters(chain: Observer) -> None:
     cases = {"x" + "ä" * 60: "x" + "ä" * 49, "€" * 34: "€" * 33, "\udc80" * 101: "\udc80" * 100}
     for text, expected in cases.items():
@@ -129,12 +133,14 @@ def test_truncation_keeps_whole_characters(chain: Observer) -> None:
         assert (truncated, size) == (expected, len(value))
 
 
+@pytest.mark.long
 def test_death_is_noticed_without_a_command(chain: Observer) -> None:
     os.kill(chain.after()["status"]["servers"][0]["pid"], signal.SIGKILL)
     wait_until(lambda: "status" in chain.after(), "the death")
     assert chain.run.events == [("died", died("server 0"), (0,))]
 
 
+@pytest.mark.long
 def test_large_changes_arrive_whole(chain: Observer) -> None:
     """A server sends these in several chunks."""
     keys = [f"{number:03}" + "k" * 60_000 for number in range(STORE_CHUNK_BYTES // 60_000 + 5)]

@@ -194,6 +194,7 @@ def test_only_killed_servers() -> None:
     assert [line.split() for line in draw(overview({}, killed=(3, 2)), 80)[1:]] == [["2", "killed"], ["3", "killed"]]
 
 
+@pytest.mark.long
 @given(st.integers(0, 40), st.integers(10, 200), st.sets(st.integers(0, 39)))
 def test_each_server_in_one_row(count: int, width: int, unresponsive: set[int]) -> None:
     contexts = {node_id: Context() for node_id in range(count) if node_id not in unresponsive}

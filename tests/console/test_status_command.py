@@ -19,6 +19,7 @@ from support.terminal import (
 from tools.dev.driver import processes, wait_until
 
 
+@pytest.mark.long
 def test_outdated_reachability(tmp_path: Path) -> None:
     """Server 0 learns about the link between 1 and 2, and about its removal, only through exchanges."""
     with Terminal(tmp_path, "--gossip-interval", "0") as terminal:
@@ -36,6 +37,7 @@ def test_outdated_reachability(tmp_path: Path) -> None:
         assert "outdated" not in " ".join(terminal.do("status"))
 
 
+@pytest.mark.long
 @both_terminals
 def test_missing_writes(tmp_path: Path, term: str) -> None:
     with Terminal(tmp_path, "--gossip-interval", "0", term=term) as terminal:

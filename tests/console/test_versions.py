@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 from support.programs import objects_of
 from support.terminal import CTRL_C, Terminal, freeze
 
@@ -39,6 +40,7 @@ def test_at_the_prompt(tmp_path: Path) -> None:
             assert versions(arguments) == ["error: versions: wrong number of arguments; usage: versions ID [KEY]"]
 
 
+@pytest.mark.long
 def test_ctrl_c_gives_up(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--timeout=1000") as terminal:
         terminal.do("joinServer 0")

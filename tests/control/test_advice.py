@@ -18,6 +18,7 @@ printStore 0
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("changed", "advice"),
     [

@@ -16,6 +16,7 @@ from tools.dev.driver import ROOT, MasterProcess, Result, run, run_directory
 SCRIPT = "joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\nkillServer 1\njoinServer 1\nprintStore 1\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("umask", [0, 0o777, 0o277])
 def test_private_under_any_umask(umask: int, tmp_path: Path) -> None:
     before = os.umask(umask)
@@ -88,6 +89,7 @@ sys.exit(master.main())
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("prepare", [open_to_all, link_to, file])
 def test_unsafe_run_directory_is_refused(prepare: Callable[[Path], Path], tmp_path: Path) -> None:
     """The result of mkdtemp is verified, not trusted."""
@@ -104,6 +106,7 @@ def test_unsafe_run_directory_is_refused(prepare: Callable[[Path], Path], tmp_pa
     assert sorted(path.name for path in tmp_path.rglob("*")) in (["run"], ["run", "target"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("where", ["a link", "missing", "a file", "full of odd names"])
 def test_unusual_tmpdir(where: str, tmp_path: Path) -> None:
     folder = tmp_path / "ö\n\udcff x"
@@ -132,6 +135,7 @@ def data(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.long
 @needs_other_user
 @pytest.mark.parametrize("name", ["lock", "clock"])
 @pytest.mark.parametrize("text", ["", "12\n", "precious\n"], ids=repr)
@@ -145,6 +149,7 @@ def test_foreign_link_in_data_directory(data: Path, name: str, text: str) -> Non
     assert target.read_text() == text
 
 
+@pytest.mark.long
 @needs_other_user
 @pytest.mark.parametrize("name", ["lock", "log.0", "snapshot.0"])
 def test_foreign_link_in_server_folder(data: Path, name: str) -> None:
@@ -160,6 +165,7 @@ def test_foreign_link_in_server_folder(data: Path, name: str) -> None:
     assert target.read_text() == "precious\n"
 
 
+@pytest.mark.long
 @needs_other_user
 @pytest.mark.parametrize("what", ["a symbolic link", "a folder"])
 def test_foreign_server_folder(data: Path, what: str) -> None:
@@ -184,6 +190,7 @@ def test_own_links_are_followed(tmp_path: Path) -> None:
     assert (tmp_path / "disk" / "log.0").exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["lock", "clock"])
 def test_fifo_in_data_directory(tmp_path: Path, name: str) -> None:
     os.mkfifo(tmp_path / name)

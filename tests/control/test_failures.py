@@ -133,6 +133,7 @@ def test_kill_during_command(victim: str, line: str) -> None:
         assert_the_rest_works(master, victim)
 
 
+@pytest.mark.long
 def test_death_is_noticed_before_timeout() -> None:
     """The timeout is a day, so waiting for it would fail the test."""
     with MasterProcess(*NO_GOSSIP, "--timeout", "86400") as master:
@@ -145,6 +146,7 @@ def test_death_is_noticed_before_timeout() -> None:
             assert master.do("joinServer 0").errors == []
 
 
+@pytest.mark.long
 def test_death_is_reported_once() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do(CLUSTER).errors == []
@@ -156,6 +158,7 @@ def test_death_is_reported_once() -> None:
         assert master.do("joinServer 0\nprintStore 0") == (b"k:v\n", [])
 
 
+@pytest.mark.long
 def test_server_dies_with_watchdog() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do(CLUSTER).errors == []
@@ -302,6 +305,7 @@ def test_failover_loses_no_put() -> None:
             assert output.lines == 2 * [f"{key}:{expected[key]}" for key in sorted(expected)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_random_scripts_with_crashes(seed: int) -> None:
     """The oracle predicts every answer, treating a crash like killServer."""
@@ -326,6 +330,7 @@ def test_random_scripts_with_crashes(seed: int) -> None:
         assert deaths == []
 
 
+@pytest.mark.long
 def test_gossip_routes_around_frozen_server() -> None:
     with MasterProcess("--gossip-interval", "0.01", "--timeout", "1") as master:
         lines = ["joinServer 0", "joinServer 1", "joinServer 2", "joinClient 5 0", "joinClient 6 2"]
@@ -365,6 +370,7 @@ def test_frozen_client_is_killed() -> None:
         assert master.do("get 5 k") == (b"", lost)
 
 
+@pytest.mark.long
 def test_frozen_neighbour_does_not_block_gossip() -> None:
     with MasterProcess("--gossip-interval", "0.05", "--timeout", "3600") as master:
         assert master.do("joinServer 0\njoinServer 1\njoinServer 2\nbreakConnection 0 2").errors == []
@@ -376,6 +382,7 @@ def test_frozen_neighbour_does_not_block_gossip() -> None:
         assert master.do("stabilize\nprintStore 0") == (b"k:v\n", [])
 
 
+@pytest.mark.long
 def test_failed_start_leaves_nothing(tmp_path: Path) -> None:
     """No watchdog remains, and no process appears later."""
     obstacle = tmp_path / "server-7"
@@ -390,6 +397,7 @@ def test_failed_start_leaves_nothing(tmp_path: Path) -> None:
         assert master.do("joinServer 7\nstabilize\nprintStore 7") == (b"k:w\n", [])
 
 
+@pytest.mark.long
 def test_invalid_record_content(tmp_path: Path) -> None:
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as master:
         assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0").errors == []
@@ -436,6 +444,7 @@ def test_shutdown_after_client_crash() -> None:
         wait_until(lambda: not Path(directory).exists(), "the end of the run's folder")
 
 
+@pytest.mark.long
 def test_accept_recovers_from_descriptor_limit() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         master.do("joinServer 0\njoinClient 5 0\njoinClient 6 0\njoinClient 7 0\nput 5 k v")
@@ -450,6 +459,7 @@ def test_accept_recovers_from_descriptor_limit() -> None:
         assert master.do() == (b"k:v\nk:v\n", [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("victim", "report"),
     [

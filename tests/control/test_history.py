@@ -43,6 +43,7 @@ def completions(lines: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
     return [line for line in brief(lines) if line[0] != "invoke"]
 
 
+@pytest.mark.long
 def test_fields(tmp_path: Path) -> None:
     path = tmp_path / "history"
     script = f"""{PAIR}put 5 colour red
@@ -109,6 +110,7 @@ def test_header(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.long
 def test_binary_keys_and_values(tmp_path: Path) -> None:
     path = tmp_path / "history"
     any_byte = bytes(set(range(256)) - {9, 10, 13, 32})
@@ -123,6 +125,7 @@ def test_binary_keys_and_values(tmp_path: Path) -> None:
     assert pairs == sorted([(any_byte, value), (b"a", b"b:c"), (b"a:b", b"c")])
 
 
+@pytest.mark.long
 def test_arbitrary_bytes_round_trip(tmp_path: Path) -> None:
     rng = Random(0)
     samples = [b"", b"\n", b"\r\n", b" a ", b"\0", b"ERR_KEY", *(rng.randbytes(rng.randrange(80)) for _ in range(40))]
@@ -152,6 +155,7 @@ def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
     assert found[0] == found[1]
 
 
+@pytest.mark.long
 def test_invoke_is_written_before_execution(tmp_path: Path) -> None:
     path = tmp_path / "history"
     with MasterProcess("--history", str(path)) as master:
@@ -169,6 +173,7 @@ def test_invoke_is_written_before_execution(tmp_path: Path) -> None:
         ]
 
 
+@pytest.mark.long
 def test_completion_is_written_before_output(tmp_path: Path) -> None:
     path = tmp_path / "history"
     with MasterProcess("--history", str(path)) as master:
@@ -181,6 +186,7 @@ def test_completion_is_written_before_output(tmp_path: Path) -> None:
         assert [line[:4] for line in completions(read(path))[4:]] == 2 * [("ok", 5, "get", ["k", "v"])]
 
 
+@pytest.mark.long
 def test_killed_master(tmp_path: Path) -> None:
     path = tmp_path / "history"
     with MasterProcess("--history", str(path)) as master:
@@ -196,6 +202,7 @@ def test_killed_master(tmp_path: Path) -> None:
     assert check(path).verdict != "invalid"
 
 
+@pytest.mark.long
 def test_failover(tmp_path: Path) -> None:
     path = tmp_path / "history"
     with MasterProcess("--history", str(path), "--gossip-interval", "0") as master:
@@ -225,6 +232,7 @@ def test_uncertain_put(tmp_path: Path) -> None:
     assert check(path).verdict == "valid"
 
 
+@pytest.mark.long
 def test_client_death(tmp_path: Path) -> None:
     path = tmp_path / "history"
     with MasterProcess("--history", str(path), "--gossip-interval", "0") as master:
@@ -238,6 +246,7 @@ def test_client_death(tmp_path: Path) -> None:
 # -- the file ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_overwritten_only_if_run_starts(tmp_path: Path) -> None:
     path, data = tmp_path / "history", str(tmp_path / "data")
     path.write_text("x" * 100_000)

@@ -70,6 +70,7 @@ TWO = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 5 1\nput 5 k v\n"
 CLIENT = "client 5 failed, and was killed: "
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("replacement", "script", "errors"),
     [
@@ -127,6 +128,7 @@ NO_SERVER = [f"{name}: client 5 has only server 0" for name in ("put", "get")]
 NO_CLIENT = [f"{name}: client 5 is not running" for name in ("put", "get")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("replacement", "errors"),
     [
@@ -153,6 +155,7 @@ def test_server_that_fails_to_commit_keeps_the_batch() -> None:
     assert (result.stdout, result.errors) == (b"k:v\nk:w\nk:v\n", [f"error: line 9: joinServer: {FAILED}{ON_PURPOSE}"])
 
 
+@pytest.mark.long
 def test_server_that_fails_to_discard_loses_the_batch() -> None:
     """Server 1 aborts, because its answers are too large."""
     replacement = "replace(S, 'exposed_discard_group', only_server(0, fail, S.exposed_discard_group))"

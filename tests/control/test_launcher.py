@@ -33,6 +33,7 @@ ERRORS = [
 ]
 
 
+@pytest.mark.long
 def test_failed_joins_leave_no_process() -> None:
     with MasterProcess(*NO_GOSSIP) as master:
         assert master.do(FAILING).errors == ERRORS
@@ -59,6 +60,7 @@ def test_failed_joins_leave_no_trace_file(tmp_path: Path) -> None:
     assert {path.stem for path in tmp_path.glob("*.trace")} == {"master", "server-0", "client-6", "server-5"}
 
 
+@pytest.mark.long
 def test_unwritable_trace(tmp_path: Path) -> None:
     with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path / "trace")) as master:
         assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v").errors == []
@@ -76,6 +78,7 @@ def test_kill_between_joins() -> None:
     assert run(before + "killServer 1\njoinServer 1\njoinServer 2\nprintStore 1\n", *NO_GOSSIP) == (b"k:v\n", "", 0)
 
 
+@pytest.mark.long
 def test_master_and_spawner_killed_during_join() -> None:
     """Server 0 is frozen, and server 1 has only just been forked."""
     with MasterProcess(*NO_GOSSIP) as master:

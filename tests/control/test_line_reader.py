@@ -130,6 +130,7 @@ def test_oversized_line_is_skipped(monkeypatch: pytest.MonkeyPatch, read_bytes: 
         assert lines_of([b"before\n" + long]) == [b"before", None]
 
 
+@pytest.mark.long
 @given(data=st.lists(st.sampled_from([b"a", b"\n", b"\r", b"\r\n", b"b" * 9]), max_size=30).map(b"".join))
 @pytest.mark.parametrize("read_bytes", [1, 5, 4096])
 def test_agrees_with_split(read_bytes: int, data: bytes) -> None:
@@ -140,6 +141,7 @@ def test_agrees_with_split(read_bytes: int, data: bytes) -> None:
     assert read == [line.removesuffix(b"\r") for line in whole] + ([rest] if rest else [])
 
 
+@pytest.mark.long
 @given(data=st.lists(st.sampled_from([b"a", b"\n", b"b" * 5, b"\r\n"]), max_size=30).map(b"".join))
 def test_oversized_lines_leave_others_intact(data: bytes) -> None:
     with pytest.MonkeyPatch.context() as monkeypatch:

@@ -98,6 +98,7 @@ def test_join_waits_for_locked_folder(releases: bool, tmp_path: Path) -> None:
 FUTURE = 10**17  # in microseconds: about the year 5138
 
 
+@pytest.mark.long
 def test_timestamps_never_go_backwards(tmp_path: Path) -> None:
     """Even if an earlier run's clock was far ahead, a later put wins."""
     options = ("--data-dir", str(tmp_path))

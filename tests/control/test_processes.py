@@ -44,6 +44,7 @@ def sockets_of(pid: int) -> set[str]:
     return found
 
 
+@pytest.mark.long
 def test_no_network_sockets() -> None:
     with cluster("--gossip-interval", "0.01") as (master, pids):
         master.do("stabilize\nput 5 a b\nput 6 a b")
@@ -57,6 +58,7 @@ def test_no_network_sockets() -> None:
         assert not ours & network
 
 
+@pytest.mark.long
 def test_no_inherited_sockets() -> None:
     """While a child held a copy of its parent's socket, nobody would see that connection close."""
     with cluster() as (master, pids):
@@ -69,6 +71,7 @@ def test_no_inherited_sockets() -> None:
         assert len(held) == len(set(held))
 
 
+@pytest.mark.long
 def test_socket_directory_is_private() -> None:
     with cluster() as (master, _):
         directory = run_directory(master.process.pid)
@@ -85,6 +88,7 @@ def long_folder(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("where", ["short", "long"])
 def test_no_file_is_left(where: str, tmp_path: Path) -> None:
     """The temporary folder contains stores during the run, and nothing afterwards; the current folder has none."""
@@ -106,6 +110,7 @@ def test_no_file_is_left(where: str, tmp_path: Path) -> None:
     assert set(folder.iterdir()) <= {here}
 
 
+@pytest.mark.long
 def test_data_directory_contents(tmp_path: Path) -> None:
     data = tmp_path / "new" / "data"
     assert run(CLUSTER, "--data-dir", str(data)).status == 0
@@ -174,6 +179,7 @@ def make_deep(folder: Path) -> None:
     assert len(os.fsencode(folder)) == len(str(folder))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("length", [4000, 4050])
 def test_tmpdir_too_long(elsewhere: Path, length: int) -> None:
     folder = deep(elsewhere, length)
@@ -245,11 +251,13 @@ def test_concurrent_masters(tmp_path: Path) -> None:
 # -- leaks -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_runs_from_any_folder(tmp_path: Path) -> None:
     assert run(f"{CLUSTER}get 5 k\n", cwd=tmp_path).stdout == b"k:v\n"
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_broken_connection_frees_resources() -> None:
     with MasterProcess("--gossip-interval", "0") as master:
         assert master.do("joinServer 0\njoinClient 5 0").errors == []
@@ -265,6 +273,7 @@ def test_broken_connection_frees_resources() -> None:
         wait_until(lambda: used() == before, f"{before} descriptors and threads")
 
 
+@pytest.mark.long
 def test_restarts_leave_no_files() -> None:
     with MasterProcess("--gossip-interval", "0") as master:
         master.do("joinServer 0\njoinClient 5 0\nput 5 k v")

@@ -28,6 +28,7 @@ def stderr_until_exit(master: MasterProcess) -> list[str]:
     return list(iter(master._errors.get_nowait, None))
 
 
+@pytest.mark.long
 def test_folder_from_a_copy(tmp_path: Path) -> None:
     """Both copies run server 0 from the same files, and server 1 brings the one's first write to the other."""
     one, other = ahead_of_time(tmp_path / "one"), ahead_of_time(tmp_path / "other")
@@ -40,6 +41,7 @@ def test_folder_from_a_copy(tmp_path: Path) -> None:
     assert result == (b"a:v\nb:v\n" * 2, "", 0)
 
 
+@pytest.mark.long
 def test_put_after_a_restore_beats_a_server_that_joins_later(tmp_path: Path) -> None:
     data = ahead_of_time(tmp_path / "data")
     assert run("joinServer 1\njoinClient 5 1\nput 5 k earlier\n", "--data-dir", str(data)) == SUCCESS
@@ -48,6 +50,7 @@ def test_put_after_a_restore_beats_a_server_that_joins_later(tmp_path: Path) -> 
     assert run(script, "--data-dir", str(data)) == (b"k:later\n", "", 0)
 
 
+@pytest.mark.long
 def test_incarnations_ascend_but_are_not_timestamps(tmp_path: Path) -> None:
     """A timestamp could be issued again by a copy of the directory."""
     started = []
@@ -87,6 +90,7 @@ def test_deleted_folder_is_reported_at_the_end(tmp_path: Path) -> None:
         ]
 
 
+@pytest.mark.long
 def test_warning_at_the_end_with_closed_json_output(tmp_path: Path) -> None:
     argv = command("--json", "--data-dir", str(tmp_path))
     with Popen(argv, stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True) as master:
@@ -98,6 +102,7 @@ def test_warning_at_the_end_with_closed_json_output(tmp_path: Path) -> None:
         assert master.stderr.read().endswith("deleted while server 0 was running; its store is lost\n")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("last", ["killServer 0", ""], ids=["kill", "exit"])
 def test_interval_syncs_at_the_end(tmp_path: Path, last: str) -> None:
     """The server doesn't know of this log, so only the last sync can fail on it."""

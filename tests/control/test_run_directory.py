@@ -14,6 +14,7 @@ from support.errors import not_running
 from tools.dev.driver import ROOT, MasterProcess, run
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("limit", ["size=4k", "nr_inodes=2"])
 def test_full_tmp_is_replaced_by_tmpdir(limit: str) -> None:
     fill = f'mount -t tmpfs -o {limit} none /tmp && echo > /tmp/filler && "$@" && test "$(ls /tmp)" = filler'

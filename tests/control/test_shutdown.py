@@ -30,6 +30,7 @@ SLACK_SECONDS = 4.0
 """Extra time for a busy machine."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("turn", range(5))
 def test_simultaneous_signals(turn: int) -> None:
     with cluster() as (master, _):
@@ -97,6 +98,7 @@ def assert_clean_shutdown(master: MasterProcess, pids: dict[str, int], how: sign
     assert not any("Traceback" in line or "internal" in line for line in errors), errors
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", [None, *SIGNALS], ids=str)
 def test_clean_shutdown(how: signal.Signals | None) -> None:
     with cluster() as (master, pids):
@@ -147,6 +149,7 @@ def test_signal_during_startup() -> None:
     assert left == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", SIGNALS, ids=str)
 def test_signal_during_puts(how: signal.Signals) -> None:
     with cluster() as (master, pids):
@@ -165,9 +168,8 @@ def test_signal_during_puts(how: signal.Signals) -> None:
         feeder.join()
 
 
-@pytest.mark.parametrize(
-    "frozen", [None, "server 0", *(pytest.param(name, marks=pytest.mark.long) for name in ("client 5", "watchdog 0"))]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("frozen", [None, "server 0", "client 5", "watchdog 0"])
 @pytest.mark.parametrize("line", ["", "stabilize"], ids=["idle", "busy"])
 def test_master_killed(frozen: str | None, line: str) -> None:
     with cluster() as (master, pids):
@@ -200,6 +202,7 @@ def test_master_killed_during_joins() -> None:
 # -- standard streams that are closed ----------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&-", "<&- >&- 2>&-", ">/dev/full"])
 def test_closed_standard_streams(closed: str, tmp_path: Path) -> None:
     """Nothing hangs, nothing is left, and no store contains what was written to a stream."""

@@ -19,6 +19,8 @@ from support.faults import assert_clear, master_with_hanging_disks, wait_until_r
 
 from tools.dev.driver import ROOT, MasterProcess
 
+pytestmark = pytest.mark.long
+
 OPTIONS = ("--gossip-interval", "0", "--timeout", "3600")
 
 
@@ -29,7 +31,6 @@ def warm_up(master: MasterProcess, servers: int) -> None:
     assert master.do("\n".join([*lines, "stabilize"])).errors == []
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("frozen", [(1,), (0, 1, 2)], ids=str)
 def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
     with MasterProcess(*OPTIONS) as master:
@@ -40,7 +41,6 @@ def test_frozen_before_first_stabilize(frozen: tuple[int, ...]) -> None:
         assert errors == ["stabilize: " + timed_out(f"server {server}", 2) for server in frozen]
 
 
-@pytest.mark.long
 def test_server_freezes_midway() -> None:
     """The other servers still converge."""
     rng = Random(1)
@@ -76,7 +76,6 @@ def test_server_freezes_midway() -> None:
             assert master.do(f"printStore {victim}").stdout == stores[0].stdout
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("frozen", [(4,), (0, 1, 2, 3, 4)], ids=str)
 def test_frozen_servers(frozen: tuple[int, ...]) -> None:
     with MasterProcess(*OPTIONS) as master:
@@ -99,7 +98,6 @@ def test_frozen_servers(frozen: tuple[int, ...]) -> None:
         assert output.lines == [*(f"k{server}:v" for server in range(5)), "warm:v"]
 
 
-@pytest.mark.long
 def test_frozen_watchdog_and_server() -> None:
     """The watchdogs that would kill the frozen servers are frozen as well."""
     with MasterProcess(*OPTIONS) as master:
@@ -125,7 +123,6 @@ def test_frozen_clients() -> None:
         assert [error.partition(" made")[0] for error in output.errors] == ["stabilize: server 1"]
 
 
-@pytest.mark.long
 def test_servers_freeze_in_turn() -> None:
     """Some servers freeze after they have already answered."""
     lines = ["joinServer 0"]
@@ -149,7 +146,6 @@ def test_servers_freeze_in_turn() -> None:
         assert master.do("joinServer 2\nstabilize").errors == []
 
 
-@pytest.mark.long
 def test_everything_frozen() -> None:
     """The master kills the servers without help from their watchdogs."""
     with MasterProcess(*OPTIONS) as master:
@@ -161,7 +157,6 @@ def test_everything_frozen() -> None:
         assert [name for name in master.pids() if name.startswith("server")] == []
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("hung", [(1,), (0, 2, 4)])
 def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
     """These servers answer pings. Without --timeout, they get no more time than frozen ones."""
@@ -180,7 +175,6 @@ def test_hung_disks(hung: tuple[int, ...], tmp_path: Path) -> None:
         assert all(store == stores[0] for store in stores), output
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("slow", [0, 1])
 def test_explicit_timeout_applies_to_a_slow_disk(slow: int, tmp_path: Path) -> None:
     with master_with_hanging_disks(tmp_path, *OPTIONS) as master:
@@ -216,7 +210,6 @@ sys.exit(master.main())
 """
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("method", "fault", "seconds"),
     [

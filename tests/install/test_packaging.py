@@ -73,6 +73,7 @@ def wheel_files(wheel: Path) -> set[str]:
         return {name for name in archive.namelist() if ".dist-info/" not in name}
 
 
+@pytest.mark.long
 def test_wheel_has_exactly_the_product(wheel: Path) -> None:
     paths = [*ROOT.glob("*.py"), *ROOT.glob("examples/**/*.txt")]
     paths += [path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.is_file()]
@@ -84,6 +85,7 @@ def test_wheel_has_exactly_the_product(wheel: Path) -> None:
     assert scripts >= {f"daadkvs/app/scripts/{name}.py" for name in PROGRAMS if name != "run"}
 
 
+@pytest.mark.long
 def test_sdist_builds_the_same_wheel(wheel: Path, tmp_path: Path) -> None:
     listing = output("tar", "-xvf", next(wheel.parent.glob("*.tar.gz")), cwd=tmp_path)
     assert "stray" not in listing
@@ -113,6 +115,7 @@ def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     yield folder
 
 
+@pytest.mark.long
 def test_wheel_is_self_contained(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         files = {name.removeprefix("daadkvs/app/"): archive.read(name) for name in archive.namelist()}
@@ -321,7 +324,17 @@ def install_into(folder: Path, *arguments) -> None:
     venv.create(folder, symlinks=True)
     (packages,) = folder.glob("lib/python*/site-packages")
     (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
-    output(folder / "bin/python", "-m", "pip", "install", "--no-deps", "--no-build-isolation", *arguments, cwd=folder)
+    output(
+        folder / "bin/python",
+        "-m",
+        "pip",
+        "install",
+        "--no-deps",
+        "--no-compile",
+        "--no-build-isolation",
+        *arguments,
+        cwd=folder,
+    )
 
 
 @pytest.mark.long
@@ -337,9 +350,10 @@ def test_editable_install_follows_source(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a clone")
-def test_upgrade_from_first_release(tmp_path: Path) -> None:
-    install_into(tmp_path, f"git+{ROOT.as_uri()}@cfd5edc")
-    install_into(tmp_path, "--upgrade", f"git+{ROOT.as_uri()}")
+def test_upgrade_from_first_release(wheel: Path, tmp_path: Path) -> None:
+    output("git", "archive", "--output", tmp_path / "old.tar", "--prefix=old/", "cfd5edc", cwd=ROOT)
+    install_into(tmp_path, tmp_path / "old.tar")
+    install_into(tmp_path, "--upgrade", wheel)
     assert output("bin/daadkvs", "--version", cwd=tmp_path) == f"Daadkvs {master.__version__}\n"
     assert output("bin/python", "-m", "daadkvs", cwd=tmp_path, stdin=SCRIPT) == "k:v\n"
 
@@ -358,6 +372,7 @@ def test_outcomes_from_python(installed: Path, tmp_path: Path) -> None:
     assert output(installed / "bin" / "python", "-c", program, cwd=tmp_path) == "{b'k:v\\n'} {b'k:v\\n'}\n"
 
 
+@pytest.mark.long
 def test_checkout_analysis_beside_users_outcomes_module(tmp_path: Path) -> None:
     (tmp_path / "outcomes.py").write_text("import checking.outcomes.analysis as ours; print(ours.__file__)")
     found = output(sys.executable, "outcomes.py", cwd=tmp_path, PYTHONPATH=str(ROOT))

@@ -39,6 +39,7 @@ def test_gets_with_two_connections_are_batched(tmp_path: Path) -> None:
     assert (events["group"], events["command"]) == (1, FAILS_OVER.count("\n"))
 
 
+@pytest.mark.long
 def test_only_gets_that_fail_over_run_alone(tmp_path: Path) -> None:
     """The batch is discarded once. The history has each command once, and no put is stored twice."""
     script = FAILS_OVER + "".join(f"get 5 k\n# next\n\nput 5 k {n}\nget 5 k\nget 5 stale\n" for n in range(5))
@@ -52,22 +53,26 @@ def test_only_gets_that_fail_over_run_alone(tmp_path: Path) -> None:
     assert check(history).verdict == "valid"
 
 
+@pytest.mark.long
 def test_client_that_keeps_failing_over_causes_one_discard(tmp_path: Path) -> None:
     result, events = run_traced(tmp_path, FAILS_OVER + ("put 5 k v\n" * 999 + "get 5 stale\n") * 12)
     assert (result.stdout, events["failover"]) == (b"stale:v\n" * 12, 1)
 
 
+@pytest.mark.long
 def test_err_dep_without_another_server_is_batched(tmp_path: Path) -> None:
     result, events = run_traced(tmp_path, STALE + "get 5 stale\n" * 3)
     assert (result.stdout, events["group"], events["failover"]) == (b"stale:ERR_DEP\n" * 3, 1, 0)
 
 
+@pytest.mark.long
 def test_json_explains_err_dep_before_later_puts(tmp_path: Path) -> None:
     result, _ = run_traced(tmp_path, STALE + "get 5 k\nget 5 stale\nput 5 stale new\n", "--json")
     (why,) = [reply["why"] for reply in map(json.loads, result.stdout.splitlines()) if "why" in reply]
     assert why[1].startswith("Server 0 had no value")
 
 
+@pytest.mark.long
 def test_large_answers_shrink_batches(tmp_path: Path) -> None:
     script = "joinServer 0\njoinClient 5 0\nput 5 k 0123456789\n" + "get 5 k\n" * 1000
     result, events = run_traced(tmp_path, script, "--group-limit", "3000")
@@ -95,6 +100,7 @@ def await_answers(folder: Path, client: int) -> None:
     wait_until(lambda: any(event.name == "operated" for event in tracing.read(path)), f"answers at client {client}")
 
 
+@pytest.mark.long
 def test_two_deaths_leave_nothing(tmp_path: Path) -> None:
     """Server 1 has prepared the later put when both die, and the earlier one can no longer fail over to it."""
     with two_servers(tmp_path) as master:
@@ -116,6 +122,7 @@ def test_two_deaths_leave_nothing(tmp_path: Path) -> None:
         )
 
 
+@pytest.mark.long
 def test_server_that_dies_after_preparing_keeps_a_committed_batch(tmp_path: Path) -> None:
     """The first command after the batch reports the death."""
     with two_servers(tmp_path) as master:
@@ -128,6 +135,7 @@ def test_server_that_dies_after_preparing_keeps_a_committed_batch(tmp_path: Path
         assert output == (b"a:1\na:1\nb:2\n", ["joinServer: " + died("server 0")])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM])
 def test_stopped_run_leaves_no_part_of_a_batch(tmp_path: Path, signum: int) -> None:
     with two_servers(tmp_path) as master:
@@ -142,6 +150,7 @@ def test_stopped_run_leaves_no_part_of_a_batch(tmp_path: Path, signum: int) -> N
     assert run(script, "--data-dir", str(tmp_path)) == (b"before:v\n", "", 0)
 
 
+@pytest.mark.long
 def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
     with two_servers(tmp_path) as master:
         master.signal("client 11", signal.SIGSTOP)
@@ -153,6 +162,7 @@ def test_death_of_client_discards_puts_of_others_once(tmp_path: Path) -> None:
         assert (tmp_path / "server-0" / "log.0").read_bytes().count(b"once") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("frozen", ["server 1", "client 11"])
 @pytest.mark.parametrize("earlier", [1, 3])
 def test_death_is_reported_by_first_command_that_uses_the_process(tmp_path: Path, frozen: str, earlier: int) -> None:

@@ -64,6 +64,7 @@ def test_clients_interleave_in_script_order() -> None:
     assert run("\n".join(lines)).stdout == expected
 
 
+@pytest.mark.long
 def test_get_never_sees_later_put() -> None:
     """Client 11 reads a key on server 0, and then client 12 writes it on server 1, many times in each batch.
 
@@ -83,6 +84,7 @@ def test_get_never_sees_later_put() -> None:
     assert newest > 0, "gossip never ran in between"
 
 
+@pytest.mark.long
 def test_prepared_put_is_not_gossiped(tmp_path: Path) -> None:
     """Client 11's get is held up until server 1 has prepared a later put, which must not reach server 0 yet."""
     with MasterProcess("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as master:
@@ -189,6 +191,7 @@ def test_client_and_server_killed_in_batch(tmp_path: Path) -> None:
             assert 900 - len(failed) - uncertain <= stored <= 900 - len(failed), (len(failed), uncertain, stored)
 
 
+@pytest.mark.long
 def test_batched_puts_fail_over(tmp_path: Path) -> None:
     """Server 0 dies after server 1 has prepared a later put, which client 10's puts must still precede."""
     history, data = tmp_path / "history", tmp_path / "data"
@@ -205,6 +208,7 @@ def test_batched_puts_fail_over(tmp_path: Path) -> None:
     assert check(history).verdict == "valid"
 
 
+@pytest.mark.long
 def test_discard_resets_session(tmp_path: Path) -> None:
     """The server is killed after replying to client 10, while its large reply to client 11 is stuck in the socket."""
     with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
@@ -237,6 +241,7 @@ def test_many_large_values(tmp_path: Path) -> None:
     assert (result.stdout, result.stderr, result.status) == (f"k1:{last:0{size}d}\n".encode(), "", 0)
 
 
+@pytest.mark.long
 def test_refusal_keeps_output_order() -> None:
     with MasterProcess("--gossip-interval", "0") as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 z end\nput 6 m middle")
@@ -259,6 +264,7 @@ def test_frozen_server_is_killed() -> None:
         assert master.do("joinServer 0\nprintStore 0").lines == []
 
 
+@pytest.mark.long
 def test_lone_line_is_answered_immediately() -> None:
     """This also holds after other lines, before an incomplete line, and before a comment."""
     with MasterProcess() as master:
@@ -292,6 +298,7 @@ def test_many_large_keys() -> None:
     assert result.stdout == "".join(f"{key}:ERR_KEY\n" for key in keys).encode()
 
 
+@pytest.mark.long
 def test_comments_do_not_delay_answers() -> None:
     """Comments keep arriving, and the driver needs the answer to a command that precedes them."""
     with MasterProcess() as master:

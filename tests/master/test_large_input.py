@@ -14,6 +14,7 @@ MIB = 1 << 20
 PAIR = "joinServer 0\njoinClient 5 0\n"
 
 
+@pytest.mark.long
 def test_4000_puts() -> None:
     lines = [f"joinServer {server}" for server in range(5)]
     lines += [f"joinClient {10 + server} {server}" for server in range(5)]
@@ -28,6 +29,7 @@ def test_4000_puts() -> None:
     assert result.stdout == 5 * "".join(f"{key}:{expected[key]}\n" for key in sorted(expected)).encode()
 
 
+@pytest.mark.long
 def test_large_value_replicates() -> None:
     value = Random(4).randbytes(4 * MIB).translate(None, b"\r\n\t ") + b"!"
     script = PAIR.encode() + b"joinServer 1\nput 5 k " + value + b"\nstabilize\nget 5 k\nprintStore 1\n"
@@ -65,6 +67,7 @@ def test_200_mib_line() -> None:
         assert len(output.errors[0]) < 200
 
 
+@pytest.mark.long
 def test_100_000_lines() -> None:
     filler = ["# a comment", "", "   ", "get 5 k", "#", "\t"]
     lines = [filler[number % 6] for number in range(100_000)]

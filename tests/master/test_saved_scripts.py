@@ -100,6 +100,7 @@ def read_script(data: bytes, path: Path) -> tuple[list[ScriptStep], str]:
         return list(iter(script.next, None)), script.failure
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("read_bytes", [1, 3, 4096])
 @pytest.mark.parametrize(
     "source",
@@ -117,6 +118,7 @@ def test_all_saved_forms_combine(source: str, read_bytes: int, tmp_path: Path, m
         assert b"".join(text.lines_of(io.BytesIO(saved))).rstrip(b"\n") == clean.rstrip(b"\n")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("read_bytes", [1, 3, 4096])
 @pytest.mark.parametrize(
     "start", ["<html>", "<!DOCTYPE html>", " \n" * 50 + "<HTML", "{\\rtf1"], ids=["html", "doctype", "padded", "rtf"]

@@ -55,6 +55,7 @@ def test_control_characters_in_name(tmp_path: Path, missing: bool) -> None:
     assert error.startswith(f"error: {tmp_path}/one\\x0atwo\\x1b[2J: ")
 
 
+@pytest.mark.long
 def test_more_files_than_descriptors(tmp_path: Path) -> None:
     """The count also exceeds the descriptor limit of select()."""
     names = []

@@ -38,6 +38,7 @@ def test_random_scripts_match_oracle(interval: str) -> None:
     assert any(oracle.seen for oracle in oracles)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_line_by_line_matches_oracle(seed: int) -> None:
     script = random_script(Random(1000 + seed), 90)
@@ -83,6 +84,7 @@ def test_empty_script(script: str) -> None:
     assert run(script) == Result(b"", "", 0)
 
 
+@pytest.mark.long
 def test_many_invalid_lines() -> None:
     bad = ["nonsense", "put 5", "get 6 k", "joinServer x", "killServer 9", "joinClient 5 5", "breakConnection 0 0"]
     lines = [bad[number % len(bad)] for number in range(1000)]
@@ -107,6 +109,7 @@ def test_binary_keys_and_values() -> None:
     assert result.stdout == 2 * (b"\xff\x00:k:" + value + b"\n")
 
 
+@pytest.mark.long
 def test_binary_errors_are_one_line() -> None:
     junk = bytes(set(range(256)) - {10})
     script = PAIR.encode() + junk + b"\nput 5 " + junk + b"\njoinServer \x1b[2J\x85\xe2\x80\xa8\n" + b"z" * 100_000
@@ -124,6 +127,7 @@ def test_bom_in_key_is_kept(tmp_path: Path) -> None:
     assert len(done.errors) == 1, "one warning about the mark within a key"
 
 
+@pytest.mark.long
 def test_full_stdout() -> None:
     with open("/dev/full", "wb") as full:
         done = subprocess.run(
@@ -143,6 +147,7 @@ def test_stdin_is_directory(tmp_path: Path) -> None:
     assert (done.stdout, done.stderr, done.returncode) == (b"", b"error: standard input: Is a directory\n", 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("policy", ["always", "interval", "never"])
 def test_fsync_policies(policy: str, tmp_path: Path) -> None:
     lines = ["joinServer 0", "joinServer 1", "joinClient 5 0"]
@@ -155,6 +160,7 @@ def test_fsync_policies(policy: str, tmp_path: Path) -> None:
     assert run("joinServer 1\nprintStore 1\n", *options) == result
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--gossip-interval", "0.002")], ids=" ".join)
 def test_lockstep_harness(options: tuple[str, ...]) -> None:
     """The master must not hold a line back to wait for more, or both sides would deadlock."""

@@ -30,8 +30,14 @@ from pathlib import Path
 import pytest
 from support.transcripts import TRANSCRIPTS, Backend, Transcript
 
+QUICK = ("answers-", "gossip-crosses", "batches-print")
 
-@pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
+
+@pytest.mark.parametrize(
+    "path",
+    [pytest.param(path, marks=() if path.stem.startswith(QUICK) else pytest.mark.long) for path in TRANSCRIPTS],
+    ids=lambda path: path.stem,
+)
 def test_transcript(path: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     lines = path.read_bytes().split(b"\n")
     actual = Transcript(lines, Backend(tmp_path / "data")).run()

@@ -28,6 +28,7 @@ def clocks_in(snapshot: dict) -> dict[str, list[list[int]]]:
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("script", "expected"),
     [

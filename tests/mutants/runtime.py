@@ -60,7 +60,7 @@ MUTANTS = [
         "        self.renew(source)\n",
         "        self._generations.log.failure = None\n",
         fails(
-            "storage/test_power_loss.py::test_failing_syncs_lose_nothing[interval-0]",
+            "storage/test_power_loss.py::test_failing_syncs_lose_nothing",
             "assert held.version >= write.version",
         ),
     ),

@@ -39,7 +39,7 @@ MUTANTS = [
         "vector_clock.py",
         "one.counter > count(",
         "one.counter - 1 > count(",
-        violates("has the siblings"),
+        violates("which it is missing"),
     ),
     Mutant(
         "one dot of a put that failed over is dropped",

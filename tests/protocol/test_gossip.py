@@ -108,7 +108,8 @@ def test_small_partition_survives_any_faults(seed: int) -> None:
     assert cluster.spread(source, 10) == hops, "one interval per hop of the shortest healthy path"
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 2))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(2))
 def test_large_partition_survives_one_fault(seed: int) -> None:
     """The faults are the servers with the most links, and one link of each. The first starts before any gossip."""
     rng = Random(seed)
@@ -126,6 +127,7 @@ def test_large_partition_survives_one_fault(seed: int) -> None:
         cluster.converge()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", [(0,), (1,), (2,), (0, 1), (0, 69), (1, 69)])
 def test_detour_in_mesh_is_short(fault: tuple[int, ...]) -> None:
     cluster = mesh(70)
@@ -171,6 +173,7 @@ def test_random_topologies_converge(seed: int) -> None:
 # -- cost ----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", TOPOLOGIES)
 def test_messages_per_server(name: str) -> None:
     assert measure_gossip(topology(name, 200), 10).messages <= 8 * 200

@@ -81,6 +81,7 @@ def test_server_freezes_during_shaping() -> None:
 # -- traces --------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_messages_are_delayed_in_order(tmp_path: Path) -> None:
     script = TWO + "joinClient 5 0\njoinClient 6 1\n"
     for number in range(5):
@@ -142,6 +143,7 @@ def test_server_death_wakes_client(tmp_path: Path) -> None:
         assert master.do("printStore 1\n").stdout == b"k:v\n"
 
 
+@pytest.mark.long
 def test_server_death_wakes_stabilize(tmp_path: Path) -> None:
     with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as master:
         master.do(TWO + "joinServer 2\njoinClient 5 0\nshapeConnection 0 1 60s\nshapeConnection 1 2 60s\nput 5 k v\n")
@@ -154,6 +156,7 @@ def test_server_death_wakes_stabilize(tmp_path: Path) -> None:
         assert master.do("printStore 2\n").stdout == b"k:v\n"
 
 
+@pytest.mark.long
 def test_master_death_wakes_client(tmp_path: Path) -> None:
     with MasterProcess(*NO_GOSSIP, "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 5 0\nshapeConnection 5 0 60s\n")
@@ -164,6 +167,7 @@ def test_master_death_wakes_client(tmp_path: Path) -> None:
         wait_until(lambda: not any(Path(f"/proc/{pid}/comm").exists() for pid in pids.values()), "all to end")
 
 
+@pytest.mark.long
 def test_next_command_cancels_interrupted_put(tmp_path: Path) -> None:
     with Terminal(tmp_path, *NO_GOSSIP, "--trace", str(tmp_path / "trace")) as terminal:
         for line in ("joinServer 0", "joinClient 5 0", "put 5 k v", "shapeConnection 5 0 60s"):

@@ -70,7 +70,8 @@ FAULTS: dict[str, Callable[[MasterProcess, int], None]] = {
 """Faults at the root of the spanning tree, or between it and the source of a put."""
 
 
-@pytest.mark.parametrize("size", [5, *(pytest.param(size, marks=pytest.mark.long) for size in (12, 70))])
+@pytest.mark.long
+@pytest.mark.parametrize("size", [5, 12, 70])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_one_fault(fault: str, size: int) -> None:
     with mesh(size) as master:
@@ -94,6 +95,7 @@ def test_death_that_nobody_has_noticed(size: int, tmp_path: Path) -> None:
         assert master.do("printStore 2") == (b"k:v\n", ["printStore: " + died("server 0")])
 
 
+@pytest.mark.long
 def test_many_faults_and_their_end() -> None:
     """Among ten servers, the only healthy path is 9, 8, 7, 6."""
     with mesh(10) as master:
@@ -124,6 +126,7 @@ class UninformedNeighbour(transport.Service):
         return packed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", ["connect", "send", "wait", "receive"])
 def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
     """Server 3 contacts server 0 first, which stalls. It must still contact server 1 when it gets that link."""
@@ -160,6 +163,7 @@ def test_stalled_exchange_holds_up_no_other(step: str, tmp_path: Path) -> None:
 # -- a pause -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, tmp_path: Path) -> None:
     with hosted(tmp_path) as host, transport.listen(transport.new_address(str(tmp_path), "0")) as neighbour:
@@ -191,6 +195,7 @@ class Relay(transport.Service):
         return answer
 
 
+@pytest.mark.long
 def test_pause_cancels_an_exchange_in_flight(tmp_path: Path) -> None:
     with ExitStack() as stack:
         (tmp_path / "0").mkdir()

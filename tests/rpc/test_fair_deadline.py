@@ -66,6 +66,7 @@ def test_spinning_process_runs_out_of_time(start: Start) -> None:
     assert process_table.activity(pid)[0] >= 0.9 * SECONDS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_awaited_directly", [True, False])
 def test_starved_process_keeps_its_time(start: Start, is_awaited_directly: bool) -> None:
     waiting_for_it = [] if is_awaited_directly else [sleeper(start)]

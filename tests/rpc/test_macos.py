@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from support.incarnations import run_python
 
 AS_MACOS = """
@@ -30,6 +31,7 @@ print(attempts)
 """
 
 
+@pytest.mark.long
 def test_setproctitle_is_not_imported() -> None:
     program = "import client, control.cluster, watchdog; print('setproctitle' in sys.modules)"
     assert run_python(AS_MACOS + program) == "False"

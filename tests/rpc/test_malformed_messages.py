@@ -217,6 +217,7 @@ def test_invalid_frames_disconnect(host: Host, what: str) -> None:
     assert memory(host.pid, "VmHWM") - before < 64 * MIB
 
 
+@pytest.mark.long
 def test_random_bytes(host: Host) -> None:
     for seed in range(600):
         with closing(connect(host.path)) as peer:
@@ -226,6 +227,7 @@ def test_random_bytes(host: Host) -> None:
     host.wait_until_at_rest()
 
 
+@pytest.mark.long
 def test_idle_connections(host: Host) -> None:
     before = memory(host.pid)
     peers = [connect(host.path) for _ in range(300)]
@@ -240,6 +242,7 @@ def test_idle_connections(host: Host) -> None:
     host.wait_until_at_rest()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", [frame(bytes(1000))[:500], b"\0", struct.pack("!LB", 10, 0) + b"123"])
 def test_stalled_sender_holds_up_nobody(host: Host, part: bytes) -> None:
     with closing(connect(host.path)) as peer:
@@ -248,6 +251,7 @@ def test_stalled_sender_holds_up_nobody(host: Host, part: bytes) -> None:
     host.wait_until_at_rest()
 
 
+@pytest.mark.long
 def test_stalled_reader_holds_up_nobody(host: Host) -> None:
     host.put(b"k", b"x" * MIB, 2)
     ask = request(0, *boxed((consts.LABEL_VALUE, pack_operation(Operation(b"k", None, 3, None)))))
@@ -258,6 +262,7 @@ def test_stalled_reader_holds_up_nobody(host: Host) -> None:
     host.wait_until_at_rest()
 
 
+@pytest.mark.long
 def test_fragmented_message(host: Host) -> None:
     ask = request(7, *boxed((consts.LABEL_VALUE, GET)))
     with closing(connect(host.path)) as peer:
@@ -268,6 +273,7 @@ def test_fragmented_message(host: Host) -> None:
         assert b"1" in peer.recv(1000)
 
 
+@pytest.mark.long
 def test_exception_names_do_not_leak_memory(host: Host) -> None:
     with closing(connect(host.path)) as peer:
         before = 0
@@ -300,6 +306,7 @@ def refused(attempt: Callable[[], Any]) -> str:
     return f"{caught.type.__name__}: {caught.value}"
 
 
+@pytest.mark.long
 def test_only_calls_by_name_are_answered(host: Host) -> None:
     requests = [number for name, number in vars(consts).items() if name.startswith("HANDLE_")]
     answered = []
@@ -333,6 +340,7 @@ def test_unexposed_names_are_refused(host: Host, name: Any) -> None:
             caller.call(name, *arguments)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("target", ["text", b"bytes", 5, None, (), ("tuple",)])
 def test_methods_of_values_are_refused(host: Host, target: Any) -> None:
     with stock(host.path) as (connection, _):
@@ -341,6 +349,7 @@ def test_methods_of_values_are_refused(host: Host, target: Any) -> None:
             assert "only methods of the service" in refused(call)
 
 
+@pytest.mark.long
 def test_pipelined_calls(host: Host) -> None:
     """Each call gets its own answer."""
     count = 300
@@ -355,6 +364,7 @@ def test_pipelined_calls(host: Host) -> None:
 METHODS = ("state", "link", "unlink", "pull_from", "execute", "execute_group", "pull", "discard_group")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", METHODS)
 def test_references_are_refused(host: Host, method: str) -> None:
     with stock(host.path) as (connection, proxy):
@@ -368,6 +378,7 @@ def test_references_are_refused(host: Host, method: str) -> None:
         assert called_back == []
 
 
+@pytest.mark.long
 def test_references_do_not_block_server(host: Host) -> None:
     """The peer sends references to objects that claim to be bytes, and then never answers."""
     peers = []

@@ -216,6 +216,7 @@ def bad_connection(host: EchoServer, kind: str) -> Iterator[socket.socket]:
         yield sock
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["silent", "plain text", "half a handshake"])
 def test_incomplete_handshake_blocks_nobody(host: EchoServer, kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     assert_serves(host)

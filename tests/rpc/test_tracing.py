@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from support.terminal import Terminal
 from support.timelines import traced
 
@@ -32,6 +33,7 @@ def test_trace_survives_sigkill(tmp_path: Path) -> None:
     assert [op.outcome for op in timeline.operations] == ["stored"]
 
 
+@pytest.mark.long
 def test_an_earlier_trace_is_replaced(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("mine")
     traced("joinServer 0\njoinServer 7\n", tmp_path)
@@ -54,6 +56,7 @@ def test_interactive_run(tmp_path: Path) -> None:
     assert build_timeline(read_run(tmp_path / "trace")).scripts == ["the prompt"]
 
 
+@pytest.mark.long
 def test_non_utf8_script_name(tmp_path: Path) -> None:
     (tmp_path / "\udcff.txt").write_text("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 k\n")
     timeline, printed, errors = traced("", tmp_path / "trace", str(tmp_path / "\udcff.txt"))
@@ -61,6 +64,7 @@ def test_non_utf8_script_name(tmp_path: Path) -> None:
     assert timeline.scripts == [str(tmp_path / "\udcff.txt")]
 
 
+@pytest.mark.long
 def test_full_disk_warning(tmp_path: Path) -> None:
     script = "joinServer 0\njoinClient 5 0\n" + "put 5 k v\n" * 500 + "get 5 k\n"
     limit = "import os, resource, sys; resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 16, 1 << 16)); "

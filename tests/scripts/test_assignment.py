@@ -37,6 +37,7 @@ def score(variant: type[variants.Plain], cases: Sequence[Case], seed: int = 0) -
     return sum(CaseResult(case, 1, (mark(case, run_variant(variant(seed), case)),), 0).score for case in cases)
 
 
+@pytest.mark.long
 def test_every_bug_loses_points(tmp_path: Path) -> None:
     cases = assignment(tmp_path)
     bugs = (*variants.BUGS, variants.IgnoresRepeatedValues, variants.KeepsVersionOfEqualValue)
@@ -44,12 +45,14 @@ def test_every_bug_loses_points(tmp_path: Path) -> None:
     assert score(variants.SingleDict, cases) < 50
 
 
+@pytest.mark.long
 def test_correct_designs_get_full_marks(tmp_path: Path) -> None:
     cases = assignment(tmp_path)
     for variant in (variants.Plain, *variants.FREEDOMS, type("AllFreedoms", variants.FREEDOMS, {})):
         assert {score(variant, cases, seed) for seed in range(5)} == {100}, variant
 
 
+@pytest.mark.long
 def test_suite_keeps_the_rules_of_the_handout(tmp_path: Path) -> None:
     cases = assignment(tmp_path, "--durable")
     assert {first_problem(case.commands) for case in cases} == {""}
@@ -57,6 +60,7 @@ def test_suite_keeps_the_rules_of_the_handout(tmp_path: Path) -> None:
     assert f"1 to {MAX_KEY_LENGTH} ASCII letters and digits, and values 1 to {MAX_VALUE_LENGTH:,}" in handout
 
 
+@pytest.mark.long
 def test_allow_err_key(tmp_path: Path) -> None:
     cases = assignment(tmp_path, "--allow-err-key")
     assert score(variants.NoReadYourWrites, cases) < score(variants.ErrKeyForErrDep, cases) == 100
@@ -67,6 +71,7 @@ def files(folder: Path) -> dict[Path, bytes]:
     return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.long
 def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
     public = {case.name for case in assignment(tmp_path, "--hidden", "7", "--seed", "1")}
     cases = read_suite(tmp_path / "private-tests").cases
@@ -77,7 +82,8 @@ def test_hidden_tests_are_worth_half(tmp_path: Path) -> None:
         assert score(variant, cases) == pytest.approx(100)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 2))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(2))
 def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> None:
     assignment(tmp_path, "--hidden", "10", "--seed", str(seed))
     hidden = [case for case in read_suite(tmp_path / "private-tests").cases if case.settings.is_generated_hidden]
@@ -87,6 +93,7 @@ def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> No
     assert max(score(bug, hidden) for bug in bugs) < min(score(slip, hidden) for slip in slips) < 50
 
 
+@pytest.mark.long
 def test_private_suite_accepts_the_edits_of_the_public_one(tmp_path: Path) -> None:
     assignment(tmp_path, "--hidden", "1", "--seed", "0")
     for folder in (tmp_path / "tests", tmp_path / "private-tests"):
@@ -109,6 +116,7 @@ def test_one_large_recv_loses_points(tmp_path: Path) -> None:
     assert score(OneRecv, assignment(tmp_path)) < 100
 
 
+@pytest.mark.long
 def test_only_the_private_tests_depend_on_the_seed(tmp_path: Path) -> None:
     written = []
     for name, *seed in (("a", "--seed", "1"), ("b", "--seed", "1"), ("c", "--seed", "2"), ("d",), ("e",)):
@@ -120,6 +128,7 @@ def test_only_the_private_tests_depend_on_the_seed(tmp_path: Path) -> None:
         assert changed == {f"private-tests/{name}" for name in ("hidden-1.txt", "hidden-2.txt", "tests.toml")}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("option", "variant", "points"),
     [
@@ -133,12 +142,14 @@ def test_optional_requirement(tmp_path: Path, option: str, variant: type[variant
     assert option in (tmp_path / "handout.md").read_text()
 
 
+@pytest.mark.long
 def test_handout_example(tmp_path: Path) -> None:
     assignment(tmp_path)
     (example,) = re.findall(r"```text\n(.*?)```", (tmp_path / "handout.md").read_text(), re.DOTALL)
     assert run(re.sub("  .*", "", example)).stdout.decode().split() == re.findall(r"\S+:\S+", example)
 
 
+@pytest.mark.long
 def test_nothing_is_overwritten(tmp_path: Path) -> None:
     (tmp_path / "handout.md").write_text("mine")
     done = grade(tmp_path, script="assignment.py")

@@ -47,6 +47,7 @@ def test_status_and_output(tmp_path: Path) -> None:
     assert run_check("--help").returncode == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("redirection", ['cat "$0" | "$@"', '"$@" < "$0"'])
 def test_standard_input(redirection: str, tmp_path: Path) -> None:
     path = tmp_path / "history"
@@ -67,6 +68,7 @@ def test_closed_stdout(tmp_path: Path) -> None:
     assert (result.returncode, result.stderr) == (0, b"")
 
 
+@pytest.mark.long
 def test_output_is_escaped(tmp_path: Path) -> None:
     """Both a cross-key note and a violation quote the key."""
     key, other = b"k\xff\x1b[2J\xe2\x82\xac", b"other\xfe"

@@ -37,6 +37,7 @@ def folder(tmp_path: Path) -> Path:
     return made
 
 
+@pytest.mark.long
 def test_output_matches_a_plain_master(folder: Path, tmp_path: Path) -> None:
     done = many(folder, "-o", tmp_path / "answers", "--jobs", "3")
     assert (done.returncode, done.stderr) == (1, "")
@@ -57,6 +58,7 @@ def test_master_options_are_passed_on(folder: Path, tmp_path: Path) -> None:
     assert (tmp_path / "answers.out").read_text().startswith("> joinServer 0\n")
 
 
+@pytest.mark.long
 def test_timeout_stops_only_the_slow_run(folder: Path, tmp_path: Path) -> None:
     (folder / "long.txt").write_text(UP + "put 5 k v\nget 5 k\n" * 1_000_000)
     done = many(folder, "--time-limit", "1", "--jobs", "2", "--", "--no-pipeline")

@@ -52,6 +52,7 @@ def test_wrong_numbers(name: str, options: str, message: str) -> None:
     assert done.stderr.splitlines()[-1] == f"{name}: error: {message}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("package", "name", "options", "requirements"),
     [

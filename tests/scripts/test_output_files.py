@@ -48,6 +48,7 @@ def folder(original: Path, tmp_path: Path) -> Path:
     return shutil.copytree(original, tmp_path / "files")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -73,6 +74,7 @@ def test_refusal_changes_nothing(folder: Path, arguments: str, message: str) -> 
     assert contents(folder) == before
 
 
+@pytest.mark.long
 def test_lesson_replaces_its_results_but_no_foreign_trace(folder: Path) -> None:
     shutil.copytree(folder / "ours", folder / "lesson" / "trace")
     (folder / "lesson" / "script").write_text("joinServer 3\n")

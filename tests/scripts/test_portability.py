@@ -32,6 +32,7 @@ def tool(python: Path, name: str, *arguments: str | Path) -> subprocess.Complete
     return subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("which", ["another system", "another build"])
 def test_tools_run_with_every_python(pythons: dict[str, Path], which: str, script: Path) -> None:
     python = pythons[which]
@@ -45,6 +46,7 @@ def test_tools_run_with_every_python(pythons: dict[str, Path], which: str, scrip
     assert many.stdout.startswith(f"{script}: status 0, ")
 
 
+@pytest.mark.long
 def test_programs_are_graded_with_every_python_on_linux(pythons: dict[str, Path], script: Path) -> None:
     peer = ROOT / "tests" / "support" / "peers" / "right.py"
     done = tool(

@@ -65,6 +65,7 @@ def master(project: Path, code: str) -> None:
     hand_in(project, {"master.py": f"{code}\nimport store\n"}, executable=False)
 
 
+@pytest.mark.long
 def test_variables_home_and_virtual_environment(project: Path, tmp_path: Path, mode: list[str]) -> None:
     home = hand_in(tmp_path / "home", {".tool/cache": "warm", "lib/on_path.py": ""})
     venv.create(home / "venv", symlinks=True)
@@ -80,12 +81,14 @@ open(os.path.expanduser("~/data"), "x")"""
     assert ("the existing entries of your home folder" in done.stdout) == bool(mode)
 
 
+@pytest.mark.long
 def test_python_option_puts_its_environment_on_path(project: Path, tmp_path: Path) -> None:
     venv.create(tmp_path / "venv", symlinks=True)
     master(project, f"import shutil; assert shutil.which('python3') == '{tmp_path}/venv/bin/python3'")
     run_test(project, "--python", str(tmp_path / "venv" / "bin" / "python"))
 
 
+@pytest.mark.long
 def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str]) -> None:
     hand_in(tmp_path, {"common/linked.py": "", "course/lib/beside.py": ""})
     (project / "common").symlink_to("../../common")
@@ -94,6 +97,7 @@ def test_paths_out_of_the_folder(project: Path, tmp_path: Path, mode: list[str])
     assert not (project / "data").exists()
 
 
+@pytest.mark.long
 def test_shell_syntax(project: Path) -> None:
     hand_in(project, {"bin/master": '#!/bin/sh\necho "$LEVEL" up\nexec python3 ../store.py\n'})
     run_test(project, "--master", "cd bin && LEVEL=DEBUG ./master | grep -v DEBUG")
@@ -127,12 +131,14 @@ def test_command_that_needs_no_shell(command: str) -> None:
     assert shell_command(command) == ()
 
 
+@pytest.mark.long
 def test_own_sitecustomize_runs(project: Path, tmp_path: Path) -> None:
     site = hand_in(tmp_path / "site", {"sitecustomize.py": "import builtins; builtins.customized = True"})
     master(project, "import sitecustomize; assert customized and sitecustomize.builtins")
     run_test(project, PYTHONPATH=str(site))
 
 
+@pytest.mark.long
 def test_old_state_can_be_removed(project: Path, tmp_path: Path, mode: list[str]) -> None:
     """The build and the runs remove only their own view of it."""
     real = ["course/state/0/log", "course/out/notes", "home/.state/0/log", "course/project/logs/old"]
@@ -149,17 +155,20 @@ for state in "../state", os.path.expanduser("~/.state"):
     assert all((tmp_path / path).exists() for path in real)
 
 
+@pytest.mark.long
 def test_error_mentions_links(project: Path) -> None:
     hand_in(project.parent / "large", dict.fromkeys(map(str, range(100)), ""))
     master(project, "import shutil; shutil.rmtree('../large')")
     assert "may be symbolic links" in run_test(project, status=2).stderr
 
 
+@pytest.mark.long
 def test_socket_in_a_long_tmpdir(project: Path, tmp_path: Path, mode: list[str]) -> None:
     master(project, "import os, socket; socket.socket(socket.AF_UNIX).bind(os.environ['TMPDIR'] + '/' + 'x' * 50)")
     run_test(project, *mode, TMPDIR=str(hand_in(tmp_path / ("t" * 60), {})))
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not process_table.HAS_PROC, reason="needs Linux")
 def test_setuid_programs_work_as_in_a_shell(project: Path) -> None:
     (line,) = [line for line in Path("/proc/self/status").read_text().splitlines() if "NoNewPrivs" in line]
@@ -167,6 +176,7 @@ def test_setuid_programs_work_as_in_a_shell(project: Path) -> None:
     run_test(project, "--no-namespaces")
 
 
+@pytest.mark.long
 def test_virtual_environment_is_copied_only_for_a_build(project: Path) -> None:
     venv.create(project / ".venv", symlinks=True)
     packages = hand_in(next(project.glob(".venv/lib/*/site-packages")), {"installed.py": ""})
@@ -179,6 +189,7 @@ def test_virtual_environment_is_copied_only_for_a_build(project: Path) -> None:
     assert (packages / "installed.py").exists() and "note" not in done.stderr
 
 
+@pytest.mark.long
 def test_large_copy_is_announced(project: Path) -> None:
     data = hand_in(project / "data", {"0": ""})
     for number in range(1, 5_000):
@@ -186,6 +197,7 @@ def test_large_copy_is_announced(project: Path) -> None:
     assert run_test(project, status=2).stderr.startswith("note: copying data, which is large\n")
 
 
+@pytest.mark.long
 def test_crash_is_saved_with_its_output(project: Path) -> None:
     code = """\
 import sys, store
@@ -205,6 +217,7 @@ def test_output_must_not_replace_a_test(project: Path) -> None:
     assert run_test(project, "--output", "suite", status=2).stderr == error
 
 
+@pytest.mark.long
 def test_build_cannot_signal_other_processes(project: Path) -> None:
     require_namespaces()
     master(project, "")
@@ -219,6 +232,7 @@ def test_failed_build_shows_its_output(project: Path) -> None:
     assert len(quoted) == 20
 
 
+@pytest.mark.long
 def test_usage_message_means_that_it_cannot_run(project: Path) -> None:
     master(project, "print('usage: master CONFIG'); raise SystemExit(1)")
     done = run_test(project, status=2)
@@ -226,6 +240,7 @@ def test_usage_message_means_that_it_cannot_run(project: Path) -> None:
     assert "usage: master CONFIG" in done.stderr and "--pattern" not in done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_without_proc(project: Path, tmp_path: Path) -> None:
     """As on macOS. The program leaves a process behind, which would keep the lock from the next run."""
     python = elsewhere.environment(tmp_path / "venv") if process_table.HAS_PROC else sys.executable
@@ -249,6 +264,7 @@ def start_hanging(project: Path, temporary: Path, checkout: Path = ROOT) -> subp
     return process
 
 
+@pytest.mark.long
 def test_repeated_sigterm_leaves_no_folder(project: Path, tmp_path: Path) -> None:
     with start_hanging(project, tmp_path / "tmp") as process:
         while process.poll() is None:

@@ -45,6 +45,7 @@ def bytes_read(stores: Path, monkeypatch: pytest.MonkeyPatch) -> int:
     return sum(sizes)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_matches_the_model(eager: None, monkeypatch: pytest.MonkeyPatch, folders: Folders, seed: int) -> None:
     monkeypatch.setattr(storage, "TIMESTAMP_BYTES", 150)

@@ -81,6 +81,7 @@ def test_files_are_private(folders: Folders) -> None:
 # -- batches -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 def test_batch_rollback(eager: None, folders: Folders, seed: int) -> None:
     rng, background = random.Random(seed), Background() if seed % 2 else None
@@ -280,6 +281,7 @@ sys.stdin.read()
 """
 
 
+@pytest.mark.long
 def test_folder_is_exclusive(folders: Folders) -> None:
     replica = folders.start()
     assert run_python(OPEN, "server", replica.folder) == f"{replica.folder}: in use by another process"
@@ -296,6 +298,7 @@ def test_no_rollback_while_server_runs(folders: Folders) -> None:
     assert files(replica.folder) == before
 
 
+@pytest.mark.long
 def test_forked_child_does_not_inherit_lock(folders: Folders) -> None:
     folder = folders.new()
     assert run_python(FORK, folder, OPEN).splitlines() == [f"{folder}: in use by another process", "opened"]

@@ -44,6 +44,7 @@ def test_new_write_follows_all_old_ones(old: Path, folders: Folders) -> None:
     assert {clock_of(write.version).compare(clock_of(new.version)) for write in model.winners()} == {Causality.BEFORE}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("torn", [b"", MAGIC], ids=["whole", "torn"])
 def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders, torn: bytes) -> None:
     """A power loss may also keep every change, which is what a kill leaves."""

@@ -106,6 +106,7 @@ def test_allows(limit: int) -> None:
     assert found.allows(b"k:ERR_KEY\nk:v\n") is True
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_one_output_without_gossip(seed: int) -> None:
     script = medium_script(Random(seed)).encode()
@@ -225,6 +226,7 @@ def test_large_values_are_inexact() -> None:
     assert "some of these outputs may be impossible" in "\n".join(text(found, 0))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("repeated", "ending"),
     [
@@ -258,6 +260,7 @@ def test_hundred_lines() -> None:
     assert all(answers.is_complete for answers in found.lines)
 
 
+@pytest.mark.long
 def test_too_many_outputs() -> None:
     found = outcomes(hundred_lines(0), limit=100)
     assert not found.is_complete

@@ -27,6 +27,7 @@ def call(*args: str, script: str | bytes = "") -> subprocess.CompletedProcess[by
     return forking.run(command, input=data, capture_output=True, check=False)
 
 
+@pytest.mark.long
 def test_text() -> None:
     done = call("-", script=f"{PAIR}jump\nput 5 colour red\nget 6 colour\n")
     assert done.returncode == 1

@@ -15,6 +15,8 @@ import pytest
 from control.remote import bootstrap, bundle
 from control.remote.bundle import Bundle
 
+pytestmark = pytest.mark.long
+
 FOR_ANOTHER_PYTHON = bytes(len(MAGIC_NUMBER))
 """A bytecode magic number that this Python rejects."""
 
@@ -70,7 +72,6 @@ def test_bundle_is_self_contained(code: Bundle, is_same: bool, tmp_path: Path) -
     assert "master" not in own
 
 
-@pytest.mark.long
 def test_failed_start_is_reported_and_cleaned_up(code: Bundle, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first agent has an empty configuration, and the second has no code."""
     monkeypatch.setattr(

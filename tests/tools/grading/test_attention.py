@@ -53,6 +53,7 @@ def test_points_lost_to_the_format(output: bytes, settings: dict[str, str]) -> N
     assert assess(RunResult(output.replace(b"red", b"ERR_KEY", 1), b"", "ended"), **settings)[1] == []
 
 
+@pytest.mark.long
 def test_expected_output_with_unknown_suffix(tmp_path: Path) -> None:
     files = {
         "one.exp": "a:b\n",
@@ -82,6 +83,7 @@ def test_interrupted_store_is_not_explained_as_a_bug() -> None:
     assert result.notes == ("It timed out after 9 s and was killed.",)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_required", [False, True])
 def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
     settings = "[defaults]\n" + "separate_processes = true\n" * is_required
@@ -94,6 +96,7 @@ def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
     ] * is_required
 
 
+@pytest.mark.long
 def test_compile_error_is_shown_once(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "#: check = 'guarantees'\n" + SCRIPT})
     done = grade(tests, "--submissions", hand_in(tmp_path / "ann", {"master.py": "def f(:"}), "--feedback", tmp_path)

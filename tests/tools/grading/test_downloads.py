@@ -46,9 +46,8 @@ MOODLE = {
 }
 
 
-@pytest.mark.parametrize(
-    "form", ["zip", *(pytest.param(form, marks=pytest.mark.long) for form in ("rezipped", "folder", "entries"))]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("form", ["zip", "rezipped", "folder", "entries"])
 @pytest.mark.parametrize(
     ("files", "names"),
     [

@@ -41,6 +41,7 @@ printStore 0"""
 ANY = "any, but everywhere the same"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("conflicts", CONFLICTS)
 def test_daadkvs_outputs_are_allowed(conflicts: str) -> None:
     several = 0
@@ -65,6 +66,7 @@ def all_outputs(test: Case) -> set[bytes]:
     return {printed for printed, _ in found}
 
 
+@pytest.mark.long
 def test_exact_for_one_key_and_two_servers() -> None:
     """With more keys or servers, slightly more is allowed."""
     several = 0
@@ -116,6 +118,7 @@ def test_put_supersedes_its_servers_value() -> None:
     assert not marked(b"k:old", script=script, conflicts=ANY).correct
 
 
+@pytest.mark.long
 def test_every_put_order_is_allowed() -> None:
     """This includes an earlier put that arrives late and wins."""
     for seed in range(150):
@@ -217,6 +220,7 @@ def test_explanation_with_several_correct_answers(answer: str, why: str) -> None
     assert (difference.expected, difference.why) == (("k:v1", "k:v2"), (why,))
 
 
+@pytest.mark.long
 def test_one_error_costs_one_answer() -> None:
     for seed in range(200):
         rng = Random(seed)

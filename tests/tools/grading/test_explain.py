@@ -33,11 +33,13 @@ def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[t
     return [difference.why for difference in mark(explain(case), RunResult(output.encode(), b"", ending)).differences]
 
 
+@pytest.mark.long
 def test_value_names_its_writer(tmp_path: Path) -> None:
     (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:blue\n")
     assert reasons == ("Server 1 had red, written by client 5 in line 6.",)
 
 
+@pytest.mark.long
 def test_only_differing_keys_are_explained(tmp_path: Path) -> None:
     assert why(tmp_path, STORES, "a:blue\nb:big\na:red\n") == [PARTITIONED]
     assert why(tmp_path, STORES, "b:big\na:red\na:red\n") == [
@@ -50,11 +52,13 @@ def test_wrong_err_dep(tmp_path: Path) -> None:
     assert reasons[0] == "ERR_DEP requires that the client has written or read a newer value than its servers have."
 
 
+@pytest.mark.long
 def test_free_conflicts_do_not_cite_the_last_put(tmp_path: Path) -> None:
     reasons = why(tmp_path, CONFLICT, "k:a\nk:c\nk:a\n")
     assert reasons == [("This value of k is possible, but it contradicts other answers for that key.",)]
 
 
+@pytest.mark.long
 def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
     script = SERVERS + "put 5 a red\nget 5 a\nprintStore 1\nkillServer 0\nget 6 a\n"
     script = script.replace("put 5 a red", "breakConnection 0 1\nput 5 a red")
@@ -64,6 +68,7 @@ def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("got", "difference"),
     [

@@ -12,6 +12,8 @@ from support.grades import grade, hand_in
 
 from tools.dev.browser import opened
 
+pytestmark = pytest.mark.long
+
 SCRIPT = """\
 joinServer 0
 joinServer 1
@@ -75,7 +77,6 @@ def test_arbitrary_output_is_escaped(tmp_path: Path) -> None:
     assert "a:</code><script>&amp;\\x00\\x07\\x1b[31m\\udcff\\udcfe\\ufffe \\u2028 ]]> \"'" in text
 
 
-@pytest.mark.long
 def test_fits_a_phone_and_is_accessible(tmp_path: Path, chromium: Any) -> None:
     pytest.importorskip("axe_playwright_python")
     from axe_playwright_python.sync_playwright import Axe

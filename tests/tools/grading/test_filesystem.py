@@ -44,6 +44,7 @@ def machine(tmp_path: Path, setup: str = "", unshare: tuple[str, ...] = UNSHARE)
     return [*unshare, "sh", "-ec", f'{mounts}\n{setup}\nexec "$@"', "sh"]
 
 
+@pytest.mark.long
 def test_writes_are_discarded(tests: Path, tmp_path: Path) -> None:
     temporary = [Path(folder, f"daadkvs-{os.getpid()}.state") for folder in ("/tmp", "/var/tmp", "/dev/shm")]
     relative = ["data", "../data", "../../data", "../../../data", "$HOME/data"]
@@ -57,6 +58,7 @@ def test_writes_are_discarded(tests: Path, tmp_path: Path) -> None:
     assert (tmp_path / "disk" / "home" / "old").exists()
 
 
+@pytest.mark.long
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can change the user")
 @pytest.mark.parametrize("mode", [0o755, 0o711], ids=oct)
 def test_home_of_ordinary_user(tests: Path, tmp_path: Path, mode: int) -> None:
@@ -69,6 +71,7 @@ def test_home_of_ordinary_user(tests: Path, tmp_path: Path, mode: int) -> None:
     assert not [*home.iterdir()]
 
 
+@pytest.mark.long
 def test_fallback_without_overlays(tests: Path, tmp_path: Path) -> None:
     """The kernel stacks at most two overlays, so it refuses the grader's on /srv."""
     setup = """
@@ -81,6 +84,7 @@ def test_fallback_without_overlays(tests: Path, tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (0, "note: the runs shared /srv, so they could affect each other\n")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("forbidden", [False, True], ids=["by option", "by the kernel"])
 def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: bool) -> None:
     wrapper = machine(tmp_path, "echo 0 > /proc/sys/user/max_user_namespaces") if forbidden else []
@@ -90,6 +94,7 @@ def test_fallback_without_namespaces(tests: Path, tmp_path: Path, forbidden: boo
     assert done.stdout.count("note: the runs shared /dev/shm, /tmp, /var/tmp, the network") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rule", ["", "build = './master'", "master = 'sh -c ./master'"], ids=["run", "build", "shell"])
 def test_noexec_temporary_folder(tests: Path, tmp_path: Path, rule: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\n{rule}\n"})
@@ -120,6 +125,7 @@ def lab_machine(tmp_path: Path, hosts: str = "192.0.2.7 lab7.example.com lab7\n"
     return machine(tmp_path, "mount --bind hosts /etc/hosts; hostname lab7")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("hosts", ["192.0.2.7 lab7.example.com lab7\n", ""], ids=["listed", "unlisted"])
 def test_host_name_works(tests: Path, tmp_path: Path, hosts: str) -> None:
     program = """\

@@ -134,6 +134,7 @@ def test_difference_is_explained(tests: Path) -> None:
     assert "Server 1 had old, written by client 5 in line 5. That write has an earlier timestamp" in why
 
 
+@pytest.mark.long
 def test_own_master_gets_full_marks(tests: Path) -> None:
     command = shlex.join([sys.executable, str(ROOT / "master.py"), "--gossip-interval", "0"])
     done = grade(tests, "--master", command, "--fail-under", "100")
@@ -141,6 +142,7 @@ def test_own_master_gets_full_marks(tests: Path) -> None:
     assert "2 of 2 points" in done.stdout
 
 
+@pytest.mark.long
 def test_settings(tests: Path, tmp_path: Path) -> None:
     """Points, runs, free conflicts, and patterns, from tests.toml and from headers."""
     pattern = r"^\[.*\] (?P<key>\S+) = (?P<value>.*)$"
@@ -161,6 +163,7 @@ def test_line_by_line(tests: Path) -> None:
     assert found["score"] == 2
 
 
+@pytest.mark.long
 def test_expected_output_file(tests: Path) -> None:
     (tests / "conflict.out").write_text("k:first\nk:first\n")
     (found,) = results(tests, "--master", f"{sys.executable} {PEERS / 'by_id.py'}").values()
@@ -170,6 +173,7 @@ def test_expected_output_file(tests: Path) -> None:
 # -- formats -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_formats_agree(tests: Path, tmp_path: Path) -> None:
     submissions = [str(hand_in(tmp_path / "in", peer)) for peer in ("right.py", "by_id.py")]
     files = {name: str(tmp_path / f"out.{name}") for name in ("csv", "tap", "summary")}
@@ -197,6 +201,7 @@ def test_formats_agree(tests: Path, tmp_path: Path) -> None:
 # -- bad input ---------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     (tests / "wrong.txt").write_text("joinServer 0\njump 1\n")
     (tests / "later.txt").write_text("joinServer 0\nkillServer 3\n")
@@ -218,6 +223,7 @@ def test_problems_do_not_stop_grading(tests: Path, tmp_path: Path) -> None:
     assert "master is not executable, but was started anyway." in done.stdout
 
 
+@pytest.mark.long
 def test_program_on_path(tests: Path) -> None:
     done = grade(tests, "--master", "true")
     assert (done.stderr, done.returncode) == ("", 0)
@@ -269,6 +275,7 @@ def test_bad_input_is_one_error(tmp_path: Path, files: dict[str, str], options: 
     assert line.startswith("error: ") and message in line
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda signum: signum.name)
 def test_signal_leaves_nothing(tests: Path, tmp_path: Path, signum: signal.Signals) -> None:
     peer = hand_in(tmp_path / "in", "hangs.py")

@@ -13,6 +13,8 @@ from support.grades import (
     hand_in,
 )
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:

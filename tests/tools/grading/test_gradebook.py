@@ -49,6 +49,7 @@ def filled(tests: Path, template: str, download: dict[str, str], *options: str) 
     return (folder / "out.csv").read_bytes().decode(), stdout
 
 
+@pytest.mark.long
 def test_canvas_round_trip(tests: Path) -> None:
     uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
     written, stdout = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
@@ -57,6 +58,7 @@ def test_canvas_round_trip(tests: Path) -> None:
     assert written == CANVAS.format(correct="20.00", missing="")
 
 
+@pytest.mark.long
 def test_replaced_grades_are_listed(tests: Path) -> None:
     export = "Student,ID,Store (7)\nPoints Possible,,20.00\nAnn,101,12.5\nBob,102,20\nCy,103,\nDi,104,B+\n"
     uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
@@ -68,6 +70,7 @@ def test_replaced_grades_are_listed(tests: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_moodle_round_trip(tests: Path) -> None:
     written, _ = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
     assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
@@ -96,6 +99,7 @@ def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
     assert written == MOODLE.format(correct="", missing="")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("file", "missing"), [("team1_104_900_master.py", ""), ("jdoe.py", "0.00")])
 def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str, missing: str) -> None:
     """Only a bulk download can hide a group's other members."""
@@ -141,6 +145,7 @@ def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) ->
         assert path.read_text() == templates[platform].format(grade=half, maximum=maximum)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("export", "file", "reason"),
     [
@@ -154,6 +159,7 @@ def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) ->
     assert written == export and reason in line
 
 
+@pytest.mark.long
 def test_moodle_status(tests: Path) -> None:
     statuses = {
         "Late": "Submitted for grading - 2 hours late",
@@ -172,6 +178,7 @@ def test_moodle_status(tests: Path) -> None:
     assert [line.split()[0] for line in attention.splitlines()] == ["Draft:", "Lost:", "Reopened:", "Extended:"]
 
 
+@pytest.mark.long
 def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
     export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
     download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "pass"}

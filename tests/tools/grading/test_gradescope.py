@@ -74,6 +74,7 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
     assert "Server 0 had no value for the key: ERR_KEY." in two["output"]
 
 
+@pytest.mark.long
 def test_hidden_tests(tests: Path, tmp_path: Path) -> None:
     hidden = f"#: visibility = 'hidden'\n{SCRIPT}put 5 secret b\nget 5 secret\n"
     hand_in(tests, {"own.txt": hidden, "random.txt": f"#: tags = ['{GENERATED_TAG}']\n{hidden}"})
@@ -104,6 +105,7 @@ def test_zip_must_not_replace_a_test(tests: Path) -> None:
     assert (done.returncode, (tests / "one.txt").read_text()) == (2, SCRIPT)
 
 
+@pytest.mark.long
 def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:
     found = gradescope(tests, hand_in(tmp_path / "ann", {"a.py": CORRECT, "b.py": CORRECT}))
     assert (found["score"], found["tests"]) == (0, [])
@@ -134,6 +136,7 @@ def test_settings_by_name_or_email(tests: Path, tmp_path: Path, name: str) -> No
     assert found["tests"][0]["score"] == (name != "Bob")
 
 
+@pytest.mark.long
 def test_overrides_are_listed(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[submissions.ann]\nbuild = 'make'\nbuild_timeout = 600\n"})
     done = grade(tests, "-o", tmp_path / "autograder.zip", "--total-time", "20", script="autograder.py")
@@ -143,6 +146,7 @@ def test_overrides_are_listed(tests: Path, tmp_path: Path) -> None:
     assert (done.returncode, done.stdout) == (2, "")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("options", "limit"), [([], 30), (["--total-time", "40"], 100)])
 def test_timeouts_are_scaled(tests: Path, tmp_path: Path, options: list[str], limit: float) -> None:
     hand_in(tests, {"two.txt": SCRIPT, "tests.toml": "[defaults]\ntimeout = 100\nruns = 9\n"})

@@ -144,6 +144,7 @@ def test_no_script_has_too_many_outputs() -> None:
     assert mark(test, run_variant(Plain(), test)).correct
 
 
+@pytest.mark.long
 def test_no_false_alarm(pytestconfig: pytest.Config) -> None:
     """Each script runs on a random combination of the freedoms. Some scripts lack markers, or repeat values."""
     rng = Random(0)

@@ -46,6 +46,7 @@ FOUND = {
 }
 
 
+@pytest.mark.long
 def test_program_is_found(tests: Path, tmp_path: Path) -> None:
     results = marks(tests, "--submissions", *(hand_in(tmp_path / name, files) for name, (files, _) in FOUND.items()))
     assert {name: (result["score"], " ".join(result["notes"])) for name, result in results.items()} == {
@@ -53,6 +54,7 @@ def test_program_is_found(tests: Path, tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.long
 def test_ambiguity_names_candidates(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"new/master.py": CORRECT, "old.zip": zipped(PROGRAM)})
     bob = hand_in(tmp_path / "bob", {"kvs.py": CORRECT, "util.py": ""})
@@ -85,6 +87,7 @@ def test_search_follows_commands(tests: Path, tmp_path: Path, settings: str, fil
     assert scores(tests, "--submissions", hand_in(tmp_path / "ann", files | {"report.pdf": "%PDF"})) == {"ann": 1}
 
 
+@pytest.mark.long
 def test_linked_folder(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {})
     (ann / "kvs").symlink_to(hand_in(tmp_path / "elsewhere", {"kvs.zip": zipped(PROGRAM)}))
@@ -97,17 +100,20 @@ def test_hint_for_folder_of_submissions(tests: Path, tmp_path: Path) -> None:
     assert grade(tests, "--submissions", folder).stderr.endswith(f"a folder of submissions, give {folder}/*\n")
 
 
+@pytest.mark.long
 def test_project_that_is_a_virtual_environment(tests: Path, tmp_path: Path) -> None:
     project = {"kvs/pyvenv.cfg": "home = /usr/bin\n", "kvs/master.py": CORRECT}
     ann, bob = hand_in(tmp_path / "ann", project), hand_in(tmp_path / "bob", project | {"report.pdf": "%PDF"})
     assert scores(tests, "--submissions", ann, bob) == {"ann": 1, "bob": 1}
 
 
+@pytest.mark.long
 def test_build_unpacks_the_archive(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'tar xf *.tgz'\n"})
     assert scores(tests, "--submissions", hand_in(tmp_path / "ann", {"kvs.tgz": tarred(PROGRAM)})) == {"ann": 1}
 
 
+@pytest.mark.long
 def test_failed_guess_needs_attention(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"setup.py": "pass", "src/kvs.py": CORRECT})
     bob = hand_in(tmp_path / "bob", {"README": "text", "src/kvs.py": CORRECT})

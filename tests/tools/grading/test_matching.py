@@ -149,6 +149,7 @@ def test_answers_without_keys(output: str, gained: int, wrong: list[int]) -> Non
     assert (result.gained, wrong_lines(result), result.correct) == (gained, wrong, gained == 6)
 
 
+@pytest.mark.long
 def test_every_correct_output_works_without_keys() -> None:
     for seed in range(100):
         script = small_script(Random(seed), 3, (b"a", b"b"))
@@ -263,12 +264,14 @@ def best_mark(test: Case, lines: list[bytes]) -> int:
     return best(0, 0)
 
 
+@pytest.mark.long
 @given(st.lists(st.sampled_from((b"a:red", b"a:blue", b"b:big", b"b:bad", b"c:ERR_KEY")), min_size=1, max_size=9))
 def test_alignment_matches_brute_force(lines: list[bytes]) -> None:
     script = SCRIPT.replace(b"put 5 a red", b"printStore 0\nput 5 a red").replace(b"get 6 c", b"printStore 0\nget 6 c")
     assert marked(b"\n".join(lines), script=script).gained == max(0, best_mark(case(script), lines))
 
 
+@pytest.mark.long
 @given(st.lists(st.sampled_from((b"a:red", b"a:blue", b"b:big", b"c:ERR_KEY", b"hello", b"")), max_size=12))
 def test_each_line_is_used_once_in_order(lines: list[bytes]) -> None:
     test = case()
@@ -283,6 +286,7 @@ def test_each_line_is_used_once_in_order(lines: list[bytes]) -> None:
             assert len(answer) == 1 and answer[0].startswith(question.key + b":")
 
 
+@pytest.mark.long
 def test_missing_line_in_a_long_output() -> None:
     """A missing line shifts nothing, even if the search can't be exhaustive."""
     script = b"\n".join([b"joinServer 0", b"joinClient 5 0", *(b"put 5 k v%d\nget 5 k" % n for n in range(1500))])

@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 from support.grades import grade, hand_in, own_network, scores
 
+pytestmark = pytest.mark.long
+
 STORE = """\
 import socket, sys, time
 
@@ -103,7 +105,6 @@ def test_kernel_that_keeps_time_wait(tests: Path, tmp_path: Path) -> None:
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
 
 
-@pytest.mark.long
 def test_unknown_port_is_waited_for(tests: Path, tmp_path: Path) -> None:
     """The old connection had SO_REUSEADDR, so it blocks only a program that doesn't set it."""
     for name in ("restart.txt", "second.txt"):

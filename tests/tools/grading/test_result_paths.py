@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from support.grades import CORRECT, SCRIPT, grade, hand_in
 
+pytestmark = pytest.mark.long
+
 EXPORT = "Student,ID,Store (7)\nPoints Possible,,5\nAnn,101,\n"
 FILES = {
     "tests/one.txt": SCRIPT,

@@ -25,6 +25,7 @@ def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
+@pytest.mark.long
 def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
     hand_in(tmp_path, {"class.csv": "name,submission\nZoë,team\nEve,eve\nAnn,ann.zip\nMax,\nJo,team\n"})
     folder = hand_in(
@@ -47,6 +48,7 @@ def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
     hand_in(tmp_path, {"class.csv": "name,submission\nAnn Lee,ann\n"})
     folder = hand_in(tmp_path / "in", {"ann.py": CORRECT, "ann.sh": SHELL})

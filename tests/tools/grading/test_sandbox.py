@@ -54,6 +54,7 @@ def test_warm_start_ignores_sigpipe() -> None:
     assert forked.strip() == started.strip()
 
 
+@pytest.mark.long
 def test_end_of_input_exception_is_free(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"two.txt": "joinServer 0\nprintStore 0\n"})  # The correct output is empty.
     reads = "while True:\n    if input().startswith('get'):\n        print('a:b')\n"
@@ -77,6 +78,7 @@ def test_buffered_answers_of_hanging_program(tests: Path, tmp_path: Path) -> Non
     assert hinted == {"text": (1, False), "binary": (1, False), "other": (0, True)}
 
 
+@pytest.mark.long
 def test_python_writes_whole_lines() -> None:
     """Otherwise a server's log line could land in the middle of an answer."""
     program = "import os; print('a', end=':'); os.write(1, b'log\\n'); print('b')"
@@ -85,6 +87,7 @@ def test_python_writes_whole_lines() -> None:
     assert result.stdout == b"log\na:b\n"
 
 
+@pytest.mark.long
 def test_worker_ignores_current_folder(tests: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     modules = dict.fromkeys(("signal.py", "pathlib.py", "linecache.py"), "raise SystemExit(9)\n")
     monkeypatch.chdir(hand_in(tmp_path / "here", modules))
@@ -94,6 +97,7 @@ def test_worker_ignores_current_folder(tests: Path, tmp_path: Path, monkeypatch:
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change the user")
 
 
+@pytest.mark.long
 @needs_root
 @pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["namespaces", "no-namespaces"])
 def test_other_user_reopens_streams(tests: Path, tmp_path: Path, options: list[str]) -> None:
@@ -102,6 +106,7 @@ def test_other_user_reopens_streams(tests: Path, tmp_path: Path, options: list[s
     assert scores(tests, "--submissions", ann, "--user", "nobody", *options, TMPDIR="/tmp") == {"ann": 1}
 
 
+@pytest.mark.long
 @needs_root
 def test_unreachable_interpreter(tests: Path, tmp_path: Path) -> None:
     python = tmp_path / "private" / "python"
@@ -115,6 +120,7 @@ def test_unreachable_interpreter(tests: Path, tmp_path: Path) -> None:
     assert "eve: 1 of 1" in done.stdout
 
 
+@pytest.mark.long
 @needs_root
 def test_unreachable_temporary_folder(tests: Path, tmp_path: Path) -> None:
     tmp_path.chmod(0o700)
@@ -161,6 +167,7 @@ def test_overtime_on_busy_machine() -> None:
     assert hanging.ending == "time"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("builds", [False, True], ids=["test", "build"])
 def test_pause_costs_no_points(tests: Path, tmp_path: Path, builds: bool) -> None:
     """The worker is stopped, as by Ctrl-Z, for longer than the limit with all overtime. A test run then gives up,
@@ -172,6 +179,7 @@ def test_pause_costs_no_points(tests: Path, tmp_path: Path, builds: bool) -> Non
     assert scores(tests, "--submissions", ann, "--no-namespaces") == {"ann": 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("isolate", [True, False], ids=["namespaces", "no-namespaces"])
 def test_other_processes_are_noticed(isolate: bool) -> None:
     programs = {
@@ -185,6 +193,7 @@ def test_other_processes_are_noticed(isolate: bool) -> None:
         assert {job.token: result.forked for job, result in workers.run(jobs)} == programs
 
 
+@pytest.mark.long
 def test_kill_cuts_off_only_open_output() -> None:
     limits = Limits(seconds=0.5, overtime=100)
     assert run_python("import time; time.sleep(100)", limits).cut_off
@@ -197,6 +206,7 @@ SIZES_A_FILE = "import time; open('log', 'w').truncate(1 << 40); time.sleep(0.3)
 STARTS_THREADS = "import threading, time\nfor _ in range(35): threading.Thread(target=time.sleep, args=[5]).start()"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("code", "ending"),
     [(FILLS_A_FILE, "disk"), (SIZES_A_FILE, "ended"), (STARTS_THREADS, "threads")],
@@ -207,6 +217,7 @@ def test_limits_on_disk_space_and_threads(code: str, ending: str) -> None:
     assert (result.ending, result.status) == (ending, 0)
 
 
+@pytest.mark.long
 def test_other_threads_of_the_user_do_not_count() -> None:
     code = "import resource; print(resource.getrlimit(resource.RLIMIT_NPROC)[0])"
     done = threading.Event()
@@ -218,6 +229,7 @@ def test_other_threads_of_the_user_do_not_count() -> None:
         done.set()
 
 
+@pytest.mark.long
 def test_only_resident_memory_counts(tests: Path, tmp_path: Path) -> None:
     reserves = "import mmap, time\nkept = mmap.mmap(-1, 1 << 30, mmap.MAP_PRIVATE)\ntime.sleep(0.3)\nprint('a:b')\n"
     uses = "import time\nprint('a:b', flush=True)\nkept = b'x' * (200 << 20)\ntime.sleep(9)\n"
@@ -229,6 +241,7 @@ def test_only_resident_memory_counts(tests: Path, tmp_path: Path) -> None:
     assert "It exceeded the memory limit and was killed." in using["notes"]
 
 
+@pytest.mark.long
 def test_shared_pages_count_once() -> None:
     program = "import os, time; kept = b'x' * (40 << 20); os.fork(); os.fork(); time.sleep(0.4)"
     job = Job(None, (sys.executable, "-c", program), None, None, Input(()), Limits(total_memory=120 << 20))

@@ -55,6 +55,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.long
 def test_problems_reach_every_format(tests: Path, tmp_path: Path) -> None:
     folders = [hand_in(tmp_path / name, files) for name, (files, _) in REFUSED.items()]
     problems = [(name, problem) for name, (_, problem) in REFUSED.items()]
@@ -68,6 +69,7 @@ def test_problems_reach_every_format(tests: Path, tmp_path: Path) -> None:
     assert [(result["name"], result["problem"]) for result in results] == problems
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("settings", ["", "build = 'make'\nfiles = ['README']"], ids=["plain", "build"])
 def test_empty_submission_is_not_an_error(tests: Path, tmp_path: Path, settings: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\n{settings}\n"})
@@ -90,6 +92,7 @@ def test_missing_tool_is_one_error(tests: Path, tmp_path: Path, setting: str) ->
     assert "eve: 1 of 1" in done.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("check", ["outputs", "guarantees"])
 def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str) -> None:
     hand_in(tests, {"tests.toml": f"[defaults]\ncheck = '{check}'\n"})
@@ -99,6 +102,7 @@ def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str
     assert line.startswith("  ann: the setup may be at fault.") and "coursework" in line
 
 
+@pytest.mark.long
 def test_sockets_and_fifos_are_skipped(tests: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(hand_in(tmp_path / "ann", {"master": SHELL}))
     os.mkfifo("pipe")
@@ -107,6 +111,7 @@ def test_sockets_and_fifos_are_skipped(tests: Path, tmp_path: Path, monkeypatch:
     assert scores(tests, "--submissions", tmp_path / "ann") == {"ann": 1}
 
 
+@pytest.mark.long
 def test_rpyc_and_msgpack_are_available(tests: Path, tmp_path: Path) -> None:
     program = "import os, rpyc\nfrom msgpack import packb\n" + CORRECT
     folder = hand_in(tmp_path / "in", {"ann.py": program, "bob.py": "#!/usr/bin/env python3\n" + program})
@@ -121,6 +126,7 @@ def test_python_option_replaces_our_packages(tests: Path, tmp_path: Path, python
     assert scores(tests, "--submissions", ann, "--python", python) == {"ann": 0}
 
 
+@pytest.mark.long
 def test_missing_execute_permission(tests: Path, tmp_path: Path) -> None:
     ann = hand_in(tmp_path / "ann", {"master": SHELL, "README": ""}, executable=False)
     (found,) = marks(tests, "--submissions", ann).values()
@@ -186,6 +192,7 @@ def test_build_runs_once(tests: Path, tmp_path: Path) -> None:
     assert "is slow" in found["slow"]["build"]
 
 
+@pytest.mark.long
 def test_required_files(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nfiles = ['master.py', 'README*', '*.pdf']\n"})
     ann = hand_in(tmp_path / "ann", {"master.py": CORRECT, "README.md": "", "report.pdf": ""})
@@ -217,6 +224,7 @@ UNUSABLE_ARCHIVES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "other"),
     [

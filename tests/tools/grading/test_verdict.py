@@ -17,6 +17,7 @@ from tools.grading.verdict import check_run
 CASE = case(check="guarantees")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("ending", "status"), [("time", 0), ("memory", 0), ("ended", -signal.SIGSEGV)])
 def test_output_that_is_cut_off_violates_nothing(ending: str, status: int) -> None:
     for script in islice(short_scripts(3), 4):

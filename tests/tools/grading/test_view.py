@@ -46,6 +46,7 @@ def test_needed_files_under_tmp(tests: Path, tmp_path: Path, how: str) -> None:
     assert found["score"] == 1, found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wrapped", [False, True], ids=["direct", "wrapper in the course folder"])
 def test_course_files_are_hidden(tests: Path, tmp_path: Path, wrapped: bool) -> None:
     require_namespaces()

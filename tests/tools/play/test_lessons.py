@@ -110,6 +110,7 @@ def hops(entry: dict[str, Any]) -> list[tuple[int, int, bool]]:
     return [(one["from"], one["to"], "elapsed" in one) for one in messages if one.get("writes")]
 
 
+@pytest.mark.long
 def test_gossip_runs_only_in_the_marked_step(tmp_path: Path) -> None:
     """With this interval, gossip that was not paused would move each write before the next line."""
     lines = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1", "put 5 k a", "get 6 k"]
@@ -160,6 +161,7 @@ def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
     assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
 
 
+@pytest.mark.long
 def test_answers_after_a_lost_disk_are_qualified(play: PlayProcess) -> None:
     play.post("lesson", name="6-lost-disk")
     for _ in range(3):

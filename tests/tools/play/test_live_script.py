@@ -25,6 +25,7 @@ def test_master_prints_the_same(play: PlayProcess) -> None:
     assert result.errors == ["error: line 18: killServer: " + not_running("server 7")]
 
 
+@pytest.mark.long
 def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     restart = ["killServer 0", "joinServer 0"]
     *kept, _ = play.do("put 10 k red", "", "killServer 9", *restart, *restart, "put 10 k blue", "put 10 k dropped")
@@ -36,6 +37,7 @@ def test_replay_keeps_versions_and_clocks(play: PlayProcess) -> None:
     assert (update["age"], update["kept"]) == (2, len(kept))
 
 
+@pytest.mark.long
 def test_script_is_cut_during_a_replay(play: PlayProcess) -> None:
     """The page waits for the kept lines, so there must never be more of them than will run."""
     play.do("put 10 k red", "put 10 k blue")
@@ -44,6 +46,7 @@ def test_script_is_cut_during_a_replay(play: PlayProcess) -> None:
     assert len(play.until_done()) == play.post("news", seen=0)["kept"] == INITIAL_LINES
 
 
+@pytest.mark.long
 def test_relations_reach_old_writes_and_survive_a_replay(play: PlayProcess) -> None:
     rival, first = INITIAL_LINES + 1, INITIAL_LINES + 2
     kept = play.do("put 11 k rival", *(f"put 10 k {number}" for number in range(RECENT_WRITES + 2)), "stabilize")[:-1]

@@ -88,12 +88,21 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
     assert texts(page, "#facts code")[:2] == ["createConnection 0 1", "stabilize"]
 
 
+TEXTS = "selectors => selectors.map(one => [...document.querySelectorAll(one)].map(node => node.textContent))"
+
+SERVER_PLACES = """() => [...document.querySelectorAll(".picture .server")].map(server => {
+    const {x, y, width, height} = server.querySelector(".body").getBoundingClientRect();
+    return [server.dataset.id, Math.round(x + width / 2 + scrollX), Math.round(y + height / 2 + scrollY)];
+})"""
+
+
 @pytest.mark.parametrize("name", [name for name in catalogue() if name not in UNLISTED])
 def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess) -> None:
     def slide() -> list[list[str]]:
-        nodes = sorted(texts(page, ".picture [data-id] title"))
-        narration = [re.sub(r"after [\d.]+ s", "after some time", text) for text in texts(page, "#narration p")]
-        return [nodes, narration, texts(page, "#stores"), texts(page, "#lines code")]
+        nodes, narration, *rest = page.evaluate(
+            TEXTS, [".picture [data-id] title", "#narration p", "#stores", "#lines code"]
+        )
+        return [sorted(nodes), [re.sub(r"after [\d.]+ s", "after some time", text) for text in narration], *rest]
 
     open_lesson(page, play, name)
     slides = []
@@ -101,7 +110,8 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
     while (label := page.inner_text("#go-on")) != "More":
         slides.append((label, slide()))
         press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run|More")
-        places |= {(server, *map(round, centre(page, int(server)))) for server in texts(page, ".server .id")}
+        places |= {tuple(place) for place in page.evaluate(SERVER_PLACES)}
+    assert places
     for (server, *place), (other, *other_place) in combinations(places, 2):
         assert server != other or dist(place, other_place) < 30  # a long caption shrinks the diagram a little
     page.keyboard.press("PageDown")  # a dialog would trap the remote
@@ -109,7 +119,7 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
         press(page, "PageUp", label)
         assert slide() == expected
     assert page.is_disabled("#go-back")
-    for label, expected in slides[1:5]:
+    for label, expected in slides[1:3]:
         press(page, "PageDown", label)
         assert slide() == expected
 

@@ -41,6 +41,7 @@ def test_loopback_host_on_any_port(host: str, play: PlayProcess) -> None:
         assert status(origin) == 403
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("host", ["other.invalid:9000", "localhost.other.invalid", "127.0.0.1.other.invalid", ""])
 def test_other_hosts_get_an_error_page(host: str, play: PlayProcess) -> None:
     assert play.request("POST", "/hello", {}, Host=host, Daadkvs_Secret=play.secret).status == 403
@@ -49,6 +50,7 @@ def test_other_hosts_get_an_error_page(host: str, play: PlayProcess) -> None:
     assert b"localhost or 127.0.0.1" in body
 
 
+@pytest.mark.long
 def test_security_headers(play: PlayProcess) -> None:
     policies = {"/": "default-src 'none'", "/nothing": "default-src 'none'", play.post("hello")["report"]: "sandbox "}
     for path, start in policies.items():

@@ -32,6 +32,7 @@ def store(timeline: RunTimeline, server: int, event: int) -> dict[str, str]:
     return held
 
 
+@pytest.mark.long
 def test_process_order(sessions: RunTimeline) -> None:
     assert sessions.processes == ["master", "client 10", "client 11", "server 0", "server 1"]
 
@@ -59,6 +60,7 @@ def test_partitions_and_staleness(sessions: RunTimeline) -> None:
     assert [point[1:] for point in sessions.staleness] == [(0, 0), (1, 1), (0, 0), (1, 0)]
 
 
+@pytest.mark.long
 def test_clocks_within_a_batch(tmp_path: Path) -> None:
     timeline, _, _ = traced(
         "joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k a\nget 11 k\nput 11 k b\nget 11 k\nput 11 k c\n",
@@ -129,6 +131,7 @@ def test_restart(tmp_path: Path) -> None:
     assert format_clock(timeline, timeline.writes[1].clock) == "[1, 1]"
 
 
+@pytest.mark.long
 def test_duplicate_delivery(tmp_path: Path) -> None:
     """Two neighbours can deliver the same write at once. The test adds such an event to a trace."""
     traced("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nstabilize\n", tmp_path)
@@ -143,6 +146,7 @@ def test_duplicate_delivery(tmp_path: Path) -> None:
     assert sentences[-1].endswith("receives k = v from server 0, which it already has.")
 
 
+@pytest.mark.long
 def test_discarded_batch_is_shown_once(tmp_path: Path) -> None:
     """The get of k must fail over, so its batch is discarded, and the dot of the put is used again."""
     script = tmp_path / "script"
@@ -166,6 +170,7 @@ def test_discarded_batch_is_shown_once(tmp_path: Path) -> None:
     assert all(message.operations for message in timeline.messages if message.name in ("execute", "execute_group"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--delay", "1ms")], ids=["plain links", "shaped links"])
 def test_rejected_answers_come_from_the_trace_of_the_client(options: tuple[str, ...], tmp_path: Path) -> None:
     script = (
@@ -189,6 +194,7 @@ def test_old_server_answers_err_dep_itself() -> None:
     assert {(asked.answer, asked.is_rejected) for asked in answers} == {("ERR_DEP", False)}
 
 
+@pytest.mark.long
 def test_external_kill(tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v")
@@ -205,6 +211,7 @@ def test_external_kill(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_data_from_earlier_run(tmp_path: Path) -> None:
     stores = ("--data-dir", str(tmp_path / "stores"))
     run("joinServer 0\njoinClient 5 0\nput 5 k v\n", *stores)
@@ -215,6 +222,7 @@ def test_data_from_earlier_run(tmp_path: Path) -> None:
     assert write.dot.startswith("0, earlier run")
 
 
+@pytest.mark.long
 def test_truncated_traces(tmp_path: Path) -> None:
     traced(SESSIONS, tmp_path)
     whole = {path: path.read_bytes() for path in tmp_path.glob("*.trace")}
@@ -228,6 +236,7 @@ def test_truncated_traces(tmp_path: Path) -> None:
     assert [op.where for op in build_timeline(read_run(tmp_path)).operations] == ["line 12"]  # client 11's
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["a\x0cb", "a\xa0key", "k" * 60_000], ids=["form feed", "no-break space", "long"])
 def test_unusual_keys(key: str, tmp_path: Path) -> None:
     timeline, _, errors = traced(f"joinServer 0\njoinClient 5 0\nput 5 {key} v\nget 5 {key}\n", tmp_path)
@@ -238,6 +247,7 @@ def test_unusual_keys(key: str, tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_similar_keys_stay_distinct(tmp_path: Path) -> None:
     """Compare an escaped byte with its escape sequence, and two long keys that differ only at the end."""
     long = b"k" * 1000

@@ -66,6 +66,7 @@ def assert_rivals_give_all_concurrent_pairs(timeline: RunTimeline) -> None:
             assert found == earlier.is_concurrent_with(later)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
 def test_random_run(options: tuple[str, ...], tmp_path: Path) -> None:
     script = generated("--operations", "200", "--keys", "3", "--seed", "1", "--move-every", "10", *FAULTS)

@@ -62,6 +62,7 @@ def test_no_traces(make: Any, message: str, tmp_path: Path) -> None:
     assert not (tmp_path / "report.html").exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("garbage", [b"nonsense", b"\xc1", b"\x94\x01\x02\x03\x04", b"\x94\x01\x80\xa3run\x80" * 2])
 @pytest.mark.parametrize("name", ["master.trace", "nobody.trace"])
 def test_garbage_is_an_error(garbage: bytes, name: str, tmp_path: Path) -> None:
@@ -90,6 +91,7 @@ def test_shiviz_writes_no_html(small_report: Path, tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["out.log"]
 
 
+@pytest.mark.long
 def test_svg_escapes_control_characters(tmp_path: Path) -> None:
     """Control characters are not allowed in XML."""
     script = b"joinServer 0\njoinClient 5 0\nput 5 a&b \x1b[31m<red>\x07 \x9b\nget 5 a&b\n"

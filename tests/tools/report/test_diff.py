@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from support.timelines import traced
 
 from tools.report.diff import differences
 
 
+@pytest.mark.long
 def test_first_difference(tmp_path: Path) -> None:
     begin = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\n"
     one, _, _ = traced(begin + "stabilize\nget 6 k\n", tmp_path / "one")

@@ -37,6 +37,7 @@ def test_value_and_err_key(sessions: RunTimeline) -> None:
     assert operation_at(sessions, 13).why[1:] == ["Server 1 had no value for the key: ERR_KEY."]
 
 
+@pytest.mark.long
 def test_gossip_is_named_unless_stabilize_has_run(tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval", "0.01", "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v")
@@ -59,6 +60,7 @@ def test_no_running_server(tmp_path: Path) -> None:
     assert timeline.events[get.event].narration == f"Client 5 gets no answer. {why}"
 
 
+@pytest.mark.long
 def test_get_finds_server_dead(tmp_path: Path) -> None:
     with MasterProcess("--gossip-interval", "0", "--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\ncreateConnection 5 1\nput 5 k v")
@@ -80,6 +82,7 @@ put 5 k v
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("then", "why"),
     [
@@ -129,6 +132,7 @@ def test_where_the_write_was(then: str, why: list[str], tmp_path: Path) -> None:
     assert timeline.operations[-1].why[-len(why) :] == why
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("other", [False, True], ids=["the only copy", "another one is down"])
 def test_lost_disk(other: bool, tmp_path: Path) -> None:
     stores = tmp_path / "stores"
@@ -152,6 +156,7 @@ def test_lost_disk(other: bool, tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_each_dead_server_is_named(tmp_path: Path) -> None:
     """Client 5 has left server 1, and its attempt to connect to server 3 failed."""
     script = ONE_COPY + "breakConnection 1 5\ncreateConnection 2 5\njoinServer 3\n"

@@ -22,7 +22,8 @@ def run_limited(folder: Path, tool: str, *arguments: str) -> subprocess.Complete
     return forking.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize("limit", [pytest.param("128 MiB", marks=pytest.mark.long), "500,000 lines"])
+@pytest.mark.long
+@pytest.mark.parametrize("limit", ["128 MiB", "500,000 lines"])
 @pytest.mark.parametrize(
     "command", ["outcomes input", "outcomes -", "lesson input", "lesson -", "report trace --script input"]
 )
@@ -51,6 +52,7 @@ def test_oversized_history(trace: Path, tmp_path: Path) -> None:
     assert re.fullmatch(r"error: input: line 1 .* the limit of \d+ MiB\n", result.stderr)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("option", ["--output", "--shiviz"])
 @pytest.mark.parametrize(
     "content",

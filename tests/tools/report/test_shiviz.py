@@ -6,11 +6,14 @@ import json
 import re
 from pathlib import Path
 
+import pytest
 from support.scripts import FAULTS, generated
 from support.timelines import traced
 
 from rpc.tracing import read_run
 from tools.report.shiviz import SHIVIZ_PARSER, shiviz
+
+pytestmark = pytest.mark.long
 
 
 def test_log_meets_shiviz_rules(tmp_path: Path) -> None:

@@ -87,6 +87,7 @@ def test_loser_is_not_a_new_entry_of_the_store(carts: RunTimeline) -> None:
     ]
 
 
+@pytest.mark.long
 def test_restart_on_an_empty_disk_resolves_nothing(tmp_path: Path) -> None:
     with Run(f"--trace={tmp_path / 'trace'}", gossip_interval=0, data_dir=tmp_path / "data", trace=False) as run:
         run.script(CARTS[: CARTS.index("joinServer 1\njoinServer 2")])
@@ -161,10 +162,12 @@ def assert_shows_what_servers_hold(script: str, folder: Path) -> dict[tuple[int,
     return held
 
 
+@pytest.mark.long
 def test_random_run(tmp_path: Path) -> None:
     assert_shows_what_servers_hold(generated("--operations", "200", "--keys", "8", "--seed", "1", *FAULTS), tmp_path)
 
 
+@pytest.mark.long
 def test_losers_that_an_old_release_dropped_are_not_invented(tmp_path: Path) -> None:
     shutil.copytree(STORED / "914c0bb/met", tmp_path / "data")
     script = "".join(f"joinServer {server}\n" for server in range(5)) + "stabilize\n"

@@ -32,6 +32,7 @@ def test_listing_of_errors_and_stores(tmp_path: Path) -> None:
     assert [line.where for line in timeline.lines] == [f"line {number}" for number in range(1, 7)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("script", "opens_on"),
     [
@@ -74,6 +75,7 @@ joinServer 0
 """
 
 
+@pytest.mark.long
 def test_partition_keeps_its_colour(tmp_path: Path) -> None:
     timeline, _, _ = traced(SPLITS, tmp_path)
     phases = [
@@ -99,6 +101,7 @@ def test_partition_keeps_its_colour(tmp_path: Path) -> None:
     assert one != zero
 
 
+@pytest.mark.long
 def test_concurrent_writes(tmp_path: Path) -> None:
     timeline, _, _ = traced(CONFLICTS, tmp_path)
     assert {write.value: [other.value for other in timeline.concurrent_with(write)] for write in timeline.writes} == {
@@ -110,6 +113,7 @@ def test_concurrent_writes(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.long
 def test_writes_of_one_replica_are_ordered(tmp_path: Path) -> None:
     """Server 2 accepts white, [1, 0, 2], and then black, [1, 0, 3]."""
     timeline, _, _ = traced(CONFLICTS + "put 12 colour black\n", tmp_path)

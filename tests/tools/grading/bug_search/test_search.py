@@ -62,6 +62,7 @@ def test_shrinking_runs_out_of_time() -> None:
     assert "Shrinking ran out of time" in report(search)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "shell", ["echo usage: master FILE; exit 2", "read line || exit 0; echo usage: master FILE >&2; exit 2"]
 )
@@ -84,12 +85,14 @@ def test_no_pattern_that_leaves_answers_wrong() -> None:
     assert "\n>     > x:ERR_KEY\n" in text and "End of stderr:\n      1\n      2\n      3" in text
 
 
+@pytest.mark.long
 def test_failure_that_never_recurs_is_called_a_race(tmp_path: Path) -> None:
     with searching('! mkdir "$1/ran" 2> /dev/null', str(tmp_path)) as search:
         search.run_suite([make_case("test", [b"joinServer 0"], SETTINGS)])
     assert "(reproduced 0 of 10 times)" in report(search) and "probably a race" in report(search)
 
 
+@pytest.mark.long
 def test_flaky_script_is_rejected(tmp_path: Path) -> None:
     with searching(FLAKY, str(tmp_path)) as search:
         search.run_suite([make_case("test", [b"joinServer 0", b"joinServer 1", b"stabilize"], SETTINGS)])

@@ -33,6 +33,7 @@ def shrunk(bug: type[Plain]) -> Commands:
     return script
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_bug_is_found_and_shrunk(bug: type[Plain]) -> None:
     assert len(shrunk(bug)) <= 15

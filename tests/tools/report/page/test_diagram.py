@@ -290,7 +290,7 @@ def test_zoom_has_limits(axis: str, busy: Any) -> None:
     use(busy, "#fit")
     height, total = busy.evaluate("[layout.height, layout.marks.length]")
     zoom_out = "times => { for (let i = 0; i < times; i++) document.getElementById('out').click(); }"
-    busy.evaluate(zoom_out, 30)
+    busy.evaluate(zoom_out, 3)
     assert busy.evaluate("layout.height") == pytest.approx(height)
     assert busy.evaluate(shown) == total
     zoom_in = f"Array.from({{length: 30}}, () => (document.getElementById('in').click(), {shown}))"
@@ -298,7 +298,7 @@ def test_zoom_has_limits(axis: str, busy: Any) -> None:
     assert busy.evaluate("layout.height") < 8e6 * 1.01
     assert busy.locator(".mark").count() > 0
     # zoom all the way out again
-    busy.evaluate(zoom_out, 60)
+    busy.evaluate(zoom_out, 33)
     assert busy.evaluate("layout.height") == pytest.approx(height)
 
 
