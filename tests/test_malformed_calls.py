@@ -240,6 +240,7 @@ def neighbour(host: Host, answer: Callable[[bytes], bytes | None], server_id: in
         host.call_with_table("unlink", (server_id,))
 
 
+@pytest.mark.long
 def test_connections_to_dead_neighbours_close(host: Host) -> None:
     answer = msgpack.packb([[delta([], CONTEXT), None], 0, []])
     with host.caller() as caller:

@@ -244,6 +244,7 @@ def test_overlay_survives_any_fault(graph: dict[int, set[int]], max_children: in
         check_overlay(graph)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(8))
 def test_overlay_of_large_irregular_graph(seed: int) -> None:
     graph = irregular_graph(random.Random(seed))

@@ -45,6 +45,7 @@ def test_non_text_formats(begin: bytes, named: str) -> None:
         text.clean(begin + bytes(100))
 
 
+@pytest.mark.long
 @given(st.text())
 def test_visible_is_valid_xml(value: str) -> None:
     shown = text.visible(value).replace("&", "&amp;").replace("<", "&lt;")

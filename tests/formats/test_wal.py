@@ -28,6 +28,7 @@ from formats.messages import Write
 # -- torn tails --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("compacted", [False, True])
 def test_truncated_log_is_a_prefix(eager: None, folders: Folders, compacted: bool) -> None:
     replica = folders.start()
@@ -239,6 +240,7 @@ def test_zeroed_last_record(folders: Folders) -> None:
     assert recovered.store() == {b"k": b"v"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("times", [1, 3])
 def test_record_inside_a_value(folders: Folders, times: int) -> None:
     other = folders.start()

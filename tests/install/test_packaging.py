@@ -286,6 +286,7 @@ def test_cleanup_spares_other_installations(installed: Path, tmp_path: Path) -> 
                     stream.close()
 
 
+@pytest.mark.long
 def test_missing_dependencies_are_reported(wheel: Path, tmp_path: Path) -> None:
     shutil.unpack_archive(wheel, tmp_path, "zip")
     command = [sys.executable, "-I", "-S", tmp_path / "daadkvs/app/scripts/subcommands.py"]

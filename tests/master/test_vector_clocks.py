@@ -135,8 +135,9 @@ class World:
         return sorted(received - replaced, key=lambda put: (self.keys[put], -put))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["batched", "serial"])
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 3))])
+@pytest.mark.parametrize("seed", range(3))
 def test_random_scripts(seed: int, options: tuple[str, ...], tmp_path: Path) -> None:
     world = World(seed)
     done = run("\n".join(world.lines), "--gossip-interval=0", f"--data-dir={tmp_path}", *options)

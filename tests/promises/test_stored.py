@@ -127,6 +127,7 @@ def moved(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return Path(shutil.copytree(request.param, tmp_path / "moved"))
 
 
+@pytest.mark.long
 def test_stored_writes_keep_their_clocks(moved: Path) -> None:
     for _ in range(2):  # the first start may convert the files
         with opened(moved / "data", 3) as run:
@@ -152,6 +153,7 @@ def test_history_and_trace_of_moved_clients(moved: Path, tmp_path: Path) -> None
     assert (tmp_path / "log").read_bytes() == (moved / "shiviz").read_bytes()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("data", FORMAT_1, ids=lambda path: str(path.relative_to(HERE / "stored")))
 def test_format_1_has_no_siblings(data: Path, tmp_path: Path) -> None:
     """Its clocks covered only one key, so they can't tell a conflict from an overwrite."""
@@ -180,6 +182,7 @@ def test_losers_that_are_still_in_a_log_become_siblings(met: Path) -> None:
         assert siblings(run, "often", 5) == ["", "", "overwritten", "", ""]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("writer", [0, 2, 3], ids=["kept the loser", "dropped the loser", "had only the loser"])
 def test_winners_agree_after_stabilize_and_siblings_after_a_put(met: Path, writer: int) -> None:
     with opened(met, 5) as run:

@@ -248,6 +248,7 @@ def test_announced_late_put_is_still_pulled() -> None:
     cluster.converge()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(20))
 def test_cancelled_rounds_lose_nothing(seed: int) -> None:
     """Stabilize comes between random changes, and a late put may arrive before its result does."""

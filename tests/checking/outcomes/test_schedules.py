@@ -27,6 +27,7 @@ def test_schedules_reproduce_outputs(seed: int) -> None:
     assert played > 10
 
 
+@pytest.mark.long
 def test_schedule_is_shortened_without_a_search(monkeypatch) -> None:
     monkeypatch.setattr("checking.outcomes.schedules.STEPS", 0)
     scripts = [tiny_script(Random(f"replay {number}")) for number in range(10)]

@@ -25,12 +25,14 @@ def test_gossip_converges(few_neighbours: int, depth: int, with_data: bool, goss
         assert search(depth, with_data=with_data, gossip_between=gossip_between, max_stalls=1) > 50
 
 
-@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("gossip_between", [False, True])
 def test_small_partition_survives_many_stalls(gossip_between: bool) -> None:
     assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=2, prefix=joins(2, 0, 3, 1)) > 50
 
 
-@pytest.mark.parametrize("gossip_between", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("gossip_between", [False, True])
 def test_large_partition_survives_one_stall(gossip_between: bool) -> None:
     with router_limits(0):
         assert search(2, with_data=False, gossip_between=gossip_between, max_stalls=1, prefix=joins(2, 0, 3, 1)) > 50

@@ -52,6 +52,7 @@ def test_step_round_trip() -> None:
         assert ScheduleStep.parse(str(step)) == step
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("text", ["jump 1 2", "put 1", "put one 2", "put 1 2 3"])
 def test_invalid_step(tmp_path: Path, text: str) -> None:
     (tmp_path / "schedule").write_text(f"# nonsense\n\nput 1 2\n{text}\n")

@@ -104,6 +104,7 @@ def test_compile_error_is_shown_once(tmp_path: Path) -> None:
     assert "two  0/1  the same error as in one\n" in done.stdout
 
 
+@pytest.mark.long
 def test_empty_script_earns_nothing(tmp_path: Path) -> None:
     tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "# to do\n\n"})
     done = grade(tests, "--master", "true")

@@ -108,6 +108,7 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("platform", ["Canvas", "Moodle", "Moodle teams"])
 @pytest.mark.parametrize("is_certain", [True, False], ids=["certain", "doubtful"])
 def test_no_cell_is_guessed(tmp_path: Path, platform: str, is_certain: bool) -> None:

@@ -42,6 +42,7 @@ def test_search(page: Any) -> None:
     assert page.locator("#find-forth").is_disabled()
 
 
+@pytest.mark.long
 def test_menu_counts_processes(page):
     processes = page.locator("#menu [data-process]").count()
     for name in (f"more ({processes - 1} of {processes} processes)", "more"):
