@@ -43,6 +43,12 @@ def serve() -> list[int]:
     os._exit(0)
 
 
+def take_terminal() -> None:
+    """Lead a new session, whose terminal is the one among the standard streams."""
+    os.setsid()
+    fcntl.ioctl(next(filter(os.isatty, range(3))), termios.TIOCSCTTY, 0)
+
+
 def fork(channel: int, streams: list[int]) -> list[str]:
     """Fork again, and return the command line in the child. The parent stays to report the exit status."""
     with open(channel, "rb", closefd=False) as lines:
@@ -60,8 +66,7 @@ def fork(channel: int, streams: list[int]) -> list[str]:
         os.dup2(stream, standard)
         os.close(stream)
     if terminal:
-        os.setsid()
-        fcntl.ioctl(next(filter(os.isatty, range(3))), termios.TIOCSCTTY, 0)
+        take_terminal()
     for number, name in enumerate(("stdin", "stdout", "stderr")):  # the old objects describe other kinds of file
         old, buffering = getattr(sys, name), 1 if number == 2 else -1
         new = open(number, old.mode, buffering, old.encoding, old.errors, newline="\n", closefd=False)  # noqa: SIM115

@@ -12,7 +12,6 @@ Any other command, or a call with an option or a variable that a fork can't hono
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import select
@@ -20,7 +19,6 @@ import signal
 import socket
 import subprocess
 import sys
-import termios
 import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -29,6 +27,7 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
 
+from support import fork_server
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 PIPE_BYTES = 1 << 16 if sys.platform == "linux" else select.PIPE_BUF
@@ -142,7 +141,7 @@ class ForkServers:
             return None
         if sys.platform != "linux":  # macOS can lose a socket that is closed while it is being passed
             return None
-        key = (argv[0], "-P", str(Path(__file__).with_name("fork_server.py")), str(ROOT), *modules)
+        key = (argv[0], "-P", fork_server.__file__, str(ROOT), *modules)
         with self._lock:
             if key not in self._servers:
                 ours, theirs = socket.socketpair()
@@ -181,15 +180,10 @@ def Popen(command: Sequence[Any], *, terminal: bool = False, preload: Sequence[s
     can_fork = can_fork and options.get("stderr") != subprocess.STDOUT
     server = servers.find(argv, environment, preload or _modules_of(argv, terminal)) if can_fork else None
     if server is None:
-        return subprocess.Popen(argv, preexec_fn=_take_terminal if terminal else None, **options)
+        return subprocess.Popen(argv, preexec_fn=fork_server.take_terminal if terminal else None, **options)
     request = [argv, os.path.abspath(options.get("cwd") or "."), dict(environment), terminal]
     streams = [options.get(name) for name in ("stdin", "stdout", "stderr")]
     return ForkedProcess(server, request, streams, options.get("text", False))
-
-
-def _take_terminal() -> None:
-    os.setsid()
-    fcntl.ioctl(next(filter(os.isatty, range(3))), termios.TIOCSCTTY, 0)
 
 
 def run(
