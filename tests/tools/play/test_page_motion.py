@@ -137,3 +137,11 @@ def test_gossip_switch(page: Any) -> None:
     page.click("#gossip[aria-checked=true]")
     expect(page, "#sentence", "on 1 of 5 servers")
     expect(page, "#lines .header", "--gossip-interval 0")
+
+
+def test_gossip_during_a_command_is_not_attributed_to_it(page: Any, play: PlayProcess) -> None:
+    """The acknowledgement of the put takes longer than a gossip interval."""
+    play.post("gossip", on=True)
+    line = len(play.do("shapeConnection 10 0 2s", "put 10 k red"))
+    expect(page, "#sentence", "Every server has “red”")
+    assert texts(page, "#explanations h2 small") == [*["gossip"] * 4, f"line {line}"]

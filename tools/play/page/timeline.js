@@ -6,7 +6,7 @@
 //   midway     the cluster during the last leg, if the earlier legs have changed it
 //   notes      what explanations.js says about it
 //   isFinal    whether the line's command has finished, so that its output may be shown
-//   isGossip   whether it happened on its own, after the command
+//   isGossip   whether it happened on its own, during or after the command
 //
 // A message or a note that `isClockOnly` is shown only with the clocks.
 
@@ -106,9 +106,12 @@ export class Timeline {
     const operation = !isGossip && entry.type === "ok" && OPERATIONS[entry.f];
     const send = sender(messages.filter(isClients));
     const frames = operation ? operation(entry, { before, after: state, clocks, send, timeline: this }) : [];
+    // Only stabilize starts exchanges. Those that happen while another command runs are gossip, and are shown after it.
+    const isStabilize = !isGossip && entry.f === "stabilize";
+    if (!isGossip && !isStabilize) frames.push({ legs: [], notes: [], state, ...frames.pop(), isFinal: true });
     for (const round of rounds(messages.filter((message) => !isClients(message)))) {
       const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state);
-      if (frame.legs.length) frames.push(frame);
+      if (frame.legs.length) frames.push({ ...frame, isGossip: !isStabilize, isFinal: !isStabilize });
     }
     if (!frames.length) frames.push({ legs: [], notes: [], state });
     state = frames.at(-1).state.withClocks(clocks);
@@ -120,7 +123,7 @@ export class Timeline {
       state = state.withSiblings(server, Object.entries(store));
     }
     Object.assign(frames.at(-1), { state, isFinal: true });
-    this.frames.push(...frames.map((frame) => ({ line, isGossip, isFinal: isGossip, ...frame })));
+    this.frames.push(...frames.map((frame) => ({ line, isGossip, isFinal: false, ...frame })));
   }
 
   /** Returns the frame in which servers send their version vectors and receive the writes that they are missing. */
