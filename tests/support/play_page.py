@@ -76,9 +76,7 @@ def press(page: Any, key: str, label: str) -> None:
 
 
 def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
-    """Open a lesson at a higher speed than the page offers, and wait until its setup is shown."""
-    page.eval_on_selector("#speed", "select => select.add(new Option('40×', '40'))")
-    page.select_option("#speed", "40")
+    """Open a lesson, and wait until its setup is shown."""
     play.post("lesson", name=name)
     expect(page, "#topic", catalogue()[name].title)
     shown(page, len(play.until_done()))
