@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from support.errors import store_in_use
 from support.incarnations import EMPTY, OPEN, TIME, Folders, Incarnation, files, flip, random_puts, run_python
 from support.models import UnloggedModel
 
@@ -284,7 +285,7 @@ sys.stdin.read()
 @pytest.mark.long
 def test_folder_is_exclusive(folders: Folders) -> None:
     replica = folders.start()
-    assert run_python(OPEN, "server", replica.folder) == f"{replica.folder}: in use by another process"
+    assert run_python(OPEN, "server", replica.folder) == store_in_use(replica.folder)
     replica.put((b"k", b"v"))
     replica.close()
     assert run_python(OPEN, "server", replica.folder) == "opened"
@@ -294,14 +295,14 @@ def test_no_rollback_while_server_runs(folders: Folders) -> None:
     replica = folders.start()
     replica.put((b"k", b"v"), batch=7)
     before = files(replica.folder)
-    assert run_python(OPEN, "cut", replica.folder) == f"{replica.folder}: in use by another process"
+    assert run_python(OPEN, "cut", replica.folder) == store_in_use(replica.folder)
     assert files(replica.folder) == before
 
 
 @pytest.mark.long
 def test_forked_child_does_not_inherit_lock(folders: Folders) -> None:
     folder = folders.new()
-    assert run_python(FORK, folder, OPEN).splitlines() == [f"{folder}: in use by another process", "opened"]
+    assert run_python(FORK, folder, OPEN).splitlines() == [store_in_use(folder), "opened"]
 
 
 def test_start_waits_for_lock(folders: Folders) -> None:

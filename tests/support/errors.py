@@ -1,6 +1,8 @@
-"""The errors of failed processes, by cause, for tests whose subject is not their wording. The transcripts test that."""
+"""The errors of failed processes and stores, by cause, for tests whose subject is not their wording."""
 
 from __future__ import annotations
+
+from pathlib import Path
 
 
 def died(node: str, signal: str = "SIGKILL") -> str:
@@ -13,3 +15,12 @@ def timed_out(node: str, seconds: float) -> str:
 
 def not_running(node: str) -> str:
     return f"{node} is not running"
+
+
+def store_unreachable(server: str, host: str) -> str:
+    """Return the start of the error, which goes on with the reason."""
+    return f"{server} could not be started: its store is on host {host}, which can't be used"
+
+
+def store_in_use(folder: Path) -> str:
+    return f"{folder}: in use by another process"

@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 import pytest
-from support.errors import not_running
+from support.errors import not_running, store_unreachable
 from support.hosts import BACKENDS
 from support.terminal import Terminal
 
@@ -269,7 +269,7 @@ def test_scheduler_returns(fresh_cluster: LabDaskCluster) -> None:
         host.signal(agent(master, host), signal.SIGKILL)
         await_end(master, host)
         first, second = master.do("joinServer 1\njoinServer 1").errors[-2:]
-        assert "server 1 could not be started: its store is on host beta, which can't be used" in first
+        assert store_unreachable("server 1", "beta") in first
         assert "NoneType" not in second
         head.reconnect()
         wait_until(lambda: not master.do("joinServer 1").errors, "server 1")
@@ -299,10 +299,8 @@ def test_sshd_killed(fresh_cluster: SshCluster) -> None:
         host.signal(agent(master, host), signal.SIGKILL)
         await_end(master, host)
         error = master.do("joinServer 1").errors[-1]
-        assert (
-            "its store is on host beta, which can't be used: no connection to port 22 of beta: Connection refused"
-            in error
-        )
+        assert store_unreachable("server 1", "beta") in error
+        assert "port 22 of beta: Connection refused" in error
         fresh_cluster.start_server(host)
         assert master.do("joinServer 1\nprintStore 1") == (b"a:1\nb:2\n", [])
 
@@ -622,7 +620,7 @@ def test_store_on_missing_host(fresh_cluster: LabCluster) -> None:
     missing = run_on(fresh_cluster, "joinServer 1\njoinServer 0\nprintStore 0\n", *options)
     assert (missing.stdout, missing.status) == (b"a:1\n", 1)
     (error,) = [line for line in missing.errors if line.startswith("error: ")]
-    assert "line 1: joinServer: server 1 could not be started: its store is on host beta, which can't be used" in error
+    assert "line 1: joinServer: " + store_unreachable("server 1", "beta") in error
 
 
 @pytest.mark.parametrize(

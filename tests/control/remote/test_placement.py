@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from support.errors import store_unreachable
 
 from control.data_directory import DataDirectory
 from formats.wal import StorageError
@@ -75,7 +76,7 @@ class TestDataDirectoryOnHosts:
         shutil.copytree(alpha.path("/tmp/data"), beta.path("/tmp/data"))
         result = run_job(fresh_cluster, "beta", "/tmp/data", READ)
         assert (result.stdout, result.status) == (b"", 1)
-        assert "its store is on host alpha, which can't be used" in result.errors[0]
+        assert store_unreachable("server 0", "alpha") in result.errors[0]
 
     def test_emptied_store_is_refused(self, fresh_cluster: SshCluster) -> None:
         assert run_job(fresh_cluster, "alpha", SHARED, WRITE).status == 0
