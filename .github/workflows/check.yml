@@ -34,7 +34,7 @@ jobs:
         with:
           fetch-depth: 0 # a test upgrades from the first release
       - run: git config --global --add safe.directory '*'
-      - run: DAADKVS_OTHER_PYTHON=/usr/bin/python3 .ci/run
+      - run: PYTHON=python3.11 DAADKVS_OTHER_PYTHON=/usr/bin/python3 .ci/run
   macos:
     runs-on: ${{ matrix.system }}
     continue-on-error: ${{ matrix.system == 'macos-26' }} # advisory
