@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 
 import pytest
 
@@ -14,7 +15,11 @@ pytestmark = pytest.mark.long
 
 
 def test_many_kills_lose_nothing() -> None:
-    kills, counts, _ = run_rounds(seed=0, rounds=50, kills=40, seconds=float("inf"))
+    """One round has gossip, a trace and full batches, and the other a data directory and delay."""
+    first, second = (Round(seed).plan for seed in (1, 2))
+    assert first.gossip != "0" and first.traced and first.pipeline and first.limit is None
+    assert second.keep and second.delay != "0ms"
+    kills, counts, _ = run_rounds(seed=1, rounds=2, kills=inf, seconds=inf)
     assert kills["server"] > 10
     assert counts["acknowledged puts"] > 40
 
