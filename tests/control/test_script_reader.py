@@ -72,6 +72,15 @@ def test_take_stops_at_oversized_line(monkeypatch: pytest.MonkeyPatch) -> None:
         assert lines.take(lambda line: True) == (3, [b"get 5 l"])
 
 
+def test_oversized_last_line_without_line_end(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(grammar, "MAX_LINE", 10)
+    with script_of(b"get 5 k " + b"x" * 20) as lines:
+        step = lines.next()
+        assert (step.where, step.command) == ("line 1", None)
+        assert "10 bytes" in step.error
+        assert lines.next() is None
+
+
 def test_take_never_blocks() -> None:
     reader, writer = os.pipe()
     lines = script_reader.Script(reader, "line")

@@ -24,6 +24,12 @@ def test_events_round_trip(tmp_path: Path) -> None:
     assert [event.details["text"] for event in events] == [b"joinServer 0", "line 2: unknown command: nonsen\\xffse"]
 
 
+def test_events_after_a_large_one(tmp_path: Path) -> None:
+    lines = [b"put 5 k " + b"x" * tracing.LARGE_BYTES, b"get 5 other"]
+    run(b"\n".join([b"joinServer 0", b"joinClient 5 0", *lines]), "--trace", str(tmp_path))
+    assert [op.outcome for op in build_timeline(read_run(tmp_path)).operations] == ["stored", "ERR_KEY"]
+
+
 def test_trace_survives_sigkill(tmp_path: Path) -> None:
     with MasterProcess("--trace", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 5 0\nput 5 k v")

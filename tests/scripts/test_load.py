@@ -10,4 +10,4 @@ pytestmark = pytest.mark.long
 
 
 def test_restarts_leak_nothing() -> None:
-    assert run(operations=10_000, cycles=30, seed=1) == []
+    assert run(operations=20_000, cycles=30, seed=1) == []

@@ -359,6 +359,21 @@ def test_uncertain_put(tmp_path: Path) -> None:
     assert verdict_of(text(1, 2), tmp_path).verdict == "invalid"
 
 
+def test_uncertain_put_cannot_reach_a_server_that_was_already_dead(tmp_path: Path) -> None:
+    writer = HistoryWriter()
+    writer.lines = history(
+        ("joinServer", [0]), ("joinServer", [1]), ("joinClient", [10, 0]), ("joinClient", [10, 1]), ("killServer", [1])
+    )
+    writer.begin("put", ["k", "blue"], 10)
+    writer.add("info", "died", [0], error="server 0 died")
+    writer.add("info", "put", ["k", "blue"], 10, timestamp=2, error="uncertain")
+    writer.begin("joinServer", [1])
+    writer.end("joinServer", [1])
+    writer.begin("printStore", [1])
+    writer.end("printStore", [["k", "blue"]], server=1, timestamp=[2])
+    assert verdict_of(to_jsonl(HEADER, writer.lines), tmp_path).verdict == "invalid"
+
+
 @pytest.mark.parametrize(("timestamp", "expected"), [(4, "valid"), (6, "unknown")])
 def test_persisted_write_must_precede_this_run(timestamp, expected, tmp_path: Path) -> None:
     lines = history(

@@ -21,6 +21,8 @@ from support.histories import (
 )
 
 from checking.history import reasons
+from checking.history.propagation import KeyConstraints, KeyLog, Steps
+from checking.history.timeline import Timeline
 from checking.history.verdict import check
 from tools.dev.driver import run
 
@@ -88,6 +90,22 @@ def test_new_link_cannot_deliver_old_version(tmp_path: Path) -> None:
     verdict = verdict_of(to_jsonl(GOSSIP, lines), tmp_path)
     assert verdict.verdict == "invalid"
     assert verdict.lines == [11, 13, 15, 19]
+
+
+@pytest.mark.parametrize(
+    ("time", "version", "expected"),
+    [
+        (7, 2, ([3, 7, 9], [1, 2, 4])),
+        (9, 2, ([3, 9], [1, 2])),
+        (7, 1, ([7, 9], [1, 4])),
+        (7, 4, ([3, 9], [1, 4])),
+    ],
+    ids=["new bound", "same time", "same version", "already implied"],
+)
+def test_tightening_leaves_one_bound_per_time_and_version(time: int, version: int, expected: Steps) -> None:
+    upper = {0: ([3, 9], [1, 4])}
+    KeyConstraints(Timeline(gossips=True), KeyLog(), {}, upper).tighten_upper(upper, 0, time, version)
+    assert upper == {0: expected}
 
 
 def late(*between: Any) -> str:
