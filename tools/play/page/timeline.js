@@ -108,7 +108,10 @@ export class Timeline {
     const frames = operation ? operation(entry, { before, after: state, clocks, send, timeline: this }) : [];
     // Only stabilize starts exchanges. Those that happen while another command runs are gossip, and are shown after it.
     const isStabilize = !isGossip && entry.f === "stabilize";
-    if (!isGossip && !isStabilize) frames.push({ legs: [], notes: [], state, ...frames.pop(), isFinal: true });
+    if (!isGossip && !isStabilize) {
+      if (!frames.length) frames.push({ legs: [], notes: [], state });
+      frames.at(-1).isFinal = true;
+    }
     for (const round of rounds(messages.filter((message) => !isClients(message)))) {
       const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state);
       if (frame.legs.length) frames.push({ ...frame, isGossip: !isStabilize, isFinal: !isStabilize });
