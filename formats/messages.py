@@ -16,8 +16,9 @@ result of a command, after any fail-over to other servers. Keys and values are a
 
 A store travels to the master in *chunks*, which keeps messages small however large the store is.
 
-Every message is validated as a whole on arrival. Otherwise a malformed one could be half applied, make the log
-unreadable, or plant a value that crashes a thread much later.
+A server validates each message as a whole on arrival. Otherwise a malformed one could be half applied, make the log
+unreadable, or plant a value that crashes a thread much later. A client validates the fields of a reply, and the master
+trusts its own processes.
 
 msgpack and RPyC carry only numbers, strings, bytes, and sequences of them. The *wire* form of a value consists of
 these. Wire forms are stored in traces, so later releases must still be able to read them.
