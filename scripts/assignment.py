@@ -20,9 +20,9 @@ from pathlib import Path
 from string import Template
 
 from formats.output_paths import OutputError, check_outputs
-from scripts.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
 from scripts.shared import at_least, called, make_parser, run_main
 from tools.grading.case import Case
+from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
 from tools.grading.scoring import total_points
 from tools.grading.suite import ASSIGNMENT, FILE, read_suite
 

@@ -25,12 +25,54 @@ environment.enter(__name__, ("msgpack",))
 import argparse
 from collections.abc import Sequence
 
-from scripts.shared import make_parser, output_gone, run_main
-from scripts.workload import Workload, WorkloadPlan, add_options
+from console.command_line import argument_type
+from protocol.shaping import loss_of, time_of
+from scripts.shared import at_least, between, make_parser, output_gone, run_main
+from tools.workload import TOPOLOGIES, Sizes, Workload, WorkloadPlan
 
 
 class _Formatter(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
     """Shows the defaults."""
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add an option for each field of a `WorkloadPlan`."""
+    add = parser.add_argument_group("random script").add_argument
+    add("--operations", type=at_least(0), default=10_000, metavar="N", help="number of puts and gets")
+    add("--servers", type=at_least(1), default=5, metavar="N", help="number of servers")
+    add("--clients", type=at_least(1), default=5, metavar="N", help="number of clients, spread evenly over the servers")
+    add("--topology", choices=TOPOLOGIES, default="full", help="how servers are linked; tree is a random tree")
+    add(
+        "--reads",
+        type=between(0, 1, "share"),
+        default=0.5,
+        metavar="SHARE",
+        help="fraction of operations that are gets, from 0 to 1",
+    )
+    add("--keys", type=at_least(1), default=100, metavar="N", help="number of keys")
+    add("--distribution", choices=("uniform", "zipf"), default="uniform", help="popularity distribution of the keys")
+    sizes = "value size: N, MIN-MAX, or a weighted list of these, like 16:90,1000-4000:9,40000:1"
+    add("--value-size", type=argument_type(Sizes), default="16", metavar="BYTES", help=sizes)
+    add(
+        "--stabilize-every",
+        type=at_least(0),
+        default=1000,
+        metavar="N",
+        help="stabilize after every N operations; 0 for never",
+    )
+    every = "%s every N operations on average; 0 for never"
+    add("--partition-every", type=at_least(0), default=0, metavar="N", help=every % "partition or heal the network")
+    add("--kill-every", type=at_least(0), default=0, metavar="N", help=every % "kill or restart a server")
+    add("--move-every", type=at_least(0), default=0, metavar="N", help=every % "move a client to another server")
+    add("--delay", type=argument_type(time_of), default="0ms", metavar="TIME", help="maximum delay of a server link")
+    add(
+        "--loss",
+        type=argument_type(loss_of),
+        default="0%",
+        metavar="PERCENT",
+        help="maximum loss rate of a server link",
+    )
+    add("--seed", type=at_least(0), default=0, metavar="N", help="random seed")
 
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:

@@ -31,8 +31,9 @@ from control.settings import check_trace_folder
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
+from scripts.generate import add_options
 from scripts.shared import ROOT, make_parser, run_main
-from scripts.workload import Workload, WorkloadPlan, add_options
+from tools.workload import Workload, WorkloadPlan
 
 DEFAULT_WORKLOAD = (
     "--operations=200 --keys=10 --clients=4 --servers=4 "

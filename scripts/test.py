@@ -34,7 +34,6 @@ from tqdm import tqdm
 from formats.output_paths import OutputError
 from formats.text import printable
 from scripts.shared import at_least, between, make_parser, run_main
-from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
@@ -43,6 +42,7 @@ from tools.grading.guarantees import Kind
 from tools.grading.patterns import as_setting
 from tools.grading.sandbox import Limits
 from tools.grading.settings import CaseSettings, SettingError, SubmissionSettings
+from tools.grading.short_scripts import short_scripts
 from tools.grading.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
 from tools.grading.workers import Workers

@@ -15,10 +15,10 @@ from support.terminal import Terminal
 
 from rpc import tracing
 from rpc.tracing import TraceEvent, read_run
-from scripts.workload import Sizes, Workload, WorkloadPlan
 from tools.dev.driver import MasterProcess, processes, run, wait_until
 from tools.report.builder import build_timeline
 from tools.report.svg import draw
+from tools.workload import Sizes, Workload, WorkloadPlan
 
 NO_GOSSIP = ("--gossip-interval", "0")
 TWO = "joinServer 0\njoinServer 1\n"

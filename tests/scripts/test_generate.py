@@ -19,8 +19,9 @@ from support.scripts import FAULTS
 from support.stalls import run_file, run_stalling
 
 from checking.history.verdict import check
-from scripts.workload import WorkloadPlan, add_options
+from scripts.generate import add_options
 from tools.dev.driver import ROOT, run
+from tools.workload import WorkloadPlan
 
 GENERATE = (sys.executable, str(ROOT / "scripts" / "generate.py"))
 

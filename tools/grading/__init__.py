@@ -2,7 +2,8 @@
 
 The modules form four groups. Intake prepares a submission, the sandbox runs it, the correctness modules judge what it
 printed, and the marks go to the results. bug_search/ (`daadkvs test`) and gradescope/ combine them, as scripts/grade.py
-does. assignment/ holds the ready-made assignment, and wrong_stores the bugs by which its hidden tests are chosen.
+does. assignment/ holds the ready-made assignment. short_scripts generates random tests, and hidden_tests chooses among
+them by the bugs in wrong_stores.
 
 Intake: from the teacher's files to a command
     downloads, platforms             split Canvas and Moodle downloads into submissions

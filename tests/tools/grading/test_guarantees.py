@@ -11,12 +11,12 @@ from submissions.variants import FREEDOMS, ClientCache, ClientRelay, ErrKeyForEr
 from support.any_store import possible_answers
 from support.cases import case, guarantee_case, marked, run_variant, small_script
 
-from scripts.short_scripts import short_scripts
 from tools.dev.driver import run
 from tools.grading.bug_search.portable import Commands, make_portable
 from tools.grading.guarantees import GuaranteeChecker
 from tools.grading.marking import mark
 from tools.grading.sandbox import RunResult
+from tools.grading.short_scripts import short_scripts
 
 START = "joinServer 0, joinServer 1, joinClient 5 0, joinClient 6 1, "
 MOVED = "put 5 x a, stabilize, breakConnection 0 1, put 5 x b, breakConnection 5 0, createConnection 5 1, get 5 x"

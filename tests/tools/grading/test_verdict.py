@@ -9,9 +9,9 @@ import pytest
 from submissions.variants import Plain
 from support.cases import CORRECT, SCRIPT, case, guarantee_case, run_variant
 
-from scripts.short_scripts import short_scripts
 from tools.grading.guarantees import Kind
 from tools.grading.sandbox import RunResult
+from tools.grading.short_scripts import short_scripts
 from tools.grading.verdict import check_run
 
 CASE = case(check="guarantees")

@@ -12,11 +12,11 @@ import pytest
 from submissions import variants
 
 from rpc.process_table import HAS_PROC
-from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.report import describe
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.settings import CaseSettings
+from tools.grading.short_scripts import short_scripts
 from tools.grading.submissions import Submission
 from tools.grading.suite import make_case
 from tools.grading.workers import Workers

@@ -9,11 +9,11 @@ import pytest
 from submissions.variants import BUGS, LeakAcrossCut, Plain, SmallerIdMustComeFirst
 from support.cases import guarantee_case, run_variant
 
-from scripts.short_scripts import short_scripts
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.shrinker import shrink
 from tools.grading.marking import check_guarantees
 from tools.grading.script_rules import first_problem
+from tools.grading.short_scripts import short_scripts
 
 
 def failure_check(bug: type[Plain]) -> Callable[[Commands], bool]:
