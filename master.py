@@ -48,7 +48,7 @@ from rpc import tracing
 if TYPE_CHECKING:
     from console.prompt import Prompt
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 
 def main() -> int:

@@ -51,6 +51,13 @@ These cover what 0.4.0 added, and were recorded with commit 914c0bb:
 | first_steps.py        | README.md: tests/commands/; docs/reference.md: The prompt; docs/play.md                      |
 | assignment_options.sh | docs/grading.md: Hidden tests, Class lists; docs/writing-tests.md; docs/testing.md           |
 
+These cover what 0.5.0 added, and were recorded with commit 11997ae:
+
+| program            | what it was written by                                                                          |
+|--------------------|-------------------------------------------------------------------------------------------------|
+| siblings.py        | docs/json.md: Versions, Snapshots, Pausing gossip; docs/python.md: Resolving a conflict         |
+| complete_script.sh | docs/reference.md: Gossip in scripts, Output files                                              |
+
 The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """

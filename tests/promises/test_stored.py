@@ -1,8 +1,8 @@
 """Data directories, histories and traces from earlier releases open without loss.
 
 stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store format 2, traces
-with vector clocks and discarded batches, and histories with causes. 06606c9 has the formats of 0.5.0: stores with
-siblings, and traces in which clients reject answers. The tests work on copies.
+with vector clocks and discarded batches, and histories with causes. 11997ae is release 0.5.0: stores with siblings,
+and traces in which clients reject answers. 06606c9 is an earlier commit with its formats. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -75,7 +75,14 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "06606c9"} <= {release.name for release in RELEASES}
+    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "11997ae"} <= {release.name for release in RELEASES}
+
+
+@pytest.mark.long
+def test_clocks_and_siblings_are_those_that_0_5_0_recovers() -> None:
+    listed = python("tests/promises/stored/list_siblings.py", ROOT).stdout.decode().splitlines()
+    recorded = (HERE / "stored" / "siblings.jsonl").read_text().splitlines()
+    assert [line for line in recorded if line not in listed] == []
 
 
 def test_servers_recover_everything(release: Path) -> None:
@@ -203,9 +210,10 @@ def test_put_before_stabilize_replaces_a_dropped_loser_everywhere(met: Path) -> 
         assert siblings(run, "cart", 5) == 5 * ["both"]
 
 
-def test_stored_siblings_are_recovered(tmp_path: Path) -> None:
+@pytest.mark.parametrize("commit", ["06606c9", "11997ae"])
+def test_stored_siblings_are_recovered(tmp_path: Path, commit: str) -> None:
     """The same script as in `met`, run by a release that keeps siblings. Server 2 has them in a snapshot."""
-    with opened(shutil.copytree(HERE / "stored" / "06606c9" / "met", tmp_path / "met"), 5) as run:
+    with opened(shutil.copytree(HERE / "stored" / commit / "met", tmp_path / "met"), 5) as run:
         assert siblings(run, "cart", 5) == [*3 * ["bread apples"], "apples", "bread"]
         assert siblings(run, "colour", 5) == [*3 * ["blue red"], "blue", "red"]
         run.stabilize()
