@@ -211,7 +211,7 @@ def _bytes(size: str) -> int:
 def _child_finder() -> Callable[[int], list[int]]:
     """Return a function that lists a process's children. Unless the kernel lists them, all processes are read now."""
     if HAS_PROC and LISTS_CHILDREN:
-        return lambda pid: [int(child) for thread in threads(pid) for child in read(f"{thread}/children").split()]
+        return _listed_children
     if HAS_PROC:
         parents = {pid: stat(pid).parent for pid in all_pids()}
     else:
@@ -220,6 +220,12 @@ def _child_finder() -> Callable[[int], list[int]]:
     for pid, parent in parents.items():
         by_parent.setdefault(parent, []).append(pid)
     return lambda pid: by_parent.pop(pid, [])
+
+
+def _listed_children(pid: int) -> list[int]:
+    """Read the kernel's list. gVisor's also has the children's threads, whose ids differ from their `Tgid`."""
+    listed = (child for thread in threads(pid) for child in read(f"{thread}/children").split())
+    return [int(child) for child in listed if f"\nTgid:\t{child}\n" in read(f"{child}/status")]
 
 
 def ps(selection: list[str], *columns: str) -> str:

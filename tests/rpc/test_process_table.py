@@ -7,11 +7,13 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+from support.grades import UNSHARE, require_namespaces
 
 from rpc import process_table
-from tools.dev.driver import LIMIT_SECONDS, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -38,6 +40,29 @@ def test_descendants_of_a_tree() -> None:
     with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         pids = {int(process.stdout.readline()) for _ in range(8)}
         assert sorted(process_table.descendants(process.pid)) == sorted(pids - {process.pid})
+
+
+LISTS_THREADS = """\
+import os, subprocess, sys
+from rpc.process_table import children
+
+code = "import threading; threading.Thread(target=input).start(); print(flush=True)"
+with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+    child.stdout.readline()
+    with open(sys.argv[1], "w") as file:
+        print(*os.listdir(f"/proc/{child.pid}/task"), file=file)
+    subprocess.run(["mount", "--bind", file.name, f"/proc/{os.getpid()}/task/{os.getpid()}/children"], check=True)
+    found = children(os.getpid())
+    child.kill()
+assert found == [child.pid], found
+"""
+
+
+@pytest.mark.parametrize("backend", ["by /proc"], indirect=True)
+def test_threads_are_not_children(tmp_path: Path) -> None:
+    """A mount makes the kernel's list look like gVisor's, which includes the threads of each child."""
+    require_namespaces()
+    subprocess.run([*UNSHARE, sys.executable, "-c", LISTS_THREADS, tmp_path / "children"], cwd=ROOT, check=True)
 
 
 def test_start_time() -> None:
