@@ -108,6 +108,27 @@ def _has_namespaces() -> bool:
     return bool(shutil.which("unshare")) and subprocess.run(command, capture_output=True).returncode == 0
 
 
+DOCKER_CAPABILITIES = (
+    "-all,+audit_write,+chown,+dac_override,+fowner,+fsetid,+kill,+mknod,+net_bind_service,+net_raw,+setfcap,+setgid,"
+    "+setpcap,+setuid,+sys_chroot"
+)
+
+
+def like_docker(folder: Path) -> list[str]:
+    """Return a wrapper that runs a command as Docker does by default, on a machine with a user `student`.
+
+    The command is root with few capabilities, has its own network, and can't create namespaces, because the kernel
+    refuses them in a chroot. The wrapper keeps a file in *folder*.
+    """
+    require_namespaces()
+    if os.geteuid() != 0 or not shutil.which("ip"):
+        pytest.skip("needs root and iproute2")
+    hand_in(folder, {"passwd": "root:x:0:0::/root:/bin/sh\nstudent:x:54321:54321::/nonexistent:/bin/sh\n"})
+    setup = 'ip link set lo up; mount --bind "$0" /etc/passwd; mount --rbind / /mnt; exec "$@"'
+    confine = [shutil.which("chroot") or "chroot", "/mnt", "setpriv", "--bounding-set", DOCKER_CAPABILITIES]
+    return ["unshare", "--mount", "--net", "sh", "-ec", setup, str(folder / "passwd"), *confine, "--inh-caps", "-all"]
+
+
 def own_network(setup: str = "") -> list[str]:
     """Return a wrapper that runs a command in a new network, where no other test can take a fixed port."""
     require_namespaces()

@@ -20,10 +20,13 @@ import signal
 import socket
 import struct
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
 _PR_SET_PDEATHSIG = 1
+_PR_GET_PDEATHSIG = 2
 _PR_SET_DUMPABLE = 4
 _PR_SET_CHILD_SUBREAPER = 36
 _PR_SET_NO_NEW_PRIVS = 38
@@ -67,6 +70,28 @@ def forbid_new_privileges() -> None:
 def stay_dumpable() -> None:
     """Keep this process's files in /proc writable after it has changed its user."""
     _prctl(_PR_SET_DUMPABLE, 1)
+
+
+@contextmanager
+def acting_as(uid: int, gid: int) -> Iterator[None]:
+    """Take another effective user and group for the body, which requires root. Signals wait until it is over."""
+    parent, death_signal = os.getppid(), ctypes.c_int()
+    _prctl(_PR_GET_PDEATHSIG, ctypes.addressof(death_signal))
+
+    def watch_parent_again() -> None:  # Every change of identity cancels `die_with_parent`.
+        die_with_parent(death_signal.value)
+        if os.getppid() != parent:
+            os.kill(os.getpid(), death_signal.value)
+
+    with ExitStack() as restore:
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        restore.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
+        restore.callback(watch_parent_again)
+        restore.callback(os.setegid, os.getegid())
+        restore.callback(os.seteuid, os.geteuid())
+        os.setegid(gid)
+        os.seteuid(uid)
+        yield
 
 
 def enter() -> None:

@@ -3,7 +3,8 @@
 An orphan is adopted by its nearest *subreaper* ancestor (prctl(2)). A program that forks twice and leaves its session
 and process group therefore still descends from the worker that started it.
 
-Any process may exit while it is being inspected. It then has no children and uses no memory or CPU time.
+Any process may exit while it is being inspected. It then has no children and uses no memory or CPU time. A measurement
+that is unavailable counts as zero too, so that it can't make a program exceed a limit.
 
 Without /proc (on macOS), nothing is measured, and `ps` finds the processes to kill. That system has no subreapers, so
 an orphan escapes if it has also left its session.
@@ -16,10 +17,11 @@ import signal
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 
 from rpc import process_table
 from rpc.process_table import HAS_PROC, read, stat, threads
+from tools.grading.isolation import acting_as
 
 _KILL_SECONDS = 5.0
 """How long to keep killing processes that `ps` still lists."""
@@ -31,15 +33,19 @@ def descendants(ancestor: int) -> list[int]:
 
 
 def peak_memory(pid: int) -> int:
-    """Return the peak resident set size of a process, in bytes."""
-    return _size(f"{pid}/status", "VmHWM")
+    """Return the peak resident set size of a process, in bytes. gVisor has only the current one."""
+    return _size(f"{pid}/status", "VmHWM") or _size(f"{pid}/status", "VmRSS")
 
 
 def exceeds_memory(pids: Sequence[int], limit: int) -> bool:
     """Check whether the processes together use more than *limit* bytes, counting shared pages once."""
     if sum(_size(f"{pid}/status", "VmRSS") for pid in pids) <= limit:  # an upper bound that is much cheaper to read
         return False
-    return sum(_size(f"{pid}/smaps_rollup", "Pss") or _size(f"{pid}/status", "VmRSS") for pid in pids) > limit
+    total = 0
+    for pid in pids:
+        with suppress(OSError), _as_owner_of(pid):
+            total += _size(f"{pid}/smaps_rollup", "Pss")
+    return total > limit
 
 
 def cpu_seconds(pid: int) -> float:
@@ -66,11 +72,20 @@ def count_all_threads() -> int:
 def open_files(pid: int) -> list[os.stat_result]:
     """Return the status of each file that a process has open."""
     files = []
-    with suppress(OSError):
+    with suppress(OSError), _as_owner_of(pid):
         for fd in os.listdir(f"/proc/{pid}/fd"):
             with suppress(OSError):
                 files.append(os.stat(f"/proc/{pid}/fd/{fd}"))
     return files
+
+
+def _as_owner_of(pid: int) -> AbstractContextManager[None]:
+    """Take the identity of a process. Raises OSError.
+
+    Without CAP_SYS_PTRACE, which Docker drops, even root can't see the memory map or the open files of another user's.
+    """
+    owner = os.stat(f"/proc/{pid}")
+    return nullcontext() if owner.st_uid == os.geteuid() else acting_as(owner.st_uid, owner.st_gid)
 
 
 def reap(child: int, options: int = 0) -> tuple[int, int, bool]:

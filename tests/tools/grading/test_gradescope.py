@@ -1,17 +1,23 @@
-"""The packed autograder, run locally in the folder layout that Gradescope documents."""
+"""The packed autograder, run locally in the folder layout that Gradescope documents.
+
+As on Gradescope, it runs with Docker's default capabilities, and submissions run as another user, if we are root.
+"""
 
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
+import tempfile
 import zipfile
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, require_namespaces
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, like_docker, require_namespaces
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
@@ -20,14 +26,25 @@ from tools.grading.sandbox import Limits
 from tools.grading.settings import GENERATED_TAG, SubmissionSettings
 from tools.grading.suite import read_suite
 
+IS_ROOT = os.geteuid() == 0
+
+
+@pytest.fixture
+def tmp_path() -> Iterator[Path]:
+    """Replace pytest's folder, which another user can't reach."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        Path(folder).chmod(0o755)
+        yield Path(folder)
+
 
 @pytest.fixture
 def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
-def start(tests: Path, submission: Path, *options: str | Path) -> subprocess.Popen[bytes]:
+def start(tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT) -> subprocess.Popen[bytes]:
     """Pack the autograder, install it in Gradescope's folder layout, and start it."""
+    wrapper = like_docker(tests.parent) if in_docker else []
     root, archive = tests.parent / "autograder", tests.parent / "autograder.zip"
     done = grade(tests, "-o", archive, *options, script="autograder.py")
     assert (done.returncode, done.stderr) == (0, "")
@@ -39,14 +56,14 @@ def start(tests: Path, submission: Path, *options: str | Path) -> subprocess.Pop
         packed.extractall(root / "source")
     stubs = tests.parent / "stubs"  # so that setup.sh installs nothing and adds no user
     stubs.mkdir()
-    (stubs / "python3").symlink_to(base_python())
+    (stubs / "python3").symlink_to("/usr/bin/python3" if in_docker else base_python())  # within its user's reach
     for name in ("apt-get", "useradd", "id"):
         (stubs / name).write_text("#!/bin/sh\nexit 0\n")
         (stubs / name).chmod(0o755)
     shutil.copytree(submission, root / "submission")
     variables = {"PATH": f"{stubs}:/usr/bin:/bin", "AUTOGRADER_ROOT": str(root), "TMPDIR": str(tests.parent)}
     subprocess.run(["sh", root / "source" / "setup.sh"], env=variables, timeout=3 * LIMIT_SECONDS, check=True)
-    return subprocess.Popen(["sh", root / "source" / "run_autograder"], env=variables)
+    return subprocess.Popen([*wrapper, "sh", root / "source" / "run_autograder"], env=variables)
 
 
 def read_results(tests: Path) -> dict[str, Any]:
@@ -54,9 +71,9 @@ def read_results(tests: Path) -> dict[str, Any]:
     return json.loads(path.read_text()) if path.exists() else {}
 
 
-def gradescope(tests: Path, submission: Path, *options: str | Path) -> dict[str, Any]:
+def gradescope(tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT) -> dict[str, Any]:
     """Run the autograder to its end, and return results.json."""
-    with start(tests, submission, *options) as autograder:
+    with start(tests, submission, *options, in_docker=in_docker) as autograder:
         assert autograder.wait(LIMIT_SECONDS) == 0
     return read_results(tests)
 
@@ -166,21 +183,23 @@ def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_results_are_private(tests: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("in_docker", [True, False], ids=["by permissions", "by namespaces"])
+def test_results_are_private(tests: Path, tmp_path: Path, in_docker: bool) -> None:
     require_namespaces()
     root = hand_in(tmp_path / "autograder", {"submission_metadata.json": "{}"})
     program = f"{SHELL}cat {root}/*.json {root}/*/*.json\n"
-    assert gradescope(tests, hand_in(tmp_path / "ann", {"master": program}))["tests"][0]["status"] == "passed"
+    found = gradescope(tests, hand_in(tmp_path / "ann", {"master": program}), in_docker=in_docker)
+    assert found["tests"][0]["status"] == "passed"
     assert (root / "results").stat().st_mode & 0o777 == 0o700
     assert (root / "submission_metadata.json").stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.long
 def test_points_survive_a_kill(tests: Path, tmp_path: Path) -> None:
+    """The first run lasts until the worker has inspected it as the student, after which it must still notice a kill."""
     hand_in(tests, {"two.txt": f"#: timeout = 500\n{SCRIPT}stabilize\n"})
-    with start(
-        tests, hand_in(tmp_path / "ann", {"master": f"{SHELL}! grep -q stabilize || sleep 500\n"})
-    ) as autograder:
+    ann = hand_in(tmp_path / "ann", {"master": f"{SHELL}sleep 0.3\n! grep -q stabilize || sleep 500\n"})
+    with start(tests, ann) as autograder:
         try:
             wait_until(lambda: any(test["score"] for test in read_results(tests).get("tests", ())), "the first result")
         finally:
@@ -191,6 +210,45 @@ def test_points_survive_a_kill(tests: Path, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_total_memory_limit(tests: Path, tmp_path: Path) -> None:
-    program = "import os, signal\nos.fork(); os.fork()\nkept = b'x' * (40 << 20)\nsignal.pause()\n"
-    results = gradescope(tests, hand_in(tmp_path / "ann", {"master.py": program}), "--container-memory", "200")
-    assert "together exceeded the memory limit" in results["tests"][0]["output"]
+    """The last put of each script chooses the program's behaviour. Nobody can inspect a process that isn't dumpable."""
+    program = """\
+import ctypes, os, signal, sys, time
+script = sys.stdin.read()
+if "undumpable" in script:
+    ctypes.CDLL(None).prctl(4, 0)
+kept = b"x" * ((120 if "large" in script else 40) << 20)
+if all([os.fork(), os.fork()]):
+    print("a:b")
+if "private" in script:
+    kept = b"y" * len(kept)
+if "private" in script or "large" in script:
+    signal.pause()
+time.sleep(0.3)
+"""
+    names = ("private", "shared", "undumpable", "undumpablelarge")
+    (tests / "one.txt").unlink()
+    hand_in(tests, {f"{name}.txt": f"{SCRIPT}put 5 {name} c\n" for name in names})
+    ann = hand_in(tmp_path / "ann", {"master.py": program})
+    private, shared, undumpable, large = gradescope(tests, ann, "--container-memory=200", "--memory=100")["tests"]
+    assert "together exceeded the memory limit" in private["output"]
+    assert (shared["status"], undumpable["status"]) == ("passed", "passed")
+    assert "It exceeded the memory limit" in large["output"]
+
+
+@pytest.mark.long
+def test_fixed_port_is_released(tests: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    """With -E, Python doesn't report its ports to the grader, so it stands for C."""
+    program = f"""\
+#!/usr/bin/python3 -E
+import socket, time
+listener = socket.socket()
+listener.bind(("127.0.0.1", 7311))
+listener.listen()
+client = socket.create_connection(listener.getsockname())
+listener.accept()[0].close()
+time.sleep(0.5)
+{CORRECT}"""
+    hand_in(tests, {"two.txt": SCRIPT})
+    found = gradescope(tests, hand_in(tmp_path / "ann", {"master": program}), in_docker=True)
+    assert [test["score"] for test in found["tests"]] == [1, 1]
+    assert "TIME_WAIT" not in capfd.readouterr().err
