@@ -44,6 +44,9 @@ _TIME_WAIT_SECONDS = 70 if HAS_PROC else 31
 _IP_LOCAL_PORT_RANGE = 51
 """A socket option of Linux 6.3 and later."""
 
+_UNUSED_ADDRESS = IPv4Address("127.255.255.254")
+"""Only a socket that is bound to all IPv4 addresses occupies a port here."""
+
 _BIND_FAILED = re.compile(rb"address (already )?in use|EADDRINUSE", re.IGNORECASE)
 
 _WAITING = "note: waiting up to a minute for a port in TIME_WAIT; programs avoid that by setting SO_REUSEADDR"
@@ -64,13 +67,15 @@ if hasattr(sys, "addaudithook"):
     sys.addaudithook(record_port)
 """
 
+_Address = IPv4Address | IPv6Address
+
 
 class _Socket(NamedTuple):
     """A line of /proc/net/tcp."""
 
-    address: IPv4Address | IPv6Address
+    address: _Address
     port: int
-    peer_address: IPv4Address | IPv6Address
+    peer_address: _Address
     peer_port: int
     listens: bool
     inode: int
@@ -139,8 +144,8 @@ class SharedPorts:
         # own connections are harmless if it sets SO_REUSEADDR.
         ephemeral = _ephemeral_ports()
         fixed = {closed for closed in suspects if closed.port not in ephemeral}
-        refusing = set(filter(_refuses_reuse, {closed.port for closed in fixed}))
-        return {closed for closed in fixed if closed in self._inherited or closed.port in refusing}
+        refusing = {end for end in {(closed.address, closed.port) for closed in fixed} if _refuses_reuse(*end)}
+        return {closed for closed in fixed if closed in self._inherited or (closed.address, closed.port) in refusing}
 
     def _wait_for(self, connections: set[_Socket]) -> None:
         """Wait until these connections have expired. Without /proc, wait for as long as that can take."""
@@ -159,13 +164,21 @@ def _failed_to_bind(result: RunResult) -> bool:
 def _closed_connections() -> set[_Socket]:
     """Return the closed connections within this machine, unless something listens at one of their ends."""
     sockets = [*_sockets()]
-    listening = {found.port for found in sockets if found.listens}
+    listening = {(found.address, found.port) for found in sockets if found.listens}
+
+    def has_listener(address: _Address, port: int) -> bool:
+        if (address, port) in listening or (type(address)(0), port) in listening:
+            return True
+        # /proc doesn't say whether a listener on all IPv6 addresses also accepts IPv4.
+        return (IPv6Address(0), port) in listening and _refuses_reuse(_UNUSED_ADDRESS, port)
+
     return {
         found
         for found in sockets
         if not found.inode
         and (found.peer_address.is_loopback or found.peer_address == found.address)
-        and listening.isdisjoint((found.port, found.peer_port))
+        and not has_listener(found.address, found.port)
+        and not has_listener(found.peer_address, found.peer_port)
     }
 
 
@@ -177,8 +190,7 @@ def _server_ends(connections: set[_Socket], known_ports: set[int]) -> set[_Socke
 
 def _reset(closed: _Socket) -> None:
     """End a connection's TIME_WAIT, if the kernel allows it."""
-    family = socket.AF_INET if closed.address.version == 4 else socket.AF_INET6
-    with suppress(OSError), socket.socket(family) as peer:
+    with suppress(OSError), _new_socket(closed.address) as peer:
         peer.setblocking(False)
         try:
             peer.bind((str(closed.peer_address), closed.peer_port))
@@ -187,15 +199,19 @@ def _reset(closed: _Socket) -> None:
         peer.connect((str(closed.address), closed.port))
 
 
-def _refuses_reuse(port: int) -> bool:
+def _refuses_reuse(address: _Address, port: int) -> bool:
     """Check whether a port is blocked even for a socket that sets SO_REUSEADDR."""
-    with socket.socket() as probe:
+    with _new_socket(address) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            probe.bind(("", port))
+            probe.bind((str(address), port))
         except OSError as error:
             return error.errno == errno.EADDRINUSE
     return False
+
+
+def _new_socket(address: _Address) -> socket.socket:
+    return socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6)
 
 
 def _sockets() -> Iterator[_Socket]:
@@ -206,13 +222,13 @@ def _sockets() -> Iterator[_Socket]:
                 yield _Socket(*_endpoint(local), *_endpoint(remote), state == "0A", int(inode))
 
 
-def _endpoint(text: str) -> tuple[IPv4Address | IPv6Address, int]:
+def _endpoint(text: str) -> tuple[_Address, int]:
     address, port = text.split(":")
     return _address(address), int(port, 16)
 
 
 @lru_cache
-def _address(digits: str) -> IPv4Address | IPv6Address:
+def _address(digits: str) -> _Address:
     """Parse an address that consists of hexadecimal words in the machine's byte order."""
     address = ip_address(b"".join(struct.pack("I", int(word, 16)) for word in re.findall(".{8}", digits)))
     return (isinstance(address, IPv6Address) and address.ipv4_mapped) or address

@@ -96,6 +96,18 @@ def test_connections_from_the_shell_are_removed(tests: Path, tmp_path: Path) -> 
     assert "ann: 2 of 3" in done.stdout and not done.stderr
 
 
+@pytest.mark.parametrize("address", ["127.0.0.2", "::"])
+def test_listener_at_another_address_is_no_obstacle(tests: Path, tmp_path: Path, address: str) -> None:
+    """The listener on :: accepts only IPv6."""
+    if address == "::" and not socket.has_dualstack_ipv6():
+        pytest.skip("not applicable without IPv6")
+    listen = f"socket.create_server(({address!r}, 7311), family=socket.AF_INET{'6' * (address == '::')})"
+    bystander = [sys.executable, "-c", f"import socket, subprocess, sys\nwith {listen}: subprocess.run(sys.argv[1:])"]
+    ann = hand_in(tmp_path / "ann", {"master.py": store().replace('bind(("", ', 'bind(("127.0.0.1", ')})
+    done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=[*own_network(), *bystander])
+    assert "ann: 2 of 3" in done.stdout and not done.stderr
+
+
 def test_kernel_that_keeps_time_wait(tests: Path, tmp_path: Path) -> None:
     (tests / "restart.txt").unlink()
     ann = hand_in(tmp_path / "ann", {"master.py": store()})
