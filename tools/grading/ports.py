@@ -11,10 +11,10 @@ are left alone. Between runs, the old connections are removed:
 2. After the run, connect to each of these ports from the other end of each old connection. The old socket answers the
    SYN with an ACK, and the new one answers that with a reset, which ends TIME_WAIT (RFC 1337).
 3. If connections from before the run may have been in its way, repeat it once they are gone. That takes a minute if
-   their ports are unknown, because a program exited before the first sample.
+   their ports are unknown, because a program exited before the first sample, or if the kernel doesn't list them.
 
-If step 2 is impossible (on macOS, or with net.ipv4.tcp_rfc1337), Python sets SO_REUSEADDR on the first socket that a
-run binds to each port. A server that is restarted within the run still fails without that option.
+If step 2 is impossible (on macOS, under gVisor, or with net.ipv4.tcp_rfc1337), Python sets SO_REUSEADDR on the first
+socket that a run binds to each port. A server that is restarted within the run still fails without that option.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import cache, lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
@@ -116,7 +116,8 @@ class SharedPorts:
         suspects = {closed for closed in before if closed.port in requested}
         if not suspects or suspects & _closed_connections():
             obstacles = self._obstacles(result, suspects if requested else _server_ends(before, self._ports))
-            if not obstacles and (HAS_PROC or not _failed_to_bind(result)):
+            is_unexplained = _failed_to_bind(result) and not (HAS_PROC and (requested or _lists_closed_connections()))
+            if not obstacles and not is_unexplained:
                 return result
             self._wait_for(obstacles)
         result = attempt()
@@ -148,9 +149,9 @@ class SharedPorts:
         return {closed for closed in fixed if closed in self._inherited or (closed.address, closed.port) in refusing}
 
     def _wait_for(self, connections: set[_Socket]) -> None:
-        """Wait until these connections have expired. Without /proc, wait for as long as that can take."""
+        """Wait until these connections have expired. If none is known, wait for as long as that can take."""
         deadline = time.monotonic() + _TIME_WAIT_SECONDS
-        while (connections & _closed_connections() or not HAS_PROC) and time.monotonic() < deadline:
+        while (not connections or connections & _closed_connections()) and time.monotonic() < deadline:
             if not self._has_waited:
                 self._has_waited = True
                 print(_WAITING, file=sys.stderr, flush=True)
@@ -180,6 +181,18 @@ def _closed_connections() -> set[_Socket]:
         and not has_listener(found.address, found.port)
         and not has_listener(found.peer_address, found.peer_port)
     }
+
+
+@cache
+def _lists_closed_connections() -> bool:
+    """Check whether /proc shows connections that no process has open. gVisor's doesn't.
+
+    The probe is never accepted, so closing the listener resets it, and it leaves nothing in TIME_WAIT.
+    """
+    with suppress(OSError), socket.socket() as client, socket.create_server(("127.0.0.1", 0)) as listener:
+        client.connect(listener.getsockname())
+        return any(found.port == listener.getsockname()[1] and not found.inode for found in _sockets())
+    return True  # Without a loopback network, no connection can be in the way.
 
 
 def _server_ends(connections: set[_Socket], known_ports: set[int]) -> set[_Socket]:
