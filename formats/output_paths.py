@@ -1,7 +1,7 @@
 """The one rule for every option that writes: check all output paths before any work starts.
 
-An output may replace an earlier output, but neither an input of the same run nor a script. Files are compared by
-identity, so that links and redirections count. Devices and pipes hold no data, and are always accepted.
+An output may replace that of an earlier run, but neither a script nor an input or another output of the same run. Files
+are compared by identity, so that links and redirections count. Devices and pipes hold no data, and are always accepted.
 
 This module uses only the standard library, because the Gradescope autograder includes it.
 """
@@ -44,6 +44,7 @@ def check_outputs(
     """
     created: set[Path] = set()
     existing: dict[tuple[int, int], AnyPath] = {}
+    targets: set[object] = set()
     other_files = _given(files)
     try:
         for path in _given(folders):
@@ -52,6 +53,11 @@ def check_outputs(
             _check_file(path, created)
             if identity := _identity(path):
                 existing[identity] = path
+            elif os.path.exists(path):  # a device or a pipe
+                continue
+            if (target := identity or os.path.realpath(path)) in targets:
+                raise OutputError(f"{path}: two outputs would be written to this file")
+            targets.add(target)
     except OSError as error:
         raise OutputError(f"{path}: {error.strerror}") from error
     for source in inputs if existing else ():

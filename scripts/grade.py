@@ -36,7 +36,7 @@ from scripts.shared import at_least, between, make_parser, need, run_main, show_
 from tools.grading.case import Case
 from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
-from tools.grading.feedback import write_pages
+from tools.grading.feedback import is_feedback_page, page_paths, write_pages
 from tools.grading.gradebook import Gradebook
 from tools.grading.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.marksheet import Marksheet
@@ -109,6 +109,8 @@ def _run(options: argparse.Namespace) -> int:
             sheet = Marksheet(_prepare_class(options, suite, workers), roster)
         else:
             sheet = Marksheet(_prepare_command(options, suite, workers))
+        if options.feedback:
+            _check_outputs(options, suite, page_paths(options.feedback, sheet.titles()))
         ungraded = _problems(sheet.submissions, workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
@@ -138,13 +140,13 @@ def _run(options: argparse.Namespace) -> int:
     return int(any(100 * result.score < options.fail_under * points for result in results))
 
 
-def _check_outputs(options: argparse.Namespace, suite: Suite) -> None:
+def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:
     """Raise OutputError if a result can't be written, or would replace an input other than a gradebook's export."""
     results = [path for form in FORMATS if (path := getattr(options, form)) and path != "-"]
-    results += options.feedback.glob("*.html") if options.feedback else ()
-    for outputs, roster in ((results, options.roster), ([options.gradebook], None)):
-        inputs = chain([roster], _test_files(options.tests, suite), _program_files(options))
-        check_outputs(outputs, folders=[options.feedback], inputs=inputs)
+    results += pages
+    inputs = chain(_test_files(options.tests, suite), _program_files(options))
+    check_outputs(results, folders=[options.feedback], inputs=[options.roster])
+    check_outputs([*results, options.gradebook], folders=[options.feedback], inputs=inputs)
 
 
 def _test_files(folder: Path, suite: Suite) -> list[Path]:
@@ -155,13 +157,19 @@ def _test_files(folder: Path, suite: Suite) -> list[Path]:
 
 
 def _program_files(options: argparse.Namespace) -> Iterator[Path]:
-    """Yield the files of what is graded. In a submission's folder only code counts, as it may hold earlier results."""
+    """Yield the files of what is graded. A submission's folder may also hold earlier results."""
     with suppress(ValueError):  # An invalid command is reported later.
         yield from map(Path, shlex.split(options.master or ""))
     for submission in options.submissions:
         yield submission
         for folder, _, names in os.walk(submission):
-            yield from (Path(folder, name) for name in names if name in PROGRAMS or name.endswith(_SOURCE_SUFFIXES))
+            yield from filter(_is_students_work, (Path(folder, name) for name in names))
+
+
+def _is_students_work(path: Path) -> bool:
+    if path.suffix == ".html":
+        return not is_feedback_page(path)
+    return path.name in PROGRAMS or path.name.endswith(_SOURCE_SUFFIXES)
 
 
 def _confidential_paths(options: argparse.Namespace, suite: Suite) -> list[Path]:

@@ -33,8 +33,17 @@ def test_earlier_outputs_and_devices_may_be_replaced() -> None:
     Path("marks.csv").write_text("name\n")
     Path("class.csv").write_text("name\n")
     os.mkfifo("pipe")
-    check_outputs(["marks.csv", "new", os.devnull, "pipe"], inputs=["class.csv", os.devnull, "pipe"])
+    check_outputs(["marks.csv", "new", *[os.devnull, "pipe"] * 2], inputs=["class.csv", os.devnull, "pipe"])
     assert sorted(os.listdir()) == ["class.csv", "marks.csv", "pipe"]
+
+
+@pytest.mark.parametrize(("first", "second"), [("new", "./new"), ("new", "dangling"), ("old", "hard")])
+def test_two_outputs_need_two_files(first: str, second: str) -> None:
+    Path("old").touch()
+    os.link("old", "hard")
+    os.symlink("new", "dangling")
+    with pytest.raises(OutputError, match=f"^{second}: two outputs would be written to this file$"):
+        check_outputs([first], scripts=[second])
 
 
 def test_only_a_script_replaces_a_script() -> None:

@@ -7,6 +7,8 @@ on a phone, or printed. Of hidden tests, it shows only the subtotal.
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from pathlib import Path
@@ -27,6 +29,9 @@ _MAX_DIFFERENCES = 20
 
 _MAX_DIAGRAM_LINES = 60
 """The diagram of a longer script would be unreadable."""
+
+_TITLE = re.compile(rb"<title>.*: [\d.e+-]+ of [\d.e+-]+ points</title>\n<style>")
+"""Identifies the pages of all releases."""
 
 _STYLE = """
 :root { color-scheme: light }
@@ -50,6 +55,28 @@ figure { margin: 1rem 0; overflow-x: auto }
 """
 
 
+def page_paths(folder: Path, titles: Iterable[str]) -> Iterator[Path]:
+    """Yield a different path for the page of each title."""
+    taken: set[str] = set()
+    for number, title in enumerate(titles, 1):
+        name = title.replace("/", "-")
+        while normalise(name) in taken:  # The pages may be copied to a file system that ignores letter case.
+            name += f" ({number})"
+        taken.add(normalise(name))
+        yield folder / f"{name}.html"
+
+
+def is_feedback_page(path: Path) -> bool:
+    """Check whether a file was written by `write_pages`."""
+    if not os.path.isfile(path):
+        return False
+    try:
+        with path.open("rb") as file:
+            return _TITLE.search(file.read(4096)) is not None
+    except OSError:
+        return False
+
+
 def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> None:
     """Write one page per submission into an existing folder, and report *progress*. Raises OSError."""
     timelines: dict[str, RunTimeline | None] = {}
@@ -59,15 +86,11 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
             timelines[case.name] = reference_timeline(case)
         return timelines[case.name]
 
-    written: set[str] = set()
-    for number, result in enumerate(results, 1):
+    paths = page_paths(folder, (result.title for result in results))
+    for number, (result, path) in enumerate(zip(results, paths, strict=True), 1):
         progress(f"writing page {number} of {len(results)}")
-        name = result.title.replace("/", "-")
-        while normalise(name) in written:  # The pages may be copied to a file system that ignores letter case.
-            name += f" ({number})"
-        written.add(normalise(name))
         title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
-        (folder / f"{name}.html").write_text(_document(title, _submission(result, timeline)), "utf-8")
+        path.write_text(_document(title, _submission(result, timeline)), "utf-8")
     progress("")
 
 

@@ -74,13 +74,17 @@ class Marksheet:
             self._rows.append(row)
         self._name_counts = Counter(normalise(row.name) for row in self._rows if row.student)
 
+    def titles(self) -> list[str]:
+        """Return the title that the result of each row will have."""
+        return [self._labelled(SubmissionResult(row.name, ()), row).title for row in self._rows]
+
     def fill(self, results: Iterable[SubmissionResult]) -> Iterator[SubmissionResult]:
         """Take the results of `submissions` in order, and yield that of each row as soon as it is known."""
         remaining = iter(results)
         for row in self._rows:
             if row.submission == len(self._results):
                 self._results.append(next(remaining))
-            yield self._result_of(row)
+            yield self._labelled(self._results[row.submission], row)
 
     def enter_into(self, gradebook: Gradebook) -> None:
         """Enter each certain mark of the filled rows. `attention` then lists the other students."""
@@ -124,7 +128,7 @@ class Marksheet:
                 reasons.append(f"it was graded, but its status in Moodle is {row.student.status[0]!r}")
             if any(reasons) or row.why_unchanged:
                 text = "; ".join(filter(None, dict.fromkeys([*reasons, row.why_unchanged])))
-                yield f"{self._result_of(row).title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
+                yield f"{self._labelled(result, row).title}: {text}{row.why_unchanged and ' (gradebook unchanged)'}"
 
     def _add(self, submission: Submission) -> int:
         self.submissions.append(submission)
@@ -143,9 +147,9 @@ class Marksheet:
         doubts = (_CANVAS_GROUP,) if self._may_hide_members else ()
         return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY, doubts=doubts)
 
-    def _result_of(self, row: _Row) -> SubmissionResult:
+    def _labelled(self, result: SubmissionResult, row: _Row) -> SubmissionResult:
         """Label the result of a row's submission with the row's student."""
-        student, result = row.student, self._results[row.submission]
+        student = row.student
         if student is None:
             account = self.submissions[row.submission].account
             return replace(result, id=account.id if account else "")

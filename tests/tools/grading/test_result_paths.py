@@ -16,6 +16,7 @@ FILES = {
     "tests/tests.toml": "[defaults]\n",
     "class.csv": EXPORT,
     "ann/master.py": CORRECT,
+    "ann/Ann.html": "<!DOCTYPE html>\n<title>My report</title>\n",
     "other.txt": SCRIPT,
 }
 
@@ -44,10 +45,26 @@ def test_refused_before_grading(tmp_path: Path, option: str, path: str, cause: s
     assert {name: (tmp_path / name).read_text() for name in FILES} == FILES
 
 
+def test_page_replaces_only_a_page(tmp_path: Path) -> None:
+    ann = hand_in(tmp_path, FILES) / "ann"
+    error = f"error: {ann}/Ann.html: the output would overwrite an input of this run\n"
+    assert grade_class(tmp_path, "--feedback", ann) == (2, "", error)
+    (ann / "Ann.html").rename(ann / "report.html")
+    assert [grade_class(tmp_path, "--feedback", ann)[0] for _ in range(2)] == [0, 0]
+    assert (ann / "report.html").read_text() == FILES["ann/Ann.html"]
+
+
+@pytest.mark.parametrize(("option", "path"), [("--json", "Ann.html"), ("--gradebook", "Ann.html"), ("--feedback", "")])
+def test_two_results_in_one_file(tmp_path: Path, option: str, path: str) -> None:
+    found = grade_class(hand_in(tmp_path, FILES), "--csv", tmp_path / "Ann.html", option, tmp_path / path)
+    assert found == (2, "", f"error: {tmp_path}/Ann.html: two outputs would be written to this file\n")
+
+
 def test_earlier_results_and_the_export_may_be_replaced(tmp_path: Path) -> None:
     hand_in(tmp_path, {**FILES, "ann/marks.json": "{}", "tests/marks.tap": "old"})
     options = ["--json", tmp_path / "ann/marks.json", "--tap", tmp_path / "tests/marks.tap"]
     options += ["--feedback", tmp_path / "new", "--csv", tmp_path / "new/marks.csv"]
+    options += ["--junit", "-", "--summary", "-"]
     assert grade_class(tmp_path, *options, "--gradebook", tmp_path / "class.csv")[0] == 0
     assert (tmp_path / "class.csv").read_text() == EXPORT.replace("101,", "101,5.00")
     assert {path.name for path in (tmp_path / "new").iterdir()} == {"Ann.html", "marks.csv"}
