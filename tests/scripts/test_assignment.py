@@ -8,8 +8,8 @@ import re
 import subprocess
 import sys
 import zipfile
-from collections.abc import Sequence
-from itertools import pairwise
+from collections.abc import Iterable, Sequence
+from itertools import pairwise, product
 from pathlib import Path
 
 import pytest
@@ -17,13 +17,16 @@ from submissions import variants
 from support.cases import run_variant
 from support.grades import grade, hand_in, marks
 
+from formats.commands import Command
 from scripts.assignment import main
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from tools.grading.bug_search.portable import MARKER
 from tools.grading.case import Case
+from tools.grading.hidden_tests import hidden_scripts
 from tools.grading.marking import mark
 from tools.grading.scoring import CaseResult, total_points
-from tools.grading.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, first_problem
-from tools.grading.suite import read_suite
+from tools.grading.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
+from tools.grading.suite import ASSIGNMENT, read_settings, read_suite
 
 
 def assignment(folder: Path, *options: str) -> Sequence[Case]:
@@ -91,6 +94,32 @@ def test_hidden_tests_cost_bugs_more_than_slips(tmp_path: Path, seed: int) -> No
     bugs = (variants.LeakAcrossCut, variants.NoReadYourWrites, variants.NoMonotonicReads, variants.NoMultiHop)
     assert score(variants.SingleDict, hidden) <= 10
     assert max(score(bug, hidden) for bug in bugs) < min(score(slip, hidden) for slip in slips) < 50
+
+
+def uses_of_an_outage(script: Iterable[Command]) -> set[tuple[str, str]]:
+    """Find the commands that involve a former neighbour of a server that is down, or a server that was revived."""
+    rules, uses = ScriptRules(), set()
+    network = rules.network
+    neighbours: dict[int, set[int]] = {}  # of each killed server, including its clients
+    for command in script:
+        involved = {*command.ids} or network.running
+        if any(involved & neighbours[server] for server in neighbours.keys() - network.running):
+            uses.add((command.name, "down"))
+        servers = network.servers_of(command.ids[0]) if command.key else involved
+        if servers & neighbours.keys() and command.key != MARKER:
+            uses.add((command.name, "revived"))
+        if command.name == "killServer":
+            neighbours[command.ids[0]] = {*network.links[command.ids[0]]}
+        rules.apply(command)
+    return uses
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("count", "expected"), [(1, 1), (10, 3)])
+def test_hidden_tests_use_every_command_during_and_after_an_outage(count: int, expected: int) -> None:
+    wanted = set(product(("put", "get", "stabilize", "printStore"), ("down", "revived")))
+    scripts = hidden_scripts(count, 2, read_settings(ASSIGNMENT / "tests").defaults)
+    assert sum(uses_of_an_outage(script) >= wanted for script in scripts) >= expected
 
 
 @pytest.mark.long

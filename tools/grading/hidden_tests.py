@@ -4,6 +4,7 @@ Theory of operation
 -------------------
 Most random scripts detect little: a program without servers passes two in three. So candidates are run against stores
 with known bugs. Each hidden script must detect a single shared dict, and each other bug should fail a fair share.
+The same share has an outage: it uses the store while a server is down, and after its revival.
 
 A test passes or fails as a whole, so a slip that shows in every script, such as a fixed order of arguments, would cost
 more than any of those bugs. Scripts are therefore written in the plainest form, and each incidental freedom of the
@@ -17,6 +18,7 @@ import re
 import shutil
 from collections import Counter
 from collections.abc import Callable, Iterator
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -35,6 +37,9 @@ _SHARE_PER_BUG = 0.3
 """The share of the scripts that should detect each bug."""
 
 _MAX_SPARE_CANDIDATES = 300
+
+_OUTAGE_CHOICE = 3
+"""The number of candidates for each script with an outage."""
 
 _POINTS = re.compile(r"^#: points = .*$", re.MULTILINE)
 
@@ -65,18 +70,21 @@ def hidden_scripts(count: int, seed: int, settings: CaseSettings) -> list[Comman
     quota = math.ceil(_SHARE_PER_BUG * count)
     pool: list[_Candidate] = []
     supply: Counter[Bug] = Counter()
-    for candidate in _candidates(seed, settings):
+    for candidate in _candidates(partitioned_scripts(seed), settings):
         pool.append(candidate)
         supply.update(candidate.bugs)
         has_choice = len(pool) >= count and all(supply[bug] >= 2 * quota for bug in Bug)
         if has_choice or len(pool) == count + _MAX_SPARE_CANDIDATES:
             break
-    pool.sort(key=lambda candidate: len(candidate.script))  # so that the shortest wins a tie
+    outages = [*islice(_candidates(partitioned_scripts(seed, with_outage=True), settings), _OUTAGE_CHOICE * quota)]
+    supply.update(bug for candidate in outages for bug in candidate.bugs)
+    for candidates in (outages, pool):
+        candidates.sort(key=lambda candidate: len(candidate.script))  # so that the shortest wins a tie
     missing = Counter(dict.fromkeys(Bug, quota))
     scripts = []
-    for _ in range(count):
-        best = max(pool, key=lambda candidate: sum(missing[bug] / supply[bug] for bug in candidate.bugs))
-        pool.remove(best)
+    for candidates in [outages] * quota + [pool] * (count - quota):
+        best = max(candidates, key=lambda candidate: sum(missing[bug] / supply[bug] for bug in candidate.bugs))
+        candidates.remove(best)
         missing -= Counter(best.bugs)
         scripts.append(best.script)
     return _use_freedoms(scripts)
@@ -88,9 +96,9 @@ class _Candidate(NamedTuple):
     """Those that it detects."""
 
 
-def _candidates(seed: int, settings: CaseSettings) -> Iterator[_Candidate]:
-    """Yield an endless sequence of plain scripts that a single shared dict fails."""
-    for commands in partitioned_scripts(seed):
+def _candidates(scripts: Iterator[Commands], settings: CaseSettings) -> Iterator[_Candidate]:
+    """Yield the plain form of those scripts that a single shared dict fails."""
+    for commands in scripts:
         script = tuple(map(_in_plain_order, commands))
         case = make_case("hidden", [command.line for command in script], settings)
         if detects(case, Bug.ONE_DICT):

@@ -38,11 +38,14 @@ def short_scripts(seed: int | str) -> Iterator[Commands]:
         yield make_portable(_ScriptWriter(rng).write())
 
 
-def partitioned_scripts(seed: int | str) -> Iterator[Commands]:
-    """Yield scripts like `short_scripts`, but always with a split network, and with plain ids, keys and values."""
+def partitioned_scripts(seed: int | str, with_outage: bool = False) -> Iterator[Commands]:
+    """Yield scripts like `short_scripts`, but always with a split network, and with plain ids, keys and values.
+
+    *with_outage*, each uses put, get, stabilize and printStore while a server is down, and again after its revival.
+    """
     rng = Random(seed)
     while True:
-        yield make_portable(_PartitionWriter(rng).write())
+        yield make_portable(_PartitionWriter(rng, with_outage).write())
 
 
 class _ScriptWriter:
@@ -307,9 +310,10 @@ class _ScriptWriter:
 class _PartitionWriter(_ScriptWriter):
     """Writes a script in which clients write and move while the network is split. A chain of links then heals it."""
 
-    def __init__(self, rng: Random) -> None:
+    def __init__(self, rng: Random, with_outage: bool) -> None:
         super().__init__(rng)
-        self._servers = [*SERVER_IDS[: rng.choice((2, 3, 3, 4, 4, 5))]]
+        self._has_outage = with_outage
+        self._servers = [*SERVER_IDS[: rng.choice((3, 4, 5) if with_outage else (2, 3, 3, 4, 4, 5))]]
         self._clients = [*CLIENT_IDS[: rng.choice((2, 2, 3))]]
         self._keys = [b"x", b"y"][: rng.choice((1, 1, 2))]
         self._value_form = b"v%d"
@@ -324,18 +328,43 @@ class _PartitionWriter(_ScriptWriter):
         if rng.random() < 0.5:
             self._put()
             self._stabilize()
+        if self._has_outage:
+            self._begin_outage()
         for _ in range(rng.randint(1, 3)):
             self._split()
         actions: list[Callable[[], object]]
         actions = [self._put, self._get, self._move_client, self._read_and_move, self._write_and_move]
-        actions += rng.sample((self._restart, self._kill, self._connect_client, self._stabilize), 2)
+        kills = () if self._has_outage else (self._restart, self._kill)
+        actions += rng.sample((*kills, self._connect_client, self._stabilize), 2)
         for action in rng.choices(actions, (4, 1, 3, 2, 1, 1, 1), k=rng.randint(3, 8)):
             if len(self._script) < _MAX_LINES:
                 action()
+        if self._has_outage:
+            self._end_outage()
         if rng.random() < 0.7:
             self._heal_as_chain()
         self._check_convergence()
         return self._script
+
+    def _begin_outage(self) -> None:
+        """Kill a client's first server while it is linked to all others, and use that client and those servers."""
+        client, key = self._client(), self._rng.choice(self._keys)
+        server = self._any(self._network.servers_of(client))
+        self._connect(client, self._other_server(client))
+        self._add("killServer", server)
+        self._put(client, key)
+        self._add("get", client, key=key)
+        self._add("stabilize")
+        self._print_store()
+
+    def _end_outage(self) -> None:
+        """Revive the server, and read and write through it. The final check stabilizes it and prints its store."""
+        (server,) = set(self._servers) - self._network.running
+        client, key = self._any(self._clients), self._rng.choice(self._keys)
+        self._add("joinServer", server)
+        self._move(client, server)
+        self._add("get", client, key=key)
+        self._put(client, key)
 
     def _heal_as_chain(self) -> None:
         chain = self._rng.sample(sorted(self._network.running), len(self._network.running))
