@@ -25,7 +25,7 @@ def concerns(submission: Submission, tests: Sequence[CaseResult]) -> Iterator[st
     if submission.rules.separate_processes and has_points and not any(mark.forked for mark in marks):
         yield "it never started another process, so check that it has real servers and clients"
     if starved := [test for test in tests if any(mark.starved for mark in test.marks)]:
-        yield f"it timed out in {_names(starved)} while the machine was busy, so grade it again"
+        yield f"it failed {_names(starved)} while the machine was busy, so grade it again"
     if misprinted := [test for test in tests if test.share < 1 and any(_has_only_wrong_format(m) for m in test.marks)]:
         pattern = next(mark.suggested_pattern for mark in misprinted[0].marks if mark.suggested_pattern)
         yield f"only its output format was wrong in {_names(misprinted)}; to accept it, set {as_setting(pattern)}"

@@ -76,7 +76,7 @@ class Mark(NamedTuple):
     forked: bool = False
     """Whether the program started another process."""
     starved: bool = False
-    """Whether it timed out while the machine was busy."""
+    """Whether it failed while it was starved of CPU."""
 
     @property
     def share(self) -> float:
@@ -87,10 +87,10 @@ class Mark(NamedTuple):
 def mark(case: Case, run: RunResult) -> Mark:
     """Mark a run as the case's settings demand, with feedback if it failed."""
     check = check_guarantees if case.settings.check == "guarantees" else compare_output
-    result = check(case, run)._replace(forked=run.forked, starved=run.starved)
+    result = check(case, run)._replace(forked=run.forked)
     if result.correct:
         return result
-    result = result._replace(environment_cause=environment_cause(run))
+    result = result._replace(environment_cause=environment_cause(run), starved=run.starved)
     if not run.stdout and crash_of(case, run):
         result = result._replace(startup_error=" ".join(notes_of_stderr(run)))
     if result.sole_fault:

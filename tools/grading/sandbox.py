@@ -72,7 +72,10 @@ _GRACE_SECONDS = 0.25
 """How long leftover processes get to exit by themselves."""
 
 _STARVED_SHARE = 0.25
-"""The machine counts as busy if a program waited for a CPU for this share of its time limit."""
+"""A program was starved if it waited for a CPU for this share of its time limit, or for longer than it had one."""
+
+_SAMPLING_ERROR_SECONDS = 3 * _CHECK_SECONDS
+"""By how much the checks may overestimate that wait on an idle machine."""
 
 _MAX_PAUSES = 40
 """How many pauses to wait for an answer when input is sent line by line."""
@@ -172,7 +175,7 @@ class RunResult(NamedTuple):
     cut_off: bool = False
     """Whether it was killed at a limit with stdout still open, so that its last line or answer may be incomplete."""
     starved: bool = False
-    """Whether it timed out while the machine was busy."""
+    """Whether it had to wait for a CPU long enough to change its behaviour."""
     paused: bool = False
     """Whether the worker was paused during the run, for example by Ctrl-Z."""
     stderr_head: bytes = b""
@@ -318,7 +321,7 @@ class _RunningProgram:
         stdout, stderr = bytes(self._output), bytes(self._stderr_tail)
         result = RunResult(stdout, stderr, self._ending, self._status, self._seconds, self._left, self._shared)
         waited = self._seconds - self._idle_seconds - self._cpu_seconds
-        starved = self._ending == "time" and waited > _STARVED_SHARE * self._limits.seconds
+        starved = waited > min(_STARVED_SHARE * self._limits.seconds, self._cpu_seconds + _SAMPLING_ERROR_SECONDS)
         result = result._replace(stderr_head=bytes(self._stderr_head), paused=self._clock.paused)
         return result._replace(forked=self._forked, cut_off=self._cut_off, starved=starved)
 

@@ -70,9 +70,11 @@ def test_expected_output_with_unknown_suffix(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("starved", [False, True])
-def test_timeout_on_a_busy_machine(starved: bool) -> None:
-    _, found = assess(RunResult(b"", b"", "time", starved=starved))
-    assert found == ["it timed out in case while the machine was busy, so grade it again"] * starved
+def test_failure_on_a_busy_machine(starved: bool) -> None:
+    for ending in ("time", "ended"):
+        _, found = assess(RunResult(b"", b"", ending, starved=starved))
+        assert found == ["it failed case while the machine was busy, so grade it again"] * starved
+    assert assess(RunResult(cases.CORRECT, b"", "ended", starved=starved))[1] == []
 
 
 def test_interrupted_store_is_not_explained_as_a_bug() -> None:

@@ -163,7 +163,7 @@ def test_overtime_on_busy_machine() -> None:
             other.kill()
             other.wait()
     outcomes = [(result.ending, result.stdout, result.starved) for result in results]
-    assert outcomes == [("time", b"", True), ("ended", b"a:b\n", False)]
+    assert outcomes == [("time", b"", True), ("ended", b"a:b\n", True)]
     assert hanging.ending == "time"
 
 
