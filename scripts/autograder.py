@@ -70,7 +70,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         requirements = read_file(options.requirements) if options.requirements else None
         pack(options.output, explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
     except OSError as error:
-        parser.exit(2, f"error: {error.filename}: {error.strerror}\n")
+        parser.exit(2, f"error: {error.filename or options.output}: {error.strerror}\n")
     points = total_points(cases)
     print(f"{options.output}: {len(cases)} test{'s' * (len(cases) != 1)}, {points:g} point{'s' * (points != 1)}")
     if suite.exceptions:

@@ -38,6 +38,7 @@ from tools.grading.downloads import find_submissions
 from tools.grading.explain import explain
 from tools.grading.feedback import is_feedback_page, page_paths, write_pages
 from tools.grading.gradebook import Gradebook
+from tools.grading.grader_failures import exit_message
 from tools.grading.locator import AMBIGUOUS, PROGRAMS
 from tools.grading.marksheet import Marksheet
 from tools.grading.reporters import FORMATS, text, write
@@ -84,6 +85,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         return _run(options)
     except (OutputError, SuiteError, RosterError, SubmissionError) as error:
         return _fail(str(error))
+    except Exception as error:
+        return _fail(exit_message(error))
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -116,9 +119,11 @@ def _run(options: argparse.Namespace) -> int:
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
         results = _grade(options, suite.cases, sheet, workers)
 
-    problems = [*suite.problems, *ungraded]
+    problems = [*suite.problems, *_problems(sheet.submissions, workers.folder)]
+    _report("error", (problem for problem in problems if problem not in (*suite.problems, *ungraded)))
     if gradebook:
         sheet.enter_into(gradebook)
+    path = options.feedback
     try:
         if options.feedback:  # Other results may go there too.
             options.feedback.mkdir(parents=True, exist_ok=True)
@@ -126,15 +131,15 @@ def _run(options: argparse.Namespace) -> int:
             if path := getattr(options, form):
                 write(form, path, results, suite.cases, problems)
         if gradebook:
-            gradebook.write(options.gradebook)
-        if options.feedback:
-            write_pages(options.feedback, results, show_progress)
+            gradebook.write(path := options.gradebook)
+        if path := options.feedback:
+            write_pages(path, results, show_progress)
     except OSError as error:
-        return _fail(f"{error.filename or 'standard output'}: {error.strerror}")
+        return _fail(f"{error.filename or ('standard output' if path == '-' else path)}: {error.strerror}")
     if gradebook and gradebook.is_changed and _prints_text(options):
         scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
         print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date.")
-    _print_closing_notes(options, suite, sheet, workers.sharing)
+    _print_closing_notes(options, suite, sheet, workers.notes)
     if problems:
         return 2
     return int(any(100 * result.score < options.fail_under * points for result in results))
@@ -222,7 +227,7 @@ def _grade(
     total = len(cases) * sum(not submission.problem for submission in sheet.submissions)
     grader = Grader(cases, workers, _limits(options), explain)
 
-    def with_progress() -> Iterator[tuple[int, CaseResult]]:
+    def with_progress() -> Iterator[tuple[int, CaseResult | str]]:
         for number, result in enumerate(grader.grade(sheet.submissions), 1):
             show_progress(f"graded {number} of {total} tests")
             yield result
@@ -237,15 +242,15 @@ def _grade(
     return results
 
 
-def _print_closing_notes(options: argparse.Namespace, suite: Suite, sheet: Marksheet, sharing: str) -> None:
+def _print_closing_notes(options: argparse.Namespace, suite: Suite, sheet: Marksheet, notes: Sequence[str]) -> None:
     """Print what may have affected the marks. Without text output, stderr gets what the teacher doesn't know yet."""
     quiet = not _prints_text(options)
-    lines = [] if quiet and options.no_namespaces else [sharing]
+    lines = [] if quiet and options.no_namespaces else [*notes]
     attention = [*map(describe_unused_output, suite.unused_outputs)]
     attention += sheet.attention(guesses_only=quiet or not options.submissions)
     if attention:
         lines += ["Needs your attention:", *(f"  {line}" for line in attention)]
-    for line in filter(None, lines):
+    for line in lines:
         print(printable(line, _MAX_MESSAGE_LENGTH), file=sys.stderr if quiet else sys.stdout)
 
 

@@ -38,6 +38,7 @@ from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.case import Case
+from tools.grading.grader_failures import exit_message
 from tools.grading.guarantees import Kind
 from tools.grading.patterns import as_setting
 from tools.grading.sandbox import Limits
@@ -70,11 +71,18 @@ class _Setup(NamedTuple):
 
 
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
-    """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 if the program can't be run."""
+    """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 for an error."""
     options = _parser(prog).parse_intermixed_args(argv)
     if sys.platform == "linux":
         setproctitle("daadkvs test")  # Our arguments would match a Makefile's `pkill -f ./master`.
     signal.signal(signal.SIGTERM, _terminate)
+    try:
+        return _run(options)
+    except Exception as error:
+        return _fail(exit_message(error))
+
+
+def _run(options: argparse.Namespace) -> int:
     try:
         setup = _read_setup(options)
         # A correct program needs no output folder, so the default may be in a read-only one.
@@ -96,8 +104,8 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     _print_summary(options, search, interrupted)
     if runner.exceeded_timeout:
         print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
-    if workers.sharing:
-        print(workers.sharing)
+    for note in workers.notes:
+        print(note)
     if search.findings:
         return 1 if saved else 2
     return 130 if interrupted else 0
@@ -117,8 +125,8 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
         "your environment and a copy of the current folder, and shrinks each failure to a short script.",
         "daadkvs test --master daadkvs --time 5",
         more="Settings are also read from a tests.toml in the current folder, or in the --tests folder. The exit "
-        "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run. `daadkvs assignment "
-        "DIR` writes a handout that explains the guarantees.",
+        "status is 0 if nothing was found, 1 for a violation, and 2 if the program can't be run or tested. "
+        "`daadkvs assignment DIR` writes a handout that explains the guarantees.",
     )
     parser.add_argument(
         "replay", type=Path, nargs="*", metavar="SCRIPT", help="replay these scripts instead of searching"

@@ -18,6 +18,7 @@ Sandbox: one run of one program
     isolation, view, filesystem      namespaces, and the files that a run sees
     ports                            fixed ports without namespaces
     hints                            errors that point to a difference from a shell
+    grader_failures                  a full disk and other failures that are no program's fault
     working_copy, scratch, folders   the files on disk
 
 Correctness: from a script and an output to a mark

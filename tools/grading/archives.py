@@ -17,6 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from tools.grading.grader_failures import shortage
+
 _SUFFIX = re.compile(r"\.(zip|tar|tgz|tar\.(gz|bz2|xz)|rar|7z)$", re.IGNORECASE)
 """RAR and 7z can't be unpacked, but recognising them gives a clearer error than executing them."""
 
@@ -61,7 +63,7 @@ class Unpacker:
         self._bytes = self._files = 0
 
     def unpack(self, archive: Path, target: Path) -> None:
-        """Unpack an archive into a new folder. Raises ArchiveError."""
+        """Unpack an archive into a new folder. Raises ArchiveError, or OSError if the disk is full."""
         try:
             target.mkdir()
             links = {}
@@ -74,6 +76,8 @@ class Unpacker:
                     _write(member, path)
             _create_links(links, target.resolve())
         except Exception as error:  # Each decompressor has its own exceptions for corrupt data.
+            if isinstance(error, OSError) and shortage(error.errno):
+                raise
             reason = getattr(error, "strerror", None) or str(error) or "it is truncated"
             raise ArchiveError(f"{archive.name} can't be unpacked: {reason}") from error
 

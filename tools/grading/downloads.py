@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import tempfile
 import zipfile
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
@@ -19,6 +18,7 @@ from pathlib import Path
 from formats.text import listed
 from tools.grading import folders
 from tools.grading.archives import ArchiveError, Unpacker, is_archive, stem
+from tools.grading.grader_failures import shortage
 from tools.grading.locator import PROGRAMS
 from tools.grading.platforms import Account, Upload, parse_upload
 from tools.grading.submissions import Fault, Submission
@@ -33,7 +33,7 @@ _MAX_DOWNLOAD_FILES = 1_000_000
 
 def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
     """Return one submission per student, in the order of the paths. Downloads are unpacked below *scratch*."""
-    errors: dict[Path, str] = {}
+    errors: dict[Path, tuple[str, Fault]] = {}
     sources: list[Path] = []
     labels = {path: path for path in paths}
     uploads = _parse_all(paths)
@@ -41,7 +41,9 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
         try:
             entries = [] if path in uploads else _open_download(path, scratch)
         except ArchiveError as error:
-            entries, errors[path] = [], str(error)
+            entries, errors[path] = [], (str(error), Fault.SUBMISSION)
+        except OSError as error:
+            entries, errors[path] = [], (shortage(error.errno), Fault.SETUP)
         parsed = _parse_all(entries)
         if len(paths) > 1 and len({upload.account for upload in parsed.values()}) == 1:
             labels |= dict.fromkeys(parsed, path)  # The teacher has already sorted the uploads by student.
@@ -56,7 +58,8 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
     for owner, entries in by_owner.items():
         aliases = [alias for path in entries for alias in (names[path], *_file_names(path))]
         if isinstance(owner, Path):
-            submissions.append(Submission(names[owner], owner, aliases=tuple(aliases), problem=errors.get(owner, "")))
+            problem, fault = errors.get(owner, ("", Fault.SUBMISSION))
+            submissions.append(Submission(names[owner], owner, aliases=tuple(aliases), problem=problem, fault=fault))
             continue
         qualified = f"{owner.name}_{owner.id}"
         files = {path: uploads[path] for path in entries if uploads[path].file is not None}
@@ -102,16 +105,21 @@ def _is_download(entries: Collection[Path]) -> bool:
 
 
 def _open_download(path: Path, scratch: Path) -> list[Path]:
-    """List the entries of a bulk download, or nothing if the path isn't one. Raises ArchiveError."""
+    """List the entries of a bulk download, or nothing if the path isn't one.
+
+    Raises ArchiveError, or OSError for a `shortage`.
+    """
     try:
         if is_archive(path) and _is_download(_zip_entries(path)):
-            target = Path(tempfile.mkdtemp(dir=scratch), "download")
-            Unpacker(_MAX_DOWNLOAD_BYTES, _MAX_DOWNLOAD_FILES).unpack(path, target)
-            path = target
+            with folders.new_folder(scratch) as folder:
+                Unpacker(_MAX_DOWNLOAD_BYTES, _MAX_DOWNLOAD_FILES).unpack(path, folder / "download")
+            path = folder / "download"
         entries = folders.student_entries(path)
         if len(entries) == 1 and not _is_download(entries):  # in a folder of its own
             entries = folders.student_entries(entries[0])
-    except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile):
+    except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile) as error:
+        if isinstance(error, OSError) and shortage(error.errno):
+            raise
         return []  # It is graded as one submission, and any problem is reported then.
     return entries if _is_download(entries) else []
 
@@ -132,19 +140,21 @@ def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path
     if not uploads:
         doubt = "only online text or a link was handed in"
         return replace(submission, problem=doubt, fault=Fault.EMPTY, doubts=(doubt,))
-    folder = Path(tempfile.mkdtemp(dir=scratch))
     versions: defaultdict[str, list[str]] = defaultdict(list)
     try:
-        for path, upload in sorted(uploads.items(), key=lambda item: item[1].file_id):
-            if path.is_dir() or not upload.file:
-                folders.copy(path, folder)
-                continue
-            name = _UPLOAD_NUMBER.sub("", upload.file) if upload.file_id else upload.file
-            if name.endswith(_DATA_SUFFIXES):
-                _copy_upload(path, folder / upload.file)
-            _copy_upload(path, folder / name)
-            versions[name].append(upload.file)
+        with folders.new_folder(scratch) as folder:
+            for path, upload in sorted(uploads.items(), key=lambda item: item[1].file_id):
+                if path.is_dir() or not upload.file:
+                    folders.copy(path, folder)
+                    continue
+                name = _UPLOAD_NUMBER.sub("", upload.file) if upload.file_id else upload.file
+                if name.endswith(_DATA_SUFFIXES):
+                    _copy_upload(path, folder / upload.file)
+                _copy_upload(path, folder / name)
+                versions[name].append(upload.file)
     except OSError as error:
+        if problem := shortage(error.errno):
+            return submission.ungraded(problem)
         return replace(submission, origin=path, problem=f"it can't be read: {error.strerror or error}")
     notes = [f"{files[-1]} was used as {name}." for name, files in versions.items() if files[-1] != name]
     if any(upload.late for upload in uploads.values()):

@@ -37,9 +37,9 @@ def reference_timeline(case: Case) -> RunTimeline | None:
     lines = [b""] * max(case.numbers, default=0)
     for number, line in zip(case.numbers, case.script, strict=True):
         lines[number - 1] = line
-    with tempfile.TemporaryDirectory(prefix="daadkvs-grade-") as folder:
-        trace = Path(folder, "trace")
-        try:
+    try:
+        with tempfile.TemporaryDirectory(prefix="daadkvs-grade-") as folder:
+            trace = Path(folder, "trace")
             subprocess.run(
                 [
                     sys.executable,
@@ -58,8 +58,8 @@ def reference_timeline(case: Case) -> RunTimeline | None:
                 check=False,
             )
             return build_timeline(read_run(trace))
-        except (TraceError, OSError, subprocess.TimeoutExpired):
-            return None
+    except (TraceError, OSError, subprocess.TimeoutExpired):
+        return None
 
 
 def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:

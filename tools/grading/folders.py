@@ -6,8 +6,9 @@ import os
 import shutil
 import stat
 import sys
+import tempfile
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 
@@ -105,6 +106,17 @@ def change_owner(folder: Path, uid: int, gid: int) -> None:
     for parent, folders, files in os.walk(folder):
         for name in (".", *folders, *files):
             os.chown(os.path.join(parent, name), uid, gid, follow_symlinks=False)
+
+
+@contextmanager
+def new_folder(parent: Path) -> Iterator[Path]:
+    """Create a folder for the body to fill, and free its space again if that fails. Raises OSError."""
+    folder = Path(tempfile.mkdtemp(dir=parent))
+    try:
+        yield folder
+    except Exception:
+        remove(folder)
+        raise
 
 
 def remove(folder: Path) -> None:

@@ -83,7 +83,9 @@ class Marksheet:
         remaining = iter(results)
         for row in self._rows:
             if row.submission == len(self._results):
-                self._results.append(next(remaining))
+                self._results.append(result := next(remaining))
+                if result.problem != (submission := self.submissions[row.submission]).problem:
+                    self.submissions[row.submission] = submission.ungraded(result.problem)
             yield self._labelled(self._results[row.submission], row)
 
     def enter_into(self, gradebook: Gradebook) -> None:

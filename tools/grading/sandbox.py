@@ -162,7 +162,7 @@ class RunResult(NamedTuple):
     """One of "ended" (by itself), "failed" (to start), "lost" (its worker died), or the limit that it exceeded: "time",
     "output", "processes", "threads", "memory", "total memory" or "disk"."""
     status: int = 0
-    """The exit status, the negated signal number, or the errno of a failed start."""
+    """The exit status, the negated signal number, the errno of a failed start, or the exit status of a lost worker."""
     seconds: float = 0.0
     left: int = 0
     """How many processes it left running when it exited."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from tools.grading.case import Case
+from tools.grading.grader_failures import GraderError, diagnose, failure_of_run
 from tools.grading.marking import Mark, mark
 from tools.grading.sandbox import Input, Limits, RunResult
 from tools.grading.submissions import Submission
@@ -129,14 +130,25 @@ class Grader:
         self._explain = explain
         self._explained: set[int] = set()
 
-    def grade(self, submissions: Sequence[Submission]) -> Iterator[tuple[int, CaseResult]]:
-        """Run all tests. Yield each result as it completes, with the index of its submission."""
+    def grade(self, submissions: Sequence[Submission]) -> Iterator[tuple[int, CaseResult | str]]:
+        """Run all tests. Yield each result as it completes, with the index of its submission.
+
+        If the grader fails, yield the problem instead, and skip the rest of that submission.
+        """
         runs: dict[_Token, list[tuple[Mark, float]]] = {}
-        for job, run in self._workers.run(self._jobs(submissions)):
+        skipped: set[int] = set()
+        for job, run in self._workers.run(
+            job for job in self._jobs(submissions) if job.token.submission not in skipped
+        ):
             token: _Token = job.token
+            if token.submission in skipped:
+                continue
             done = runs.setdefault(token, [])
-            pattern = submissions[token.submission].rules.pattern
-            done.append((self._mark(token.case, run, pattern), run.seconds))
+            try:
+                done.append((self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
+            except Exception as error:
+                skipped.add(token.submission)
+                yield token.submission, diagnose(error)
             if len(done) == self._cases[token.case].settings.runs:
                 marks, seconds = zip(*runs.pop(token), strict=True)
                 case = self._cases[token.case]
@@ -151,7 +163,9 @@ class Grader:
                 yield from [job] * case.settings.runs
 
     def _mark(self, number: int, run: RunResult, pattern: str) -> Mark:
-        """Mark a run. A non-empty *pattern* overrides the case's."""
+        """Mark a run. A non-empty *pattern* overrides the case's. Raises GraderError."""
+        if failure := failure_of_run(run):
+            raise GraderError(failure)
         case = self._cases[number]
         found = mark(case.with_pattern(pattern), run)
         if found.differences and self._explain is not None and number not in self._explained:
@@ -162,15 +176,19 @@ class Grader:
 
 
 def collect(
-    submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult]], cases: Sequence[Case]
+    submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult | str]], cases: Sequence[Case]
 ) -> Iterator[SubmissionResult]:
     """Group results by submission, and yield the submissions in order as soon as they are complete."""
     found: dict[int, list[CaseResult]] = {}
+    problems = [submission.problem for submission in submissions]
     for index, submission in enumerate(submissions):
         done = found.setdefault(index, [])
-        while not submission.problem and len(done) < len(cases):
+        while not problems[index] and len(done) < len(cases):
             owner, result = next(results)
-            found.setdefault(owner, []).append(result)
-        done.sort(key=lambda test: test.number)
-        details = submission.problem, submission.notes, submission.built
-        yield SubmissionResult(submission.name, tuple(done), *details, total_points(cases))
+            if isinstance(result, str):
+                problems[owner] = result
+            else:
+                found.setdefault(owner, []).append(result)
+        tests = () if problems[index] else tuple(sorted(done, key=lambda test: test.number))
+        details = problems[index], submission.notes, submission.built
+        yield SubmissionResult(submission.name, tests, *details, total_points(cases))

@@ -10,7 +10,6 @@ import re
 import shlex
 import shutil
 import sys
-import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
@@ -22,6 +21,7 @@ from formats.text import listed, printable
 from tools.grading import folders
 from tools.grading.archives import is_zip
 from tools.grading.crashes import failure_lines
+from tools.grading.grader_failures import diagnose, failure_of_run, shortage
 from tools.grading.hints import noexec_problem
 from tools.grading.interpreters import (
     base_python,
@@ -61,7 +61,7 @@ class Fault(Enum):
     EMPTY = auto()
     """There is nothing to run. That is a mark of 0, not an error."""
     SETUP = auto()
-    """The grading machine is missing something. It is reported once, however many submissions it affects."""
+    """The grading machine or the grader has failed. It is reported once, however many submissions it affects."""
 
 
 class SubmissionError(Exception):
@@ -122,6 +122,10 @@ class Submission:
     def with_note(self, note: str) -> Submission:
         """Return a copy with one more note, unless that is empty."""
         return replace(self, notes=(*self.notes, note)) if note else self
+
+    def ungraded(self, problem: str) -> Submission:
+        """Return a copy with a problem that is not its author's fault."""
+        return replace(self, problem=problem, fault=Fault.SETUP)
 
 
 def choose_python(name: str) -> str:
@@ -184,7 +188,9 @@ def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Su
     who = f"user {workers.user}" if workers.user else "the sandbox"
     problems = {}
     for job, result in workers.run(probes):
-        if result.ending == "failed":
+        if failure := failure_of_run(result):
+            problems[job.token] = failure
+        elif result.ending == "failed":
             reason = os.strerror(result.status)
             problems[job.token] = f"{who} can't run programs in the temporary folder {workers.folder.parent}: {reason}"
         elif result.status:
@@ -193,7 +199,7 @@ def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Su
     checked = []
     for submission, paths in zip(submissions, needs, strict=True):
         problem = next(filter(None, map(problems.get, paths)), "")
-        checked.append(replace(submission, problem=problem, fault=Fault.SETUP) if problem else submission)
+        checked.append(submission.ungraded(problem) if problem else submission)
     return checked
 
 
@@ -224,20 +230,30 @@ def _attempt(step: Callable[[Submission, T], Submission], submission: Submission
     except SubmissionError as error:
         return replace(submission, problem=str(error), fault=error.fault or submission.fault)
     except OSError as error:
+        if problem := shortage(error.errno):
+            return submission.ungraded(problem)
         return replace(submission, problem=f"{Path(error.filename or 'it').name} can't be read: {error.strerror}")
     except RecursionError:
         return replace(submission, problem="its folders are nested too deeply")
+    except Exception as error:
+        return submission.ungraded(diagnose(error))
 
 
 def _unpack(submission: Submission, scratch: Path) -> Submission:
     """Copy a submission into a new folder below *scratch*, and find the folder of its program."""
-    origin, rules = submission.origin, submission.rules
+    origin = submission.origin
     if origin is None or not origin.exists():
         raise SubmissionError("no such submission")
-    root = Path(tempfile.mkdtemp(dir=scratch), "copy")
-    root.mkdir()
-    if submission.as_is:
-        return _copy_with_neighbours(submission, origin.resolve(), root, scratch)
+    with folders.new_folder(scratch) as folder:
+        root = folder / "copy"
+        root.mkdir()
+        if submission.as_is:
+            return _copy_with_neighbours(submission, origin.resolve(), root, scratch)
+        _copy(origin, root, scratch)
+        return _locate(submission, root)
+
+
+def _copy(origin: Path, root: Path, scratch: Path) -> None:
     if origin.is_dir():
         entries = folders.visible_entries(origin)
         if len(entries) == 1 and entries[0].is_symlink() and entries[0].is_dir():  # The search doesn't follow links.
@@ -246,6 +262,10 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
             folders.copy(origin.resolve(), root, exclude=scratch)
     elif origin.is_file():
         shutil.copy2(origin, root)
+
+
+def _locate(submission: Submission, root: Path) -> Submission:
+    rules = submission.rules
     locator = Locator(root, rules)
     if locator.is_empty():
         raise SubmissionError("the submission is empty", Fault.EMPTY)
@@ -298,6 +318,10 @@ def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
 
 
 def _record_build(submission: Submission, result: RunResult) -> Submission:
+    assert submission.folder
+    if failure := failure_of_run(result):
+        folders.remove(submission.folder)
+        return submission.ungraded(failure)
     build = submission.rules.build
     submission = replace(submission, built=result.stdout.decode("utf-8", "replace")[-_BUILD_LOG_CHARACTERS:])
     if result.ending == "ended" and result.status == 0:
@@ -306,10 +330,10 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     if result.ending == "failed":
         raise SubmissionError(f"the build ({build}) can't be started: {os.strerror(result.status)}", Fault.SETUP)
     if "Permission denied" in submission.built and (noexec := noexec_problem(submission.folder or Path())):
-        return replace(submission, problem=noexec, fault=Fault.SETUP)
+        return submission.ungraded(noexec)
     if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():
         problem = f"the build ({build}) needs {tool[1]}, which is not installed or not accessible"
-        return replace(submission, problem=problem, fault=Fault.SETUP)
+        return submission.ungraded(problem)
     endings = {
         "ended": f"failed with exit status {result.status}",
         "time": f"timed out after {result.seconds:.0f} s",

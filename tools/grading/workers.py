@@ -16,14 +16,17 @@ import signal
 import socket
 import subprocess
 import sys
+import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 from formats.text import listed
 from rpc.process_table import HAS_PROC
 from tools.grading import folders
+from tools.grading.grader_failures import GraderError, failure_of_run, shortage
 from tools.grading.isolation import become_subreaper, die_with_parent
 from tools.grading.process_tree import kill_descendants
 from tools.grading.sandbox import Input, Limits, RunResult
@@ -93,8 +96,18 @@ class Workers:
         self._config = WorkerConfig(self.folder, isolate, user, own, covering_paths(hidden), inherit, self.folder)
         self._workers: dict[int, _Worker] = {}  # by socket descriptor
         self._shared: set[str] = set()
+        self._shortage = ""  # why programs no longer run in parallel
 
     def __enter__(self) -> Workers:
+        """Create the temporary folder. Raises GraderError."""
+        try:
+            self._set_up()
+        except OSError as error:
+            problem = f"no temporary folder can be created: {error.strerror}; set TMPDIR to one with free space"
+            raise GraderError(shortage(error.errno) or problem) from error
+        return self
+
+    def _set_up(self) -> None:
         with ExitStack() as cleanup:
             self.folder = cleanup.enter_context(scratch_folder())
             short = self.folder
@@ -109,15 +122,30 @@ class Workers:
             if self._is_automatic and self._shares_network():
                 self.jobs = 1
             self._cleanup = cleanup.pop_all()
-        return self
 
     def __exit__(self, *_: object) -> None:
         with _stop_signals_blocked():  # `timeout` sends two, and an impatient user more.
             self._cleanup.close()
 
     def run(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, RunResult]]:
-        """Run the jobs, and yield each with its result as it finishes."""
-        waiting = iter(jobs)
+        """Run the jobs, and yield each with its result as it finishes.
+
+        If the machine runs out of something, another job may have taken it. So the job is repeated alone, and from then
+        on all run one at a time. A build isn't repeated, because it may have left incomplete files.
+        """
+        waiting, postponed = iter(jobs), list[Job]()
+        for job, result in self._run(iter(lambda: None if postponed else next(waiting, None), None)):
+            if self._number > 1 and not job.builds and result.ending == "failed" and shortage(result.status):
+                self._shortage = failure_of_run(result)
+                postponed.append(job)
+            else:
+                yield job, result
+        if postponed:
+            self._stop_workers()
+            self._number = self.jobs = 1
+            yield from self._run(chain(postponed, waiting))
+
+    def _run(self, waiting: Iterator[Job]) -> Iterator[tuple[Job, RunResult]]:
         running: dict[int, Job] = {}
         idle = list(self._workers)
         done: list[tuple[Job, RunResult]] = []
@@ -126,36 +154,40 @@ class Workers:
         while True:
             while len(running) < capacity and (job := next(waiting, None)) is not None:
                 capacity = self._number if job.warm else self.jobs
-                fd = idle.pop() if idle else self._start_worker()
+                try:
+                    fd = idle.pop() if idle else self._start_worker()
+                except OSError as error:
+                    done.append((job, RunResult(b"", b"", "failed", error.errno or 1)))
+                    break
                 running[fd] = job
                 poller.register(fd, select.POLLIN)
                 self._workers[fd].send(job._replace(token=None))
+            if not running and not done:
+                return
             yield from done  # while the next jobs run
             done = []
-            if not running:
-                return
-            for fd, _ in poller.poll():
+            for fd, _ in poller.poll() if running else ():
                 poller.unregister(fd)
                 try:
                     result = pickle.load(self._workers[fd].stream)
                     self._shared.update(result.shared)
                     idle.append(fd)
                 except (EOFError, OSError):
-                    self._reap(fd)
-                    result = RunResult(b"", b"", "lost")
+                    result = RunResult(b"", b"", "lost", max(0, self._reap(fd)))
                 done.append((running.pop(fd), result))
 
     @property
-    def sharing(self) -> str:
-        """Describe what the runs have shared and what that has cost, or return "" if they were fully isolated."""
+    def notes(self) -> list[str]:
+        """Describe what the runs have shared, and why they didn't run in parallel."""
+        notes = [f"note: programs ran one at a time, because {self._shortage}"] if self._shortage else []
         if not self._shared:
-            return ""
+            return notes
         note = f"note: the runs shared {listed(sorted(self._shared))}, so they could affect each other"
         if self.jobs < self._number:
             note += ". They ran one at a time, which is slower, so that their ports can't collide."
             if self._config.isolate and HAS_PROC:
                 note += f" {_ENABLE_NAMESPACES}"
-        return note
+        return [*notes, note]
 
     def _shares_network(self) -> bool:
         ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
@@ -172,19 +204,22 @@ class Workers:
         ours, theirs = socket.socketpair()
         arguments = map(str, (ROOT, theirs.fileno(), os.getpid(), self.folder, self._config.short_folder))
         command = [sys.executable, "-E", "-P", "-c", _BOOTSTRAP, *arguments]
-        with theirs, _stop_signals_blocked():  # until the worker has its own handlers
-            process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
-        fd = ours.fileno()
-        self._workers[fd] = _Worker(process, ours.makefile("rwb"))
-        ours.close()  # The descriptor stays open until the stream is closed too.
+        with ours, theirs:  # Our descriptor stays open until the stream is closed too.
+            with _stop_signals_blocked():  # until the worker has its own handlers
+                process = subprocess.Popen(command, pass_fds=[theirs.fileno()])
+            fd = ours.fileno()
+            self._workers[fd] = _Worker(process, ours.makefile("rwb"))
         self._workers[fd].send(self._config)
         return fd
 
-    def _reap(self, fd: int) -> None:
+    def _reap(self, fd: int) -> int:
+        """Wait for a worker to exit, remove its files, and return its exit status."""
         worker = self._workers.pop(fd)
         with suppress(OSError):  # Its last job may still be in the buffer.
             worker.stream.close()  # This also wakes a worker whose SIGTERM arrived just before it began to read.
-        worker.process.wait()
+        status = worker.process.wait()
+        folders.remove(self.folder / str(worker.process.pid))
+        return status
 
 
 @contextmanager
@@ -200,17 +235,17 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
     """Run a worker until the process *parent* closes the socket *fd*, terminates the worker or dies.
 
     The socket carries pickles: a `WorkerConfig`, and then jobs and their results. If the parent dies, the worker
-    removes the *temporary* folders.
+    removes the *temporary* folders. After a bug, it prints the traceback and exits with status 1.
     """
 
-    def shut_down(*_: object) -> NoReturn:
+    def shut_down(*_: object, status: int = 0) -> NoReturn:
         # Exit inside the handler: an exception would be lost if the signal arrived during a fork.
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         kill_descendants()
         if os.getppid() != parent:
             for folder in temporary:
                 folders.remove(Path(folder))
-        os._exit(0)
+        os._exit(status)
 
     die_with_parent(signal.SIGTERM)
     become_subreaper()
@@ -218,13 +253,18 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
         signal.signal(signum, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, shut_down)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _STOP_SIGNALS)
+    connection = socket.socket(fileno=fd)
+    connection.set_inheritable(False)
+    stream = connection.makefile("rwb")
     try:
-        with socket.socket(fileno=fd) as connection, connection.makefile("rwb") as stream:
-            connection.set_inheritable(False)
+        with suppress(EOFError, ConnectionError, pickle.UnpicklingError):  # The parent has closed the socket.
             workspace = Workspace(pickle.load(stream))
             gc.freeze()  # Keep existing objects shared with forks.
             while os.getppid() == parent:
                 pickle.dump(workspace.run(pickle.load(stream)), stream)
                 stream.flush()
+    except Exception:
+        traceback.print_exc()
+        shut_down(status=1)
     finally:
         shut_down()

@@ -12,10 +12,13 @@ shell.
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 import pwd
 import re
+import shutil
+import tempfile
 from collections.abc import Sequence
 from functools import cached_property
 from importlib import import_module
@@ -61,6 +64,11 @@ imports the module that it hides. If there is none, Python ignores the error."""
 
 _MAX_ATTEMPTS = 3
 """How often a test is run if the grader is paused each time."""
+
+_PROBE_BYTES = 1 << 13
+"""Too large for a file system to store in the inode."""
+
+_NO_SPACE = re.compile(rb"no space left on device", re.IGNORECASE)
 
 _JAVA_NOTICE = re.compile(rb"^Picked up JAVA_TOOL_OPTIONS: .*\n", re.MULTILINE)
 
@@ -130,9 +138,22 @@ class Workspace:
                 for _ in range(_MAX_ATTEMPTS):  # After a pause, the program's own timeouts may have expired.
                     if not (result := self._run_test(job)).paused:
                         break
+            is_built = job.builds and (result.ending, result.status) == ("ended", 0)
+            if not is_built and result.ending != "disk":
+                self._check_space(result)
         except OSError as error:
+            self._copy.discard()  # Other workers may need the space.
+            folders.remove(self._folder)
             return RunResult(b"", b"", "failed", error.errno or 1)
         return result._replace(hint=sandbox_hint(result, self._config.folder, self._config.inherit))
+
+    def _check_space(self, result: RunResult) -> None:
+        """Raise OSError if the temporary folder is full, or was before the program removed its files."""
+        with tempfile.TemporaryFile(dir=self._config.folder) as probe:
+            probe.write(bytes(_PROBE_BYTES))
+        is_small = shutil.disk_usage(self._config.folder).free < Limits().disk
+        if is_small and _NO_SPACE.search(result.stdout + result.full_stderr):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def _run_test(self, job: Job) -> RunResult:
         if job.warm and self._config.own:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.case import Case
+from tools.grading.grader_failures import GraderError, failure_of_run
 from tools.grading.guarantees import Kind, RunViolation
 from tools.grading.marking import Mark, check_guarantees, compare_output
 from tools.grading.sandbox import Limits, RunResult
@@ -50,7 +51,7 @@ def evaluate(case: Case, run: RunResult) -> Trial:
 
 
 class TrialRunner:
-    """Runs scripts on one program, and distinguishes hangs from slow runs."""
+    """Runs scripts on one program, and distinguishes hangs from slow runs. Its methods raise GraderError."""
 
     def __init__(self, program: Submission, workers: Workers, jobs: int) -> None:
         self.jobs = jobs
@@ -80,6 +81,8 @@ class TrialRunner:
     def _run(self, cases: Sequence[Case]) -> list[Trial]:
         jobs = (make_job(index, self._program, case, Limits()) for index, case in enumerate(cases))
         runs = {job.token: run for job, run in self._workers.run(jobs)}
+        if failure := next(filter(None, map(failure_of_run, runs.values())), ""):
+            raise GraderError(failure)
         self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
         return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]
 

@@ -19,6 +19,7 @@ from typing import Any, NoReturn
 from formats.text import listed, printable
 from tools.grading.attention import concerns
 from tools.grading.case import Case
+from tools.grading.grader_failures import diagnose
 from tools.grading.reporters import failure_details, summary
 from tools.grading.sandbox import Limits
 from tools.grading.scoring import CaseResult, Grader
@@ -36,8 +37,8 @@ _KILLED = "The autograder was stopped before this test finished, possibly becaus
 _NO_TIME = "The autograder had no time left for this test."
 
 
-class _DeadlineError(Exception):
-    """Gradescope's timeout is near. It would discard all results."""
+class _DeadlineError(BaseException):
+    """Gradescope's timeout is near. It would discard all results. Like Ctrl-C, this passes `except Exception`."""
 
 
 def main(source: Path, root: Path, started: float) -> int:
@@ -65,18 +66,26 @@ def main(source: Path, root: Path, started: float) -> int:
     submission = Submission("submission", root / "submission", rules)
     finished: dict[int, CaseResult] = {}
     _save(results, submission, cases, finished)
-    with Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata]) as workers:
-        with suppress(_DeadlineError), _time_limit(started + prepared["deadline"] - time.monotonic()):
+    workers = Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata])
+    try:
+        with workers, suppress(_DeadlineError), _time_limit(started + prepared["deadline"] - time.monotonic()):
             (submission,) = prepare([submission], workers, limits, python)
             _save(results, submission, cases, finished)
             for _, result in Grader(cases, workers, limits).grade([submission]):
-                finished[result.number] = result
+                if isinstance(result, str):
+                    submission = submission.ungraded(result)
+                else:
+                    finished[result.number] = result
                 _save(results, submission, cases, finished)
-        _save(results, submission, cases, finished, is_final=True)
+    except Exception as error:
+        submission = submission.ungraded(diagnose(error))
+    _save(results, submission, cases, finished, is_final=True)
     attention = [f"Needs your attention: {concern}" for concern in concerns(submission, [*finished.values()])]
+    if submission.fault is Fault.SETUP:
+        attention.append(f"Needs your attention: {submission.problem}")
     if not submission.problem and (skipped := _unfinished(cases, finished)):
         attention.append(f"Needs your attention: there was no time for {listed(case.name for case in skipped)}")
-    for line in filter(None, [workers.sharing, *attention]):
+    for line in [*workers.notes, *attention]:
         print(printable(line, 10_000))  # Only instructors see stdout.
     return 0
 
@@ -126,7 +135,7 @@ def _save(
         output.append("This is a problem with the autograder, not with your program. Please tell your instructor.")
     if is_final and not submission.problem and (skipped := _unfinished(cases, finished)):
         output.append(_describe_skipped(skipped))
-    missing = _NO_TIME if is_final else _KILLED
+    missing = submission.problem or (_NO_TIME if is_final else _KILLED)
     results = {
         "execution_time": round(sum(result.seconds for result in finished.values()), 3),
         "output": "\n".join(output).strip(),
@@ -135,7 +144,7 @@ def _save(
         "stdout_visibility": "hidden",
         "tests": [_test(number, case, finished.get(number), missing) for number, case in enumerate(cases, 1)],
     }
-    if submission.problem:
+    if submission.problem and not finished:
         results |= {"tests": [], "score": 0}
     draft = path.with_suffix(".tmp")
     draft.write_text(json.dumps(results, indent=1), "utf-8")
