@@ -36,7 +36,7 @@ def page(tests: Path, answers: str | bytes) -> Path:
     ann = hand_in(tests.parent / "ann", {"master": "#!/bin/sh\ncat answers\n", "answers": answers})
     done = grade(tests, "--submissions", ann, "--feedback", tests.parent / "pages", "--quiet")
     assert (done.returncode, done.stdout) == (0, "")
-    assert re.fullmatch("(note: the runs shared .*\n)?", done.stderr)  # on a machine without namespaces
+    assert re.fullmatch("(note: the runs shared .*\n)?(Needs your attention:\n.* machine was busy.*\n)?", done.stderr)
     (path,) = (tests.parent / "pages").iterdir()
     assert path.name == "ann.html"
     return path

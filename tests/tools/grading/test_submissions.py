@@ -98,8 +98,8 @@ def test_missing_package_needs_attention(tests: Path, tmp_path: Path, check: str
     hand_in(tests, {"tests.toml": f"[defaults]\ncheck = '{check}'\n"})
     folder = hand_in(tmp_path / "in", {"ann.py": "import coursework", "bob.py": "1 / 0"})
     done = grade(tests, "--submissions", *folder.iterdir(), "--quiet")
-    (line,) = done.stderr.partition("Needs your attention:\n")[2].splitlines()
-    assert line.startswith("  ann: the setup may be at fault.") and "coursework" in line
+    (line,) = [line for line in done.stderr.splitlines() if "the setup may be at fault" in line]
+    assert line.startswith("  ann: ") and "coursework" in line and "Needs your attention:\n" in done.stderr
 
 
 @pytest.mark.long
