@@ -137,9 +137,8 @@ class Grader:
         """
         runs: dict[_Token, list[tuple[Mark, float]]] = {}
         skipped: set[int] = set()
-        for job, run in self._workers.run(
-            job for job in self._jobs(submissions) if job.token.submission not in skipped
-        ):
+        jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
+        for job, run in self._workers.run(jobs):
             token: _Token = job.token
             if token.submission in skipped:
                 continue
