@@ -27,6 +27,7 @@ from control.concurrent_calls import gather, send_if_room
 from control.data_directory import DataDirectory
 from control.grammar import CommandError, UncertainPutError
 from control.hosts import EngineError, Hosts, LocalHost
+from control.hybrid_clock import HybridClock
 from control.launcher import Launcher
 from control.membership import ClientEntry, Member, Membership, Overview, ServerEntry, State, no_usable_server
 from control.run_directory import RunDirectory
@@ -60,7 +61,7 @@ from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
 from rpc.deadline import Deadline
-from vector_clock import Context, HybridClock, VectorClock
+from vector_clock import Context, VectorClock
 
 
 class Cluster:

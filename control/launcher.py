@@ -10,6 +10,7 @@ import msgpack
 from control.concurrent_calls import await_answers, send
 from control.grammar import CommandError
 from control.hosts import Host, Hosts
+from control.hybrid_clock import HybridClock
 from control.membership import ClientEntry, Membership, ServerEntry
 from control.settings import Settings
 from control.supervisor import Supervisor
@@ -17,7 +18,6 @@ from formats.limits import RECOVERY_TIMEOUTS
 from formats.wal import StorageError
 from rpc import transport
 from rpc.server_options import ServerOptions
-from vector_clock import HybridClock
 
 
 class Launcher:

@@ -24,12 +24,13 @@ from checking.simulator.nodes import (
     SimulatedServer,
 )
 from control.data_directory import DataDirectory
+from control.hybrid_clock import HybridClock
 from formats.wal import StorageError
 from protocol.gossip_loop import RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from storage import Storage, folder_of
-from vector_clock import HybridClock, Replica, Version
+from vector_clock import Replica, Version
 
 SERVERS = 4
 FIRST_CLIENT = 100

@@ -42,7 +42,7 @@ MUTANTS = [
     ),
     Mutant(
         "batch timestamps are reissued",
-        "vector_clock.py",
+        "control/hybrid_clock.py",
         "self._last = last",
         "self._last = first",
         violates("the clock has issued"),

@@ -167,7 +167,7 @@ MUTANTS = [
     ),
     Mutant(
         "a new master ignores the reserved bound",
-        "vector_clock.py",
+        "control/hybrid_clock.py",
         "self._last = bound",
         "self._last = 0",
         violates("the clock has issued"),
