@@ -134,9 +134,10 @@ class Server(transport.Service):
         """Show that the process is alive, without waiting for the lock. Return whether it is writing to its log."""
         return self._log.is_writing
 
-    def exposed_await_progress(self) -> None:
-        """Wait for the work in progress, for a probe (rpc/probe.py)."""
+    def exposed_await_progress(self) -> int:
+        """Wait for the work in progress, for a probe (rpc/probe.py). Return a number that grows during a merge."""
         self._work.await_progress()
+        return self._exchanges.merge_steps
 
     # -- start ---------------------------------------------------------------------------------------------
 

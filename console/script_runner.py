@@ -131,7 +131,7 @@ class ScriptRunner:
         runner, cluster = self._runner, self._runner.cluster
         batch, source = pending
         runner.begin_step(next(script.steps(source)))
-        cluster.notice_deaths_before_batch()
+        cluster.report_deaths_before_batch()
         # Plain output can be built from the batch alone, so the lines are parsed only if something records them.
         is_recorded = runner.output.needs_every_command or runner.history is not None or tracing.on
         steps = list(script.steps(source)) if is_recorded else []

@@ -48,7 +48,7 @@ class BatchCalls:
             raise transport.CallInterruptedError
         if client_id not in self._results.answers:
             failure = self._results.failures.get(client_id, transport.UnresponsiveError(timeout))
-            self._supervisor.fail({client_id: failure})
+            self._supervisor.kill_failed({client_id: failure})
             self._supervisor.postpone_report(self._members.clients[client_id])
             return None
         answers, losses = self._results.answers[client_id]
@@ -65,11 +65,11 @@ class BatchCalls:
     def _ask_servers(self, server_ids: Collection[int], *call: str | int) -> Collection[int]:
         """Make one call on each server. Kill and return those that don't answer."""
         answers, failures = self._supervisor.try_servers(dict.fromkeys(server_ids, call))
-        self._supervisor.fail(failures)
+        self._supervisor.kill_failed(failures)
         return [server_id for server_id in server_ids if server_id not in answers]
 
     def kill_server(self, server_id: int, loss: str) -> None:
-        self._supervisor.fail(self._supervisor.diagnose({server_id: loss}))
+        self._supervisor.kill_failed(self._supervisor.diagnose({server_id: loss}))
 
     def truncate(self, server_id: int, batch_id: int) -> None:
         server = self._members.servers[server_id]
@@ -90,7 +90,7 @@ class BatchCalls:
         if self._is_committed or self._settings.data_directory is None:
             return
         for server_id in server_ids:
-            self._supervisor.kill_directly(self._members.servers[server_id])
+            self._supervisor.kill_without_watchdog(self._members.servers[server_id])
             self.truncate(server_id, batch_id)
 
     def undo(self, client_id: int) -> None:

@@ -129,7 +129,7 @@ class Cluster:
         self._is_closed = True
         if self._unfinished_batch is not None:
             self._batch_calls.abandon(*self._unfinished_batch)
-        self._launcher.secure_stores([server for server in self._members.servers.values() if server.running])
+        self._launcher.secure_stores([server for server in self._members.servers.values() if server.is_presumed_alive])
         with suppress(StorageError):  # then the next run starts above the reserved bound
             self._clock.release()
         self._supervisor.close()
@@ -143,12 +143,12 @@ class Cluster:
 
     def execute(self, command: Command) -> CommandOutcome:
         """Execute a command and return its outcome. Raises CommandError."""
-        self._supervisor.notice_deaths(self._used_by(*command.ids) if command.name in ("put", "get") else None)
+        self._supervisor.report_deaths(self._used_by(*command.ids) if command.name in ("put", "get") else None)
         try:
             return self._dispatch(command)
         finally:
             if self._hosts.has_new_loss():  # report all processes of a lost host together
-                self.notice_deaths()
+                self.report_deaths()
 
     def _dispatch(self, command: Command) -> CommandOutcome:
         match command.name:
@@ -193,7 +193,7 @@ class Cluster:
 
     def _kill_server(self, command: Command) -> None:
         (server_id,) = command.ids
-        self._supervisor.kill_server(self._members.running_server(server_id))
+        self._supervisor.kill_and_unlink(self._members.running_server(server_id))
         self._launcher.secure_stores([self._members.servers[server_id]])
 
     def _join_client(self, command: Command) -> None:
@@ -201,7 +201,7 @@ class Cluster:
         self._members.check_client_may_join(client_id)
         self._members.running_server(server_id)
         client = self._members.clients.get(client_id)
-        if client is None or not client.running:
+        if client is None or not client.is_presumed_alive:
             client = self._members.clients[client_id] = self._launcher.start_client(client_id)
         self._connect(client, server_id)
 
@@ -276,13 +276,13 @@ class Cluster:
         try:
             outcome, losses = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
         except transport.CallError as failure:
-            self._supervisor.lose({client_id: failure})
+            self._supervisor.kill_and_report({client_id: failure})
             text = f"client {client_id} is not running"
             if value is not None:
                 raise UncertainPutError(f"{text}; uncertain: the value may still appear later", timestamp) from failure
             raise CommandError(text, Cause("not_running", client_id)) from failure
         if losses:
-            self._supervisor.lose(self._supervisor.diagnose(dict(losses)))
+            self._supervisor.kill_and_report(self._supervisor.diagnose(dict(losses)))
         match outcome_from_wire(outcome):
             case Refusal(reason):
                 raise CommandError(reason)
@@ -299,7 +299,9 @@ class Cluster:
 
     def _running_servers(self, client: ClientEntry) -> Iterator[ServerEntry]:
         """Yield a client's running servers in the order in which it tries them."""
-        return (server for server_id in client.connections if (server := self._members.servers[server_id]).running)
+        return (
+            server for server_id in client.connections if (server := self._members.servers[server_id]).is_presumed_alive
+        )
 
     def _used_by(self, client_id: int) -> Iterator[Member]:
         """Yield the members whose death a put or get of this client is certain to notice."""
@@ -326,7 +328,7 @@ class Cluster:
     def _route(self, client_id: int, explains_err_dep: bool, predicts_misses: bool) -> Route | None:
         """Return where a client's sub-batch goes, or None if its commands must run alone."""
         client = self._members.clients.get(client_id)
-        servers = list(self._running_servers(client)) if client is not None and client.running else []
+        servers = list(self._running_servers(client)) if client is not None and client.is_presumed_alive else []
         if client is None or not servers or State.POSTPONED in (client.state, servers[0].state):
             return None
         shapes = self._members.shapes
@@ -335,9 +337,9 @@ class Cluster:
         can_miss = explains_err_dep or len(servers) > 1
         return Route(servers[0].id, can_miss, can_miss and predicts_misses and client.first_server_was_stale)
 
-    def notice_deaths_before_batch(self) -> None:
+    def report_deaths_before_batch(self) -> None:
         """Report new deaths. Those found in a discarded batch still wait for a command that uses the dead process."""
-        self._supervisor.notice_deaths(used=())
+        self._supervisor.report_deaths(used=())
 
     def start_batch(self, batch: Batch, steps: list[ScriptStep]) -> bool:
         """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out.
@@ -433,9 +435,9 @@ class Cluster:
 
     # -- the state of the cluster --------------------------------------------------------------------------
 
-    def notice_deaths(self) -> None:
+    def report_deaths(self) -> None:
         """Report the servers and clients that have crashed, and treat them as killed."""
-        self._supervisor.notice_deaths()
+        self._supervisor.report_deaths()
 
     def overview(self) -> Overview:
         """Return the state of the cluster as the master knows it, without any remote call."""
@@ -455,8 +457,8 @@ class Cluster:
 
         A server that does not answer within `PROBE_SECONDS`, or before Ctrl-C, is left out but not killed.
         """
-        self.notice_deaths()
-        packed, reachable = self._supervisor.ask_without_killing(("context", b""), ("reachable",))
+        self.report_deaths()
+        packed, reachable = self._supervisor.ask_skipping_slow(("context", b""), ("reachable",))
         links = self._members.links
         return self.overview()._replace(
             contexts={server_id: Context.from_wire(msgpack.unpackb(context)) for server_id, context in packed.items()},
@@ -472,7 +474,7 @@ class Cluster:
         Return None instead if a reply is malformed. The next command will report that server.
         """
         try:
-            (packed,) = self._supervisor.ask_without_killing(("print_version", key))
+            (packed,) = self._supervisor.ask_skipping_slow(("print_version", key))
         except transport.CallError:
             return None
         found: dict[int, tuple[bytes, int] | None] = {}
@@ -510,14 +512,14 @@ class Cluster:
         A server that takes more than *seconds* for any chunk is left out, and is not killed.
         """
         calls = {server_id: ("news", context, max_value_bytes, key) for server_id, context in known.items()}
-        (answers,) = self._supervisor.ask_without_killing(calls, seconds=seconds)
+        (answers,) = self._supervisor.ask_skipping_slow(calls, seconds=seconds)
         found = {
             server_id: ServerChanges(context, VectorClock.unpack(clock), unpack_brief(chunk))
             for server_id, (context, clock, chunk) in answers.items()
         }
         more = {server_id for server_id, changes in found.items() if changes.siblings}
         while more:
-            (chunks,) = self._supervisor.ask_without_killing(dict.fromkeys(more, ("print_more",)), seconds=seconds)
+            (chunks,) = self._supervisor.ask_skipping_slow(dict.fromkeys(more, ("print_more",)), seconds=seconds)
             for server_id in more - chunks.keys():
                 del found[server_id]  # it timed out; the next call fetches all of this again
             more = {server_id for server_id, chunk in chunks.items() if chunk}
@@ -530,7 +532,7 @@ class Cluster:
 
         Raises CommandError if it is not running or does not answer within the timeout. It is not killed for that.
         """
-        self.notice_deaths()
+        self.report_deaths()
         seconds = self._settings.timeout
         found: ServerChanges | SessionState | None
         if node_id in self._members.clients:

@@ -122,10 +122,10 @@ class Launcher:
 
     def _discard(self, server: ServerEntry) -> None:
         """Roll back a failed start. A server that has run before keeps its watchdog."""
-        self._supervisor.kill([server])
-        self._supervisor.forget_process(server)
+        self._supervisor.kill_via_watchdogs([server])
+        self._supervisor.mark_stopped(server)
         if server.id not in self._members.servers:
-            self._supervisor.drop_watchdog(server)
+            self._supervisor.kill_watchdog(server)
 
     def secure_stores(self, servers: Collection[ServerEntry]) -> None:
         """Sync the last puts of servers that have just been killed or are about to stop, and warn if any are lost."""

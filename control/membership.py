@@ -49,11 +49,13 @@ class ServerEntry:
         self.remote: transport.Remote | None = None
         self.state = State.STOPPED
         self.cause_of_death = ""
+        self.merge_steps = 0
+        """Its count of merge steps at the last probe."""
         self.pending_rollback: int | None = None
         """A discarded batch that is still in its log because the host was lost. The next start removes it."""
 
     @property
-    def running(self) -> bool:
+    def is_presumed_alive(self) -> bool:
         """Whether commands treat it as running, which they do until its death has been reported."""
         return self.state is not State.STOPPED
 
@@ -76,7 +78,7 @@ class ClientEntry:
         """Whether its first running server answered ERR_DEP to its last get that ran alone."""
 
     @property
-    def running(self) -> bool:
+    def is_presumed_alive(self) -> bool:
         """Whether commands treat it as running, which they do until its death has been reported."""
         return self.state is not State.STOPPED
 
@@ -105,7 +107,7 @@ class Membership:
         """Raise CommandError unless a server with this id may be started. An id keeps its kind for the whole run."""
         if server_id in self.clients:
             raise CommandError(f"id {server_id} is taken by a client", Cause("is_client", server_id))
-        if server_id in self.servers and self.servers[server_id].running:
+        if server_id in self.servers and self.servers[server_id].is_presumed_alive:
             raise CommandError(f"server {server_id} is already running", Cause("already_running", server_id))
 
     def check_client_may_join(self, client_id: int) -> None:
@@ -118,7 +120,7 @@ class Membership:
         if server_id in self.clients:
             raise CommandError(f"id {server_id} is a client's, not a server's", Cause("is_client", server_id))
         server = self.servers.get(server_id)
-        if server is None or not server.running:
+        if server is None or not server.is_presumed_alive:
             raise CommandError(f"server {server_id} is not running", Cause("not_running", server_id))
         return server
 
@@ -127,7 +129,7 @@ class Membership:
         if client_id in self.servers:
             raise CommandError(f"id {client_id} is a server's, not a client's", Cause("is_server", client_id))
         client = self.clients.get(client_id)
-        if client is None or not client.running:
+        if client is None or not client.is_presumed_alive:
             raise CommandError(f"client {client_id} is not running", Cause("not_running", client_id))
         return client
 
@@ -158,10 +160,10 @@ class Membership:
     def overview(self) -> Overview:
         """Return the state of the cluster as far as the master knows it."""
         return Overview(
-            {node_id: server.pid if server.running else None for node_id, server in self.servers.items()},
+            {node_id: server.pid if server.is_presumed_alive else None for node_id, server in self.servers.items()},
             {node_id: frozenset(others) for node_id, others in self.links.items()},
             {
-                node_id: ClientOverview(client.pid if client.running else None, tuple(client.connections))
+                node_id: ClientOverview(client.pid if client.is_presumed_alive else None, tuple(client.connections))
                 for node_id, client in self.clients.items()
             },
             {},
@@ -179,7 +181,7 @@ class Membership:
                 return f"the watchdog of server {server.id}"
         for client in [*self.clients.values()]:
             if client.remote is not None and client.remote.waiting:
-                asked = [str(server) for server in [*client.connections] if self.servers[server].running]
+                asked = [str(server) for server in [*client.connections] if self.servers[server].is_presumed_alive]
                 return f"client {client.id}" + (f", which asks server {' or '.join(asked)}" if asked else "")
         return ""
 

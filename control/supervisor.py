@@ -3,18 +3,18 @@
 Theory of operation
 -------------------
 Every wait has a timeout, which counts only the time in which the process could have answered (rpc/fair_deadline.py). A
-server that times out is probed (rpc/probe.py). If it is only busy, it gets more time. Otherwise its watchdog kills it,
-and from then on it is treated like a server that crashed.
+server that times out is probed (rpc/probe.py). If it is only busy, it gets one more timeout, and further ones while
+a merge advances. Otherwise its watchdog kills it, and from then on it is treated like a server that crashed.
 
 Each member is in one `State`, and only this module changes it:
 
-    STOPPED --watch--> RUNNING --fail--> FAILED --postpone_report--> POSTPONED
-       ^                  |                |                             |
-       +---kill_server----+                +-----------_report-----------+---> STOPPED
+    STOPPED --watch--> RUNNING --kill_failed--> FAILED --postpone_report--> POSTPONED
+       ^                  |                       |                             |
+       +--kill_and_unlink-+                       +-------_report_failed--------+---> STOPPED
 
-`fail` makes sure that the process is dead, and records why. `_report` tells the user, the neighbours and the clients.
-Usually one follows the other at once (`lose`). A member that fails in a batch is reported by a later command, as it
-would be without batches.
+A death has two steps. *Killing* makes sure that the process is dead, and records why. *Reporting* tells the user, the
+neighbours and the clients. Usually one follows the other at once (`kill_and_report`). A member that fails in a batch is
+reported by a later command, as it would be without batches.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from typing import Any
 
 from control.concurrent_calls import Call, await_answers, gather, send, send_if_room
 from control.membership import ClientEntry, Member, Membership, ServerEntry, State
+from control.probing import ProbeResult, probe_servers
 from formats.limits import DYING_SECONDS, EXIT_TIMEOUT_SECONDS, PROBE_SECONDS
 from rpc import tracing, transport
 from rpc.deadline import Deadline
@@ -49,7 +50,7 @@ class Supervisor:
         self._disk_limit = timeout if is_timeout_explicit else 0.0
         self._members = members
         self._timeout = timeout
-        self._report_death = report
+        self._on_death = report
         self._open = selectors.DefaultSelector()  # unlike poll, its cost doesn't grow with the cluster
         self._closed: dict[transport.Remote, Member] = {}  # watched connections that were closed at this end
 
@@ -85,7 +86,7 @@ class Supervisor:
         try:
             return self._call_servers(calls, depends_on or {}, lost)
         finally:
-            self.lose(lost)
+            self.kill_and_report(lost)
 
     def try_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> tuple[dict[int, Any], Failures]:
         """Call servers as `ask_servers` does, but return the failures too, and leave them to the caller."""
@@ -110,7 +111,7 @@ class Supervisor:
             sent = {server_id: sent[server_id] for server_id in results.unresponsive - lost.keys()}
         return answers
 
-    def ask_without_killing(
+    def ask_skipping_slow(
         self, *requests: tuple[Any, ...] | Mapping[int, tuple[Any, ...]], seconds: float = PROBE_SECONDS
     ) -> list[dict[int, Any]]:
         """Query servers for up to *seconds* or until Ctrl-C, and return each request's answers by server id.
@@ -122,13 +123,15 @@ class Supervisor:
         calls = [one if isinstance(one, Mapping) else dict.fromkeys(self._members.servers, one) for one in requests]
         sent = [send_if_room(self._to_running(each)) for each in calls]
         all_results = [gather(calls, deadline) for calls in sent]
-        self.lose({server_id: failure for results in all_results for server_id, failure in results.failures.items()})
+        self.kill_and_report(
+            {server_id: failure for results in all_results for server_id, failure in results.failures.items()}
+        )
         return [results.answers for results in all_results]
 
     def notify_servers(self, calls: Mapping[int, tuple[Any, ...]]) -> None:
         """Call servers as `ask_servers` does, but without waiting. Each one runs its call before any later one."""
         for remote, name, *args in self._to_running(calls).values():
-            with suppress(transport.CallError):  # the next call, or `notice_deaths`, reports it
+            with suppress(transport.CallError):  # the next call, or `report_deaths`, reports it
                 remote.notify(name, *args)
 
     def _to_running(self, calls: Mapping[int, tuple[Any, ...]]) -> dict[int, Call]:
@@ -144,44 +147,23 @@ class Supervisor:
     def probe(self, server_ids: Collection[int], waited: float) -> Failures:
         """Probe servers that have kept a caller waiting for *waited* seconds. Return those that get no more time.
 
-        A server that is out of threads or descriptors counts as busy. Raises CallInterruptedError.
+        Raises CallInterruptedError.
         """
-        may_be_busy, disk_seconds = waited <= min(self._limits()[1], self._timeout), self._disk_limit - waited
-        failures: Failures = dict.fromkeys(server_ids, transport.UnresponsiveError(waited))
-        if not may_be_busy and disk_seconds <= 0:
-            return failures
-        limit = min(PROBE_SECONDS, self.limit / 2)
-        remotes: dict[int, transport.Remote] = {}
-        busy: set[int] = set()
+        servers = [self._members.servers[server_id] for server_id in server_ids]
+        results = probe_servers(servers, min(PROBE_SECONDS, self.limit / 2), self._disk_limit - waited)
+        verdicts = {server.id: self._judge(server, results[server.id], waited) for server in servers}
+        return {server_id: failure for server_id, failure in verdicts.items() if failure is not None}
 
-        def ask(asked: Iterable[int], name: str, seconds: float) -> dict[int, Any]:
-            results = await_answers(send({server_id: (remotes[server_id], name) for server_id in asked}), seconds)
-            if results.interrupted:
-                raise transport.CallInterruptedError
-            failures.update(results.failures)
-            return results.answers
-
-        try:
-            for server_id in server_ids:
-                server = self._members.servers[server_id]
-                assert server.host is not None
-                try:
-                    remotes[server_id] = server.host.connect(server.address, limit)
-                except transport.UnresponsiveError:
-                    pass
-                except transport.CallError as failure:
-                    failures[server_id] = failure
-            is_writing = ask(remotes, "ping", limit)
-            writers = {server_id for server_id in is_writing if is_writing[server_id] and disk_seconds > 0}
-            if may_be_busy:
-                busy.update(ask(is_writing.keys() - writers, "await_progress", limit))
-            failures.update(dict.fromkeys(writers, transport.UnresponsiveError(self._disk_limit)))
-            busy.update(ask(writers, "await_progress", max(limit, disk_seconds)))
-        finally:
-            for remote in remotes.values():
-                remote.close()
-        busy.update(server_id for server_id, how in failures.items() if isinstance(how, transport.ResourceLimitError))
-        return {server_id: failure for server_id, failure in failures.items() if server_id not in busy}
+    def _judge(self, server: ServerEntry, result: ProbeResult, waited: float) -> transport.CallError | None:
+        """Return why a probed server gets no more time, or None if it does."""
+        may_be_busy, may_be_writing = waited <= min(self._limits()[1], self._timeout), waited < self._disk_limit
+        if isinstance(result.failure, transport.ResourceLimitError) and (may_be_busy or may_be_writing):
+            return None  # it is out of threads or descriptors
+        is_writing = result.is_writing and may_be_writing
+        if result.merge_steps is None:
+            return result.failure or transport.UnresponsiveError(self._disk_limit if is_writing else waited)
+        is_merging, server.merge_steps = result.merge_steps != server.merge_steps, result.merge_steps
+        return None if may_be_busy or is_writing or is_merging else transport.UnresponsiveError(waited)
 
     # -- clients -------------------------------------------------------------------------------------------
 
@@ -191,7 +173,7 @@ class Supervisor:
             try:
                 client.remote.call(name, *args)
             except transport.CallError as failure:
-                self.lose({client.id: failure})
+                self.kill_and_report({client.id: failure})
 
     def notify_clients(self, server: int, name: str, *args: Any) -> None:
         """Call all clients of *server* without waiting. Each client runs this call before any later one."""
@@ -200,12 +182,12 @@ class Supervisor:
                 try:
                     client.remote.notify(name, *args)
                 except transport.CallError as failure:
-                    self.lose({client.id: failure})
+                    self.kill_and_report({client.id: failure})
 
     # -- connections ---------------------------------------------------------------------------------------
 
     def watch(self, remote: transport.Remote, member: Member) -> None:
-        """Supervise a new connection to a member or to its watchdog. When it closes, `notice_deaths` reports that."""
+        """Supervise a new connection to a member or to its watchdog. When it closes, `report_deaths` reports that."""
 
         def awaited() -> list[int]:
             if isinstance(member, ClientEntry):
@@ -241,7 +223,7 @@ class Supervisor:
 
     # -- deaths --------------------------------------------------------------------------------------------
 
-    def notice_deaths(self, used: Iterable[Member] | None = None) -> None:
+    def report_deaths(self, used: Iterable[Member] | None = None) -> None:
         """Report the servers and clients that have crashed, and treat them as killed from now on.
 
         If the members that the next command uses are given as *used*, postponed reports about others keep waiting.
@@ -250,15 +232,15 @@ class Supervisor:
         if used is not None and dead:
             dead -= {member for member in dead if member.state is State.POSTPONED}.difference(used)
         for member in sorted(dead, key=lambda member: member.id):
-            self.lose({member.id: _disconnect_reason(member)})
+            self.kill_and_report({member.id: _disconnect_reason(member)})
             if isinstance(member, ServerEntry) and member.watchdog is not None and not member.watchdog.alive:
-                self.drop_watchdog(member)
+                self.kill_watchdog(member)
 
-    def lose(self, failures: Mapping[int, transport.CallError]) -> None:
+    def kill_and_report(self, failures: Mapping[int, transport.CallError]) -> None:
         """Make sure that failed members are dead, and report them."""
         if failures:  # it is empty for nearly every command
-            self.fail(failures)
-            self._report([self._members.member(node_id) for node_id in failures])
+            self.kill_failed(failures)
+            self._report_failed([self._members.member(node_id) for node_id in failures])
 
     def diagnose(self, losses: Mapping[int, str | transport.CallError]) -> Failures:
         """Turn the losses of servers that another process could not use into errors, naming any fault behind them.
@@ -276,13 +258,13 @@ class Supervisor:
                     failures[server_id] = transport.RemoteError(fault)
         return failures
 
-    def fail(self, failures: Mapping[int, transport.CallError]) -> None:
-        """Make sure that members are dead, and record why. `notice_deaths` reports them, if nothing else does."""
+    def kill_failed(self, failures: Mapping[int, transport.CallError]) -> None:
+        """Make sure that members are dead, and record why. `report_deaths` reports them, if nothing else does."""
         members = [member for member in map(self._members.member, failures) if member.state is State.RUNNING]
         # Describe these before the kill, which may take an unresponsive host along.
         causes = {member: _describe_failure(member, failures[member.id]) for member in members}
         dying = {member.id for member in members if not causes[member]}
-        exits = self.kill([member for member in members if isinstance(member, ServerEntry)], dying)
+        exits = self.kill_via_watchdogs([member for member in members if isinstance(member, ServerEntry)], dying)
         for member in members:
             assert member.remote is not None
             if isinstance(member, ClientEntry):
@@ -301,33 +283,33 @@ class Supervisor:
         if member.state is State.FAILED and not (member.host is not None and member.host.is_lost):
             member.state = State.POSTPONED
 
-    def _report(self, members: Iterable[Member]) -> None:
+    def _report_failed(self, members: Iterable[Member]) -> None:
         """Report those of the members that have failed, and remove them from the cluster."""
         failed = [member for member in members if member.state in (State.FAILED, State.POSTPONED)]
         for member in failed:
-            self._report_death(member.id, f"{member.kind} {member.id} {member.cause_of_death}")
+            self._on_death(member.id, f"{member.kind} {member.id} {member.cause_of_death}")
             if isinstance(member, ClientEntry):
-                self.forget_process(member)
+                self.mark_stopped(member)
                 member.connections = []
-        self._remove([member for member in failed if isinstance(member, ServerEntry)])
+        self._unlink([member for member in failed if isinstance(member, ServerEntry)])
 
-    def kill_server(self, server: ServerEntry) -> None:
+    def kill_and_unlink(self, server: ServerEntry) -> None:
         """Kill a running server on the user's command."""
-        self.kill([server])
-        self._remove([server])
+        self.kill_via_watchdogs([server])
+        self._unlink([server])
 
-    def _remove(self, gone: Collection[ServerEntry]) -> None:
+    def _unlink(self, gone: Collection[ServerEntry]) -> None:
         """Remove the links of dead servers from their neighbours, and notify their clients."""
         servers, links = self._members.servers, self._members.links
         lost: dict[int, list[int]] = {}  # server -> those of its neighbours that are gone
         for server in gone:
-            self.forget_process(server)
+            self.mark_stopped(server)
             tracing.event("killed", server=server.id)
             for other in links.get(server.id, ()):
                 lost.setdefault(other, []).append(server.id)
             if server.id in links:
                 links.kill(server.id)
-        neighbours = sorted(server_id for server_id in lost if servers[server_id].running)
+        neighbours = sorted(server_id for server_id in lost if servers[server_id].is_presumed_alive)
         with suppress(transport.CallInterruptedError):  # all of them have been called
             self.ask_servers(
                 {
@@ -338,7 +320,7 @@ class Supervisor:
         for server in gone:
             self.notify_clients(server.id, "server_down", server.id)
 
-    def forget_process(self, member: Member) -> None:
+    def mark_stopped(self, member: Member) -> None:
         """Record that a member's process is gone."""
         member.state, member.pid = State.STOPPED, 0
         if member.remote is not None:
@@ -347,7 +329,7 @@ class Supervisor:
 
     # -- killing processes ---------------------------------------------------------------------------------
 
-    def kill(self, servers: Iterable[ServerEntry], dying: Collection[int] = ()) -> dict[int, str]:
+    def kill_via_watchdogs(self, servers: Iterable[ServerEntry], dying: Collection[int] = ()) -> dict[int, str]:
         """Ask the watchdogs to kill their servers, concurrently. Return how the *dying* ones ended, if that is known.
 
         A watchdog that doesn't answer is killed along with its server. After Ctrl-C, the master kills the servers
@@ -360,23 +342,23 @@ class Supervisor:
         for server_id in sent.keys() - results.answers.keys():
             server = by_id[server_id]
             assert server.host is not None
-            if server_id in results.interrupted and self.kill_directly(server):
+            if server_id in results.interrupted and self.kill_without_watchdog(server):
                 continue
             if server_id in results.failures and server_id in dying:
                 exits[server_id] = _describe_exit(server.host.exit_signal(server.watchdog_pid), " with its watchdog")
-            self.drop_watchdog(server)  # also stops any call that it is still running
+            self.kill_watchdog(server)  # also stops any call that it is still running
         return exits
 
-    def drop_watchdog(self, server: ServerEntry) -> None:
+    def kill_watchdog(self, server: ServerEntry) -> None:
         """Kill a watchdog, together with its server. The next joinServer starts another watchdog."""
         if server.watchdog is None:
             return
         self._unwatch(server.watchdog)
         server.watchdog = None
-        self.kill_directly(server)
+        self.kill_without_watchdog(server)
         _kill(server, server.watchdog_pid)
 
-    def kill_directly(self, server: ServerEntry) -> bool:
+    def kill_without_watchdog(self, server: ServerEntry) -> bool:
         """Kill a server's process without its watchdog. Return whether there was one, and it is gone."""
         return bool(server.pid) and _kill(server, server.pid)
 

@@ -115,6 +115,8 @@ class Exchanges:
         *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_release*
         blocks while a batch has exchanges paused, and *after_append* is called when the log may have grown.
         """
+        self.merge_steps = 0
+        """How many keys have been merged so far. A probe reads this without the lock."""
         self._peer = peer
         self._lock = lock
         self._log_error = log_error

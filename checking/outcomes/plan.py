@@ -132,7 +132,7 @@ class _PlannedServer(membership.ServerEntry):
     up = False
 
     @property
-    def running(self) -> bool:
+    def is_presumed_alive(self) -> bool:
         return self.up
 
 
@@ -144,7 +144,7 @@ class _PlannedClient(membership.ClientEntry):
         self.session = Session()
 
     @property
-    def running(self) -> bool:
+    def is_presumed_alive(self) -> bool:
         return True
 
 
@@ -253,8 +253,8 @@ class _Planner:
 
     def _depends_on(self, server: int) -> None:
         """Record that the current command would behave differently if this server had crashed."""
-        running = self._members.servers.get(server)
-        if running is not None and running.running:
+        entry = self._members.servers.get(server)
+        if entry is not None and entry.is_presumed_alive:
             self._critical[Death(self._line, server)] = None
 
     # -- servers and links ---------------------------------------------------------------------------------
@@ -276,7 +276,7 @@ class _Planner:
     def _kill(self, server_id: int) -> None:
         """Stop a server, for killServer or a crash."""
         server = self._members.servers[server_id]
-        if not server.running:
+        if not server.is_presumed_alive:
             return
         assert isinstance(server, _PlannedServer)
         server.up = False

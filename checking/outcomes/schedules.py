@@ -12,11 +12,11 @@ from checking.outcomes.knowledge import Chain, Projection, ScheduledExchange
 from checking.outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
 from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
-from control.stabilize import stabilize
 from formats.messages import NoValue, Operation, OperationOutcome, Reply, Unsatisfied, Value
 from formats.output import store_lines
 from protocol.peer import Exchange, GossipAnswer, Peer
 from protocol.session import Session
+from protocol.stabilize import stabilize
 from vector_clock import Replica
 
 STEPS = 50_000

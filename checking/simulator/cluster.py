@@ -35,7 +35,7 @@ class MemoryLog:
 
 
 class SimulatedCluster:
-    """Running servers and their links. Implements `control.stabilize.Servers`."""
+    """Running servers and their links. Implements `protocol.stabilize.Servers`."""
 
     def __init__(self) -> None:
         self.now = 0.0

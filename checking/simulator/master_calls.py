@@ -1,6 +1,6 @@
 """The master's remote calls for batches and stabilize, simulated with injected faults.
 
-The real code in protocol/batch.py and control/stabilize.py decides how to react to them.
+The real code in protocol/batch.py and protocol/stabilize.py decides how to react to them.
 """
 
 from __future__ import annotations

@@ -20,11 +20,11 @@ from typing import NamedTuple
 
 import router
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
-from control.stabilize import gather_and_scatter
 from formats.messages import Operation
 from protocol.gossip_loop import GossipLoop
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
+from protocol.stabilize import gather_and_scatter
 from vector_clock import Context, Replica
 
 TOPOLOGIES = ("chain", "ring", "star", "tree", "grid", "random", "mesh")

@@ -66,11 +66,11 @@ from checking.simulator.ghost_state import InvariantError
 from checking.simulator.master_calls import Interleaving, SimulatedBatchCalls, SimulatedStabilize
 from checking.simulator.nodes import CrashError, SimulatedClient, SimulatedServer
 from checking.simulator.world import CLIENTS, FIRST_CLIENT, SERVERS, SHAPES, World
-from control.stabilize import stabilize
 from formats.messages import Command, Operation, Reply, Stored, Unsatisfied, pack_operation, unpack_operation
 from formats.wal import StorageError
 from protocol.batch import Batch, Committed, Route
 from protocol.session import RefusedError, ServerLostError, Session
+from protocol.stabilize import stabilize
 from vector_clock import LatePutError
 
 # -- schedules ----------------------------------------------------------------------------------------------

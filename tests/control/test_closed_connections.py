@@ -37,8 +37,8 @@ def test_deaths_are_reported_once_in_order(supervisor, deaths):
     peer[5].close()
     with peer[6]:
         peer[6].send(b"the beginning of an answer")
-        supervisor.notice_deaths()
-        supervisor.notice_deaths()
+        supervisor.report_deaths()
+        supervisor.report_deaths()
     assert deaths == [5, 7]
 
 
@@ -48,9 +48,9 @@ def test_stalled_call_closes_connection(supervisor, deaths):
         remote.send("ping", bytes(4 << 20))
     _, other = connected(supervisor, 6)
     with other:
-        supervisor.notice_deaths()
+        supervisor.report_deaths()
         assert deaths == [5]
-    supervisor.notice_deaths()
+    supervisor.report_deaths()
     assert deaths == [5, 6]
 
 

@@ -195,7 +195,7 @@ MUTANTS = [
     ),
     Mutant(
         "stabilize does not scatter",
-        "control/stabilize.py",
+        "protocol/stabilize.py",
         "        steps.append({server: [tree.parents[server]] for tree in trees for server in tree.level(level)})\n",
         "        pass\n",
         violates("stabilize does not terminate"),

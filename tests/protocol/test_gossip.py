@@ -16,11 +16,11 @@ from support.graphs import graph_of, irregular_graph
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog
 from checking.simulator.exhaustive import Change, InstantCluster
 from checking.simulator.measurements import TOPOLOGIES, TimedCluster, measure_gossip, topology
-from control.stabilize import stabilize
 from formats.messages import Operation
 from formats.wal import StorageError
 from model import Model
 from protocol.peer import Exchange
+from protocol.stabilize import stabilize
 from router import Graph
 from vector_clock import Context
 

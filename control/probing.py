@@ -1,0 +1,53 @@
+"""The master's calls for a probe (rpc/probe.py). control/supervisor.py judges the results."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from contextlib import ExitStack, closing
+from typing import Any, NamedTuple
+
+from control.concurrent_calls import await_answers, send
+from control.membership import ServerEntry
+from rpc import transport
+
+
+class ProbeResult(NamedTuple):
+    """What a probe has found out about one server."""
+
+    failure: transport.CallError | None
+    """Any error other than a timeout."""
+    is_writing: bool
+    """Whether it was writing to its log."""
+    merge_steps: int | None
+    """Its count of merge steps; None if it did not answer both calls in time."""
+
+
+def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds: float) -> dict[int, ProbeResult]:
+    """Probe servers concurrently. Each call may take *seconds*, or *disk_seconds* if it waits for a disk.
+
+    Raises CallInterruptedError.
+    """
+    remotes: dict[int, transport.Remote] = {}
+    failures: dict[int, transport.CallError] = {}
+
+    def ask(server_ids: Iterable[int], name: str, timeout: float) -> dict[int, Any]:
+        results = await_answers(send({server_id: (remotes[server_id], name) for server_id in server_ids}), timeout)
+        if results.interrupted:
+            raise transport.CallInterruptedError
+        failures.update(results.failures)
+        return results.answers
+
+    with ExitStack() as connections:
+        for server in servers:
+            assert server.host is not None
+            try:
+                remotes[server.id] = connections.enter_context(closing(server.host.connect(server.address, seconds)))
+            except transport.UnresponsiveError:
+                pass
+            except transport.CallError as failure:
+                failures[server.id] = failure
+        is_writing = ask(remotes, "ping", seconds)
+        writers = {server_id for server_id in is_writing if is_writing[server_id]}
+        steps = ask(is_writing.keys() - writers, "await_progress", seconds)
+        steps |= ask(writers, "await_progress", max(seconds, disk_seconds))
+    return {one.id: ProbeResult(failures.get(one.id), one.id in writers, steps.get(one.id)) for one in servers}
