@@ -32,7 +32,7 @@ from rpyc.core.stream import Stream
 
 from formats import validation
 from rpc import tracing
-from rpc.deadline import Deadline
+from rpc.deadline import TimeBudget
 
 MAX_MESSAGE = 80 << 20
 """The maximum size of a message in bytes: the largest value plus a margin."""
@@ -139,7 +139,7 @@ class SocketStream(Stream):  # type: ignore[misc]
 
     def __init__(self, sock: socket.socket) -> None:
         sock.setblocking(False)
-        self.new_deadline: Callable[[], Deadline] | None = None
+        self.new_deadline: Callable[[], TimeBudget] | None = None
         """Returns the time that the peer has to make room for a write. With None, a write waits without limit."""
         self._sock: socket.socket | None = sock
         self._buffer = bytearray()

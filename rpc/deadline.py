@@ -10,6 +10,7 @@ A timeout that can kill a process must also allow for that process being starved
 from __future__ import annotations
 
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -21,7 +22,7 @@ MIN_STEP_SECONDS = 0.01
 MAX_STEP_SECONDS = 1.0
 
 
-class Deadline:
+class TimeBudget(ABC):
     """A budget of waiting time, which consecutive waits of one thread can share. Only time in `wait` counts."""
 
     def __init__(self, seconds: float) -> None:
@@ -34,11 +35,18 @@ class Deadline:
         """The seconds for which the next attempt may block; 0 once the budget is spent."""
         return min(self._step, self.remaining)
 
+    @abstractmethod
     def wait(self, attempt: Callable[[float], T]) -> T:
         """Call `attempt(seconds)` until its result is true or the budget is spent, and return the last result.
 
         *attempt* blocks for up to that many seconds, like `threading.Event.wait`. It is called at least once.
         """
+
+
+class Deadline(TimeBudget):
+    """A timeout that counts elapsed time, except while this process is paused."""
+
+    def wait(self, attempt: Callable[[float], T]) -> T:
         while True:
             step = self.next_step
             start = time.monotonic()

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from rpc import process_table
-from rpc.deadline import Deadline
+from rpc.deadline import TimeBudget
 
 T = TypeVar("T")
 
@@ -36,7 +36,7 @@ SAMPLED_FRACTION = 1.0 if process_table.HAS_PROC else 0.35
 """Processes are sampled during this last part of a timeout. Without /proc, each sample has to run `ps`."""
 
 
-class FairDeadline(Deadline):
+class FairDeadline(TimeBudget):
     """A timeout that counts only the time in which the awaited processes could have answered."""
 
     def __init__(self, seconds: float, awaited: Awaited) -> None:

@@ -1,7 +1,8 @@
 """Probes: the last chance of a server that has missed a timeout.
 
 A probe opens a new connection and makes two calls. `ping` shows that the process runs, and `await_progress` that it is
-not stuck, for example on its disk. A server that passes is only busy, and gets more time.
+not stuck, for example on its disk. A server that passes is only busy, and gets more time. `await_progress` also
+returns a count of merge steps, by which the master tells a long merge from an endless loop.
 
 The master probes for its own calls (control/supervisor.py), and kills a server that a client reports. So a client must
 probe too: afterwards it fails over, and the first server must not execute the abandoned call later.
@@ -15,7 +16,7 @@ from typing import Any
 
 from formats.limits import PROBE_SECONDS
 from rpc.connection import Reply
-from rpc.deadline import Deadline
+from rpc.deadline import TimeBudget
 from rpc.transport import CallError, Remote, ResourceLimitError, UnresponsiveError
 
 
@@ -51,7 +52,7 @@ class ProbingRemote(Remote):
         self.grace_period = timeout / 2
         """The seconds that the probe and the extension may take together."""
 
-    def wait_for(self, reply: Reply, deadline: Deadline) -> Any:
+    def wait_for(self, reply: Reply, deadline: TimeBudget) -> Any:
         try:
             return super().wait_for(reply, deadline)
         except UnresponsiveError:
@@ -61,7 +62,7 @@ class ProbingRemote(Remote):
                 raise
         return super().wait_for(reply, extension)
 
-    def _is_healthy(self, ping_timeout: float, deadline: Deadline) -> bool:
+    def _is_healthy(self, ping_timeout: float, deadline: TimeBudget) -> bool:
         """Check that the server answers on a new connection and isn't stuck."""
         try:
             with closing(Remote(self._address, ping_timeout)) as probe:

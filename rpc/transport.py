@@ -52,7 +52,7 @@ from rpc.connection import (
     describe_error,
     set_interrupt_fd,
 )
-from rpc.deadline import Deadline
+from rpc.deadline import TimeBudget
 from rpc.fair_deadline import Awaited, FairDeadline
 
 __all__ = [  # re-exported, so that other layers need only this module
@@ -173,7 +173,7 @@ class Pending:
         self.stamp: tracing.Stamp | None = None
         """The stamp that came with the answer, in a traced run."""
 
-    def wait(self, timeout: float | Deadline | None = None) -> Any:
+    def wait(self, timeout: float | TimeBudget | None = None) -> Any:
         """Wait for the answer, by default for the connection's timeout. Raises CallError, CallInterruptedError.
 
         After a timeout or an interrupt, the caller may wait again.
@@ -182,9 +182,9 @@ class Pending:
         self.arrived()
         return answer
 
-    def receive(self, timeout: float | Deadline | None = None) -> Any:
+    def receive(self, timeout: float | TimeBudget | None = None) -> Any:
         """Wait like `wait`, but leave it to the caller to call `arrived` after a simulated delay."""
-        if not isinstance(timeout, Deadline):
+        if not isinstance(timeout, TimeBudget):
             timeout = self.remote.new_deadline(timeout)
         answer = self.remote.wait_for(self._reply, timeout)
         if self._traced:
@@ -290,7 +290,7 @@ class Remote:
             self._close_reason = error.reason if isinstance(error, ClosedByPeerError) else failure
         return self._close_reason
 
-    def wait_for(self, reply: Reply, deadline: Deadline) -> Any:
+    def wait_for(self, reply: Reply, deadline: TimeBudget) -> Any:
         """Receive messages until *reply* has arrived, and return its value. Raises as `Pending.wait` does."""
         if not deadline.wait(lambda seconds: self.read_until(reply, seconds)):
             raise UnresponsiveError(deadline.seconds)
