@@ -6,9 +6,13 @@ protocol/gossip.py decides who pulls from whom, and when. A replica knows nothin
 Theory of operation
 -------------------
 For each key, the store keeps every write that is not obsolete: no other write that it holds happened after it. These
-are the key's *siblings*. Usually there is one, and several mean a conflict. Gets and printStore show the *winner*, the
-sibling with the latest timestamp. A put happens after everything that its replica holds, so it replaces all siblings.
-Puts, pulls and recovery share one merge, whose result does not depend on the order of the writes.
+are the key's *siblings*. Usually there is one, and several mean a conflict.
+
+    put            stamps a write, which happens after everything that the replica holds, and so replaces all siblings
+    get            returns the *winner*, the sibling with the latest timestamp
+    print_store    lists the winners
+    merge          combines two replicas' siblings of a key; the order of merges doesn't affect the result
+    answer         sends another replica the writes that it is missing
 
 Writes spread by *anti-entropy*: replica A *pulls* from replica B. A sends its context, and B answers with those of
 its writes that this context does not cover. If the answer contains all of them, B adds its own context, without the
@@ -28,9 +32,10 @@ it would claim to know k without holding it, and no replica would ever send it.
 If the missing writes do not fit in one answer, the answer carries a cursor from which A continues. When A reaches the
 end, it asks once more from the start, with its updated context. B keeps no state between answers, so any answer may
 safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of a pull
-depends on how much A is missing and not on the size of the store.
+depends on how much A is missing and not on the size of the store (`DotIndex`).
 
 A partial answer includes a losing sibling only if A has its winner. Otherwise A could show a value that B does not.
+The next pass brings the losers, so a partial answer may be empty.
 
 The write-ahead log is a sequence of the same deltas. Recovery applies them as if a peer had sent them. Only puts and
 deltas change the replica's vector clock, and both are logged, so a restart restores it exactly.
@@ -38,17 +43,18 @@ deltas change the replica's vector clock, and both are logged, so a restart rest
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
-from itertools import chain, groupby, islice, takewhile
-from operator import attrgetter
+from itertools import chain, groupby
 from typing import NamedTuple
 
+from formats import output
 from formats.delta import Delta, Format1Delta, pack_delta, take_chunk
-from formats.messages import Answer, Operation, Reply, Write, total_size
+from formats.messages import Operation, Reply, Write, in_chunks
 from vector_clock import (
+    CausalOrder,
     Context,
     Dot,
     NodeClock,
@@ -61,7 +67,6 @@ from vector_clock import (
     counter_of,
     rank,
     replica_of,
-    siblings_among,
 )
 
 CHUNK_BYTES = 1 << 20
@@ -70,8 +75,8 @@ CHUNK_BYTES = 1 << 20
 SNAPSHOT_CHUNK_BYTES = 32 << 10
 """The approximate size of a delta in a snapshot. Packing larger ones would delay concurrent appends."""
 
-MANY_WRITES = 1000
-"""The number of missing writes above which a binary search of the index beats scanning it from the newest end."""
+BLOCK_SIZE = 256
+"""The number of consecutive counters in one block of the `DotIndex`."""
 
 
 class PullRequest(NamedTuple):
@@ -90,6 +95,19 @@ class PullAnswer(NamedTuple):
 
 # -- the replica -------------------------------------------------------------------------------------------
 
+Siblings = Sequence[Write]
+"""Concurrent writes to one key, the winner first. They are replaced as a whole, and never changed in place."""
+
+
+def merge(mine: Siblings, theirs: Sequence[Write], order: CausalOrder) -> Siblings:
+    """Merge my siblings of a key with another replica's, keeping those that happened before none of the other side.
+
+    A write that both sides hold is kept once. Writes of the same side are concurrent, and need no comparison.
+    """
+    theirs = order.not_covered(theirs, by=mine)
+    mine = order.not_covered(mine, by=theirs)
+    return sorted([*mine, *theirs], key=rank, reverse=True)
+
 
 class Decision(NamedTuple):
     """The results of a sequence of operations, to be committed once their writes are logged."""
@@ -102,85 +120,84 @@ class Decision(NamedTuple):
     """The replica's clock after all operations."""
 
 
-Prune = Callable[[list[Write]], list[Write]]
-"""Selects the siblings among the writes to one key, the winner first."""
-
-
 class Model:
-    """One replica. Its methods never block, and are not thread-safe."""
+    """One replica. Its methods never block, and only `plan_merge` may run beside another one."""
 
     def __init__(self, replica: Replica) -> None:
         self.replica = replica
         self.context = Context()
         self.clock = ReplicaClock(replica)
-        self.largest_timestamp = 0
+        self._store: dict[bytes, Siblings] = {}  # by key
+        self._index = DotIndex()
+
+    @property
+    def largest_timestamp(self) -> int:
         """The largest timestamp of all writes that the replica has received or heard of."""
-        self.live_bytes = 0
+        return self.clock.read().latest
+
+    @property
+    def live_bytes(self) -> int:
         """The approximate size of all siblings in a log, excluding their vector clocks."""
-        self._store: dict[bytes, list[Write]] = {}
-        """Key -> its siblings, the winner first."""
-        self._index: dict[tuple[int, int], dict[int, Write]] = {}
-        """All siblings by dot: replica -> counter -> write. The newest come last, so a pull can ignore the rest."""
-        self._unsorted: set[tuple[int, int]] = set()
-        """The replicas whose writes arrived out of order. Their index is sorted before the next read."""
+        return self._index.size
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
+    def put(self, key: bytes, value: bytes, timestamp: int, client: NodeClock | None, decision: Decision) -> Version:
+        """Merge the *client*'s clock, and add a stamped write to a decision. Raises LatePutError.
+
+        The write takes effect with `commit`, once it is logged.
+        """
+        if client is not None:
+            decision.clock.merge(client)
+        version = decision.clock.stamp(timestamp)
+        decision.writes.append(Write(key, value, *version))
+        return version
+
+    def commit(self, decision: Decision) -> None:
+        """Let each put of the latest decision replace the siblings of its key: it happened after all of them."""
+        if decision.writes:
+            for key, write in {write.key: write for write in decision.writes}.items():
+                self._index.update(added=[write], removed=self._store.get(key, ()))
+                self._store[key] = [write]
+            self.context.vector[self.replica] = decision.writes[-1].counter
+            self.clock = decision.clock
+
+    def get(self, key: bytes) -> Write | None:
+        """Return the winner of *key*, the sibling with the latest timestamp, if there is any."""
+        siblings = self._store.get(key)
+        return siblings[0] if siblings else None
+
+    def print_store(self) -> Iterator[bytes]:
+        """Return the present winners as lines, sorted by key. The lines are formatted lazily, in chunks."""
+        return map(output.lines, in_chunks(self.winners()))
+
     def decide(self, operations: Sequence[Operation]) -> Decision:
-        """Compute the results of executing *operations* in order, without changing the replica. Raises LatePutError.
+        """Compute the results of puts and gets in order, without changing the replica. Raises LatePutError.
 
         The caller must log the writes and then call `commit`. If logging fails, the writes never existed and their dots
         are free again.
         """
-        replies, writes, clock = decision = Decision({}, [], copy(self.clock))
-        answers: defaultdict[int, list[Answer | None]] = defaultdict(list)  # by session
+        decision = Decision({}, [], copy(self.clock))
+        values: defaultdict[int, list[bytes | None]] = defaultdict(list)  # by session
+        versions: defaultdict[int, list[Version | None]] = defaultdict(list)
         last_puts: dict[bytes, Write] = {}  # by key
         last_of = {operation.session: operation for operation in operations}
         for operation in operations:
             key, value, timestamp, session, client_clock = operation
             if value is None:
-                winner = last_puts.get(key) or self.winner(key)
-                answers[session].append(winner and Answer(winner.value, winner.version))
+                winner = last_puts.get(key) or self.get(key)
+                values[session].append(winner and winner.value)
+                versions[session].append(winner and winner.version)
             else:
-                if client_clock is not None:
-                    clock.merge(client_clock)
-                version = clock.stamp(timestamp)
-                write = last_puts[key] = Write(key, value, *version)
-                writes.append(write)
-                answers[session].append(Answer(None, version))
+                values[session].append(None)
+                versions[session].append(self.put(key, value, timestamp, client_clock, decision))
+                last_puts[key] = decision.writes[-1]
             if operation is last_of[session]:
-                replies[session] = Reply(answers[session], clock.read())
+                decision.replies[session] = Reply(values[session], versions[session], decision.clock.read())
         return decision
 
-    def commit(self, decision: Decision) -> None:
-        """Apply the latest decision, after its writes have been logged."""
-        if decision.writes:
-            self._merge(decision.writes)
-            self.context.vector[self.replica] = decision.writes[-1].counter
-            self.clock = decision.clock
-
-    def answer_bytes(self, operations: Iterable[Operation]) -> int:
-        """Estimate an upper bound on the total size of the values and clocks that these operations will return."""
-        put: dict[bytes, int] = {}
-        pasts: set[tuple[int, bytes]] = set()  # each session is sent each distinct clock once
-        total = 0
-        for key, value, _, session, _ in operations:
-            if value is not None:
-                put[key] = max(len(value), put.get(key, 0))
-            elif (winner := self.winner(key)) is None:
-                total += put.get(key, 0)
-            else:
-                total += max(len(winner.value), put.get(key, 0))
-                pasts.add((session, winner.past))
-        return total + sum(len(past) for _, past in pasts)
-
-    def winner(self, key: bytes) -> Write | None:
-        """Return the write that a get of *key* finds, if there is any."""
-        siblings = self._store.get(key)
-        return siblings[0] if siblings else None
-
     def winners(self, key: bytes | None = None) -> list[Write]:
-        """Return the winners sorted by key, as printStore shows them; or only the winner of *key*, if any."""
+        """Return the winners sorted by key; or only the winner of *key*, if any."""
         keys = sorted(self._store) if key is None else [key] if key in self._store else []
         return [self._store[key][0] for key in keys]
 
@@ -188,20 +205,39 @@ class Model:
         """Return the siblings of each of these keys in turn, or of all keys. Each key's winner comes first."""
         return [write for key in (self._store if keys is None else keys) for write in self._store.get(key, ())]
 
-    # -- updates -------------------------------------------------------------------------------------------
+    # -- writes from other replicas ------------------------------------------------------------------------
+
+    def plan_merge(self, writes: Iterable[Write]) -> Iterator[Change]:
+        """Merge another replica's siblings with this one's, one key at a time, without changing this replica.
+
+        This is most of the work of `apply`. A server does it beforehand, so that gets and puts need not wait for it.
+        """
+        order = CausalOrder()
+        for key, theirs in _by_key(writes).items():
+            mine = self._store.get(key, ())
+            yield Change.between(key, mine, merge(mine, theirs, order))
 
     def apply(
         self,
         writes: Sequence[Write],
         context: Context | None = None,
         clock: NodeClock | None = None,
-        prune: Prune = siblings_among,
+        plan: Iterable[Change] | None = None,
     ) -> None:
-        """Merge writes into the store, and then the sender's *context*, which covers them, and its *clock*, if given.
+        """Merge another replica's siblings into the store, and then its *context* and its *clock*, if given.
 
-        This is idempotent and commutative: repeating or reordering writes gives the same store.
+        This is idempotent and commutative: repeating or reordering deltas gives the same store. *plan* is an earlier
+        result of `plan_merge`; the keys that have changed since are merged again.
         """
-        self._merge(writes, prune)
+        outdated = set()
+        for key, before, after, added, removed in self.plan_merge(writes) if plan is None else plan:
+            if before is self._store.get(key, ()):
+                self._store[key] = after
+                self._index.update(added, removed)
+            else:
+                outdated.add(key)
+        if outdated:
+            self.apply([write for write in writes if write.key in outdated])
         if context is not None:
             self.context.join(context)
         else:
@@ -209,38 +245,6 @@ class Model:
                 self.context.add_all(Replica(*replica), map(counter_of, group))
         if clock is not None:
             self.clock.merge(clock)
-            self.largest_timestamp = max(self.largest_timestamp, clock.latest)
-
-    def _merge(self, writes: Sequence[Write], prune: Prune = siblings_among) -> None:
-        """Add all writes to the store, and then remove whatever has become obsolete."""
-        store, contested = self._store, set()
-        added = [write for replica, run in groupby(writes, replica_of) for write in self._add_to_index(replica, run)]
-        for write in added:
-            if siblings := store.get(write.key):
-                siblings.append(write)
-                contested.add(write.key)
-            else:
-                store[write.key] = [write]
-        obsolete: list[Write] = []
-        for key in contested:
-            candidates = store[key]
-            store[key] = prune(candidates)
-            kept = set(map(id, store[key]))
-            obsolete += [write for write in candidates if id(write) not in kept]
-        for write in obsolete:
-            del self._index[write.server, write.incarnation][write.counter]
-        self.live_bytes += total_size(added) - total_size(obsolete)
-        self.largest_timestamp = max([self.largest_timestamp, *map(attrgetter("timestamp"), added)])
-
-    def _add_to_index(self, replica: tuple[int, int], writes: Iterable[Write]) -> Iterable[Write]:
-        """Add writes of one replica to the index, and return those that were not there yet."""
-        index = self._index.setdefault(replica, {})
-        new = {write.counter: write for write in writes if write.counter not in index}
-        counters = [next(reversed(index), 0), *new]
-        if counters != sorted(counters):
-            self._unsorted.add(replica)
-        index.update(new)
-        return new.values()
 
     def would_change(self, writes: Iterable[Write], context: Context | None, clock: NodeClock | None = None) -> bool:
         """Return whether `apply` would change the store, the context or the vector clock."""
@@ -253,20 +257,16 @@ class Model:
     # -- anti-entropy --------------------------------------------------------------------------------------
 
     def answer(self, request: PullRequest) -> PullAnswer:
-        """Answer a peer's pull with everything that it is missing, or else with the next chunk of that."""
+        """Answer a peer's pull: completely if everything that it is missing fits in one chunk, or else partially."""
         theirs, clock = Context.from_wire(request.context), self.clock.read()
-        if request.cursor is None:
-            missing = self.missing_in(theirs)
-            chunk = take_chunk(missing, CHUNK_BYTES)
-            if next(missing, None) is None:
-                return PullAnswer(pack_delta(chunk, self.context.beyond(theirs), clock), None)
         missing = self.missing_in(theirs, request.cursor and Dot.from_wire(request.cursor))
-        ready = (write for write in missing if not self._awaits_winner(write, theirs))
-        chunk = take_chunk(ready, CHUNK_BYTES)
-        if request.cursor is not None and next(ready, None) is None:
-            return PullAnswer(pack_delta(chunk, None, clock), None)
-        last = chunk[-1]
-        return PullAnswer(pack_delta(chunk, None, clock), (last.server, last.incarnation, last.counter))
+        chunk = take_chunk(missing, CHUNK_BYTES)
+        has_more = next(missing, None) is not None
+        if request.cursor is None and not has_more:
+            return PullAnswer(pack_delta(chunk, self.context.beyond(theirs), clock), None)
+        ready = [write for write in chunk if not self._awaits_winner(write, theirs)]
+        cursor = (*replica_of(chunk[-1]), chunk[-1].counter) if has_more else None
+        return PullAnswer(pack_delta(ready, None, clock), cursor)
 
     def _awaits_winner(self, write: Write, context: Context) -> bool:
         """Return whether *write* loses to a sibling that *context* does not cover."""
@@ -276,28 +276,11 @@ class Model:
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
         """Yield the writes that *context* does not cover, in dot order, starting *after* the given dot."""
         beyond = self.context.beyond(context)
-        for replica in sorted(replica for replica in {*beyond.vector, *beyond.cloud} if replica in self._index):
-            known = context.vector.get(replica, 0)
-            if after is not None:
-                if replica < after.replica:
-                    continue
-                if replica == after.replica:
-                    known = max(known, after.counter)
-            writes = self._writes_after(replica, known)
-            if (cloud := context.cloud.get(replica)) is not None:
-                writes = (write for write in writes if not cloud.has(write.counter, write.counter + 1))
-            yield from writes
-
-    def _writes_after(self, replica: Replica, counter: int) -> Iterator[Write]:
-        """Return the writes of *replica* above *counter*, in ascending order."""
-        if replica in self._unsorted:
-            self._index[replica] = dict(sorted(self._index[replica].items()))
-            self._unsorted.discard(replica)
-        index = self._index[replica]
-        newest = list(takewhile(counter.__lt__, islice(reversed(index), MANY_WRITES)))
-        if len(newest) < MANY_WRITES:  # the usual case, whose cost does not depend on the size of the store
-            return map(index.__getitem__, reversed(newest))
-        return islice(index.values(), bisect_right(list(index), counter), None)
+        for replica in sorted({*beyond.vector, *beyond.cloud}):
+            if after is None or replica > after.replica:
+                yield from self._index.missing_in(context, replica, 0)
+            elif replica == after.replica:
+                yield from self._index.missing_in(context, replica, after.counter)
 
     # -- snapshots and recovery ----------------------------------------------------------------------------
 
@@ -313,8 +296,7 @@ class Model:
         last_puts: dict[tuple[int, int], Version] = {}  # by incarnation of this server
         for delta in deltas:
             writes, context, clock = delta
-            prune = _last_writer if isinstance(delta, Format1Delta) else siblings_among
-            self.apply(writes, None if corrupted else context, clock, prune)
+            self.apply(writes, None if corrupted else context, clock, self._plan_replay(delta))
             if clock is None and writes:  # the server's own puts, the last of which has its clock at the time
                 version = writes[-1].version
                 last_puts[version.dot.replica] = max(version, last_puts.get(version.dot.replica, version))
@@ -322,10 +304,39 @@ class Model:
             if not self.clock.read().vector.covers(version.dot):
                 self.clock.merge(NodeClock(clock_of(version), version.timestamp))
 
+    def _plan_replay(self, delta: Delta) -> Iterator[Change]:
+        """Plan the merge of a stored delta, whose writes to a key need not be concurrent."""
+        if isinstance(delta, Format1Delta):  # its releases kept only the winner
+            for key, theirs in _by_key(delta.writes).items():
+                mine = self._store.get(key, ())
+                yield Change.between(key, mine, [max([*mine, *theirs], key=rank)])
+        elif delta.clock is None:  # the server's own puts, in order
+            yield from self.plan_merge({write.key: write for write in delta.writes}.values())
+        else:
+            yield from self.plan_merge(delta.writes)
 
-def _last_writer(writes: list[Write]) -> list[Write]:
-    """Keep only the write with the latest timestamp, as the releases did that wrote format 1."""
-    return [max(writes, key=rank)]
+
+class Change(NamedTuple):
+    """The effect of a merge on one key."""
+
+    key: bytes
+    before: Siblings
+    after: Siblings
+    added: Iterable[Write]
+    removed: Iterable[Write]
+
+    @staticmethod
+    def between(key: bytes, before: Siblings, after: Siblings) -> Change:
+        """Return the change from one set of siblings to another."""
+        old, new = set(before), set(after)
+        return Change(key, before, after, new - old, old - new)
+
+
+def _by_key(writes: Iterable[Write]) -> dict[bytes, list[Write]]:
+    by_key: defaultdict[bytes, list[Write]] = defaultdict(list)
+    for write in writes:
+        by_key[write.key].append(write)
+    return by_key
 
 
 def _snapshot_deltas(writes: list[Write], context: Context, clock: NodeClock) -> Iterator[bytes]:
@@ -338,6 +349,51 @@ def _snapshot_deltas(writes: list[Write], context: Context, clock: NodeClock) ->
     while chunk := take_chunk(remaining, limit):
         yield pack_delta(chunk, None, clock)
     yield pack_delta([], context, clock)
+
+
+# -- the index by dot --------------------------------------------------------------------------------------
+
+
+class DotIndex:
+    """All siblings of a replica by dot, so that a pull finds the missing ones without looking at the others.
+
+    Writes arrive and become obsolete in any order, so they are kept in blocks, which are sorted only when read.
+    """
+
+    def __init__(self) -> None:
+        self.size = 0
+        """The sum of the writes' `size`."""
+        self._blocks: dict[tuple[int, int, int], dict[int, Write]] = {}  # (*replica, block number) -> counter -> write
+        self._in_order: list[tuple[int, int, int]] = []  # the keys of `_blocks`
+
+    def update(self, added: Iterable[Write], removed: Iterable[Write]) -> None:
+        """Add writes that are not in the index, and remove some that are."""
+        for write in added:
+            name = write.server, write.incarnation, write.counter // BLOCK_SIZE
+            if name not in self._blocks:
+                self._blocks[name] = {}
+                insort(self._in_order, name)
+            self._blocks[name][write.counter] = write
+            self.size += write.size
+        for write in removed:
+            name = write.server, write.incarnation, write.counter // BLOCK_SIZE
+            block = self._blocks[name]
+            del block[write.counter]
+            if not block:
+                del self._blocks[name], self._in_order[bisect_left(self._in_order, name)]
+            self.size -= write.size
+
+    def missing_in(self, context: Context, replica: Replica, after: int) -> Iterator[Write]:
+        """Yield the writes of *replica* that *context* does not cover, in order, starting *after* a counter."""
+        after, cloud = max(after, context.vector.get(replica, 0)), context.cloud.get(replica)
+        first = bisect_left(self._in_order, (*replica, (after + 1) // BLOCK_SIZE))
+        for position in range(first, bisect_left(self._in_order, (replica.server, replica.incarnation + 1))):
+            name = self._in_order[position]
+            start, block = name[-1] * BLOCK_SIZE, self._blocks[name]
+            if cloud is None or not cloud.has(start, start + BLOCK_SIZE):
+                for counter in sorted(filter(after.__lt__, block)):
+                    if cloud is None or not cloud.has(counter, counter + 1):
+                        yield block[counter]
 
 
 # -- the requesting side of a pull -------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 """The server process: an RPyC service and a gossip thread around one replica.
 
 This module adds threads, locking and remote calls to the protocol logic (protocol/peer.py) and the files on disk
-(storage.py).
+(storage.py). docs/architecture.md lists the files of gossip in reading order.
 
 Threads
 -------
@@ -36,7 +36,7 @@ from typing import Any, Literal
 
 import msgpack
 
-from formats import messages, output
+from formats import messages
 from formats.delta import pack_delta
 from formats.messages import Columns, Write
 from formats.wal import Progress, StorageError
@@ -298,7 +298,9 @@ class Server(transport.Service):
 
     def exposed_print_store(self) -> bytes:
         """Return the first chunk of printStore's output. `print_more` returns the rest of the same snapshot."""
-        return self._first_of(output.store_lines(self.winners()))
+        with self._lock:
+            chunks = self._peer.model.print_store()
+        return self._first_of(chunks)
 
     def exposed_print_versions(self) -> bytes:
         """Return the first chunk of the store with timestamps."""

@@ -124,8 +124,11 @@ TIMESTAMP_BYTES = 16 << 10
 class SnapshotSource(Protocol):
     """What storage needs from the model."""
 
-    live_bytes: int
-    largest_timestamp: int
+    @property
+    def live_bytes(self) -> int: ...
+
+    @property
+    def largest_timestamp(self) -> int: ...
 
     def snapshot(self) -> Iterator[bytes]:
         """Return the current store as deltas, which another thread may consume while the model changes."""

@@ -343,22 +343,44 @@ def is_older(version: Versioned, other: Versioned) -> bool:
     return happened_before(version, other) or version.timestamp < other.timestamp
 
 
-def siblings_among(writes: Iterable[_V]) -> list[_V]:
-    """Return those writes to one key that happened before none of the others, the winner first.
+class CausalOrder:
+    """Happened-before between sets of writes. It caches their clocks, so use one for a delta and then drop it.
 
-    Calling `happened_before` for each pair would be too slow with many servers. But a write happened before another
-    exactly if the other's clock covers its dot, and most siblings share their `past`. One pass per `past` is enough,
-    once each replica's earlier writes are gone. Obsolete writes need none, since happened-before is transitive.
+    Calling `happened_before` for each pair would be too slow with many servers. But a write happened before one of
+    several others exactly if their merged clock covers its dot, and many keys share the same clocks.
     """
-    in_order = sorted(writes, key=counter_of)
-    last_of_replica = dict(zip(map(replica_of, in_order), in_order, strict=True))
-    siblings = sorted(last_of_replica.values(), key=rank, reverse=True)
-    pasts: set[bytes] = set()
-    while len(siblings) > 1 and (write := next((one for one in siblings if one.past not in pasts), None)):
-        pasts.add(write.past)
-        count = _counters_of_past(write.past).get
-        siblings = [one for one in siblings if one.counter > count((one.server, one.incarnation), 0) or one is write]
-    return siblings
+
+    def __init__(self) -> None:
+        self._clocks: dict[bytes, dict[tuple[int, int], int]] = {}  # by `past`
+        self._merged: dict[frozenset[bytes], _MergedClock] = {}
+
+    def not_covered(self, writes: Sequence[_V], by: Sequence[Versioned]) -> Sequence[_V]:
+        """Return those *writes* that are none of the concurrent writes *by*, and happened before none of them."""
+        if not writes or not by:
+            return writes
+        own = {(other.server, other.incarnation): other.counter for other in by}  # a `past` may lag in this entry
+        writes = [write for write in writes if write.counter > own.get((write.server, write.incarnation), 0)]
+        if not writes:
+            return writes
+        clock = self._merged_clock(frozenset([other.past for other in by]))
+        return [write for write in writes if write.counter > clock[write.server, write.incarnation]]
+
+    def _merged_clock(self, pasts: frozenset[bytes]) -> _MergedClock:
+        if pasts not in self._merged:
+            self._clocks |= {past: _counters_of_past(past) for past in pasts if past not in self._clocks}
+            self._merged[pasts] = _MergedClock([self._clocks[past] for past in pasts])
+        return self._merged[pasts]
+
+
+class _MergedClock(dict[tuple[int, int], int]):
+    """The merge of several clocks, by replica. Each entry is computed when it is first read."""
+
+    def __init__(self, clocks: list[dict[tuple[int, int], int]]) -> None:
+        self._clocks = clocks
+
+    def __missing__(self, replica: tuple[int, int]) -> int:
+        counter = self[replica] = max([clock.get(replica, 0) for clock in self._clocks])
+        return counter
 
 
 @lru_cache(maxsize=16)

@@ -21,13 +21,12 @@ include the write's own dot.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import repeat
 from typing import Any, NamedTuple
 
 import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.messages import WRITE_OVERHEAD_BYTES, Write, shared_past
+from formats.messages import Write, shared_past
 from formats.validation import check_bytes, check_numbers, checker
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, WireContext
 
@@ -74,7 +73,7 @@ def unpack_delta(packed: bytes, from_disk: bool = False) -> Delta:
         rows = zip(
             keys, values, timestamps, servers, incarnations, counters, map(shared.__getitem__, indexes), strict=True
         )
-        writes = list(map(tuple.__new__, repeat(Write), rows))  # as `Write._make`, without a Python call for each
+        writes = list(map(Write._make, rows))
     return Delta(
         writes,
         None if context is None else Context.from_wire(context),
@@ -123,7 +122,7 @@ def take_chunk(writes: Iterator[Write], limit: int) -> list[Write]:
     size = 0
     for write in writes:
         chunk.append(write)
-        size += len(write.key) + len(write.value) + WRITE_OVERHEAD_BYTES
+        size += write.size
         if write.past not in pasts:
             pasts.add(write.past)
             size += len(write.past)

@@ -17,8 +17,8 @@ result of a command, after any fail-over to other servers. Keys and values are a
 A store travels to the master in *chunks*, which keeps messages small however large the store is.
 
 A server validates each message as a whole on arrival. Otherwise a malformed one could be half applied, make the log
-unreadable, or plant a value that crashes a thread much later. A client validates the fields of a reply, and the master
-trusts its own processes.
+unreadable, or plant a value that crashes a thread much later. A client trusts its servers, and the master all its
+processes.
 
 msgpack and RPyC carry only numbers, strings, bytes, and sequences of them. The *wire* form of a value consists of
 these. Wire forms are stored in traces, so later releases must still be able to read them.
@@ -29,7 +29,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from functools import lru_cache
-from types import NoneType
 from typing import Any, NamedTuple, TypeVar
 
 import msgpack
@@ -76,11 +75,6 @@ class Write(NamedTuple):
         return len(self.key) + len(self.value) + WRITE_OVERHEAD_BYTES
 
 
-def total_size(writes: Sequence[Write]) -> int:
-    """Return the sum of the writes' `size`, without a call for each."""
-    return sum([len(write.key) + len(write.value) for write in writes]) + WRITE_OVERHEAD_BYTES * len(writes)
-
-
 class Operation(NamedTuple):
     """A put, or a get if *value* is None."""
 
@@ -93,50 +87,38 @@ class Operation(NamedTuple):
     """The client's clock, for a put. In a batch it goes with the first put only: the rest adds nothing to it."""
 
 
-class Answer(NamedTuple):
-    """A server's answer to one operation: the write that a put has made, or the winner that a get has found."""
-
-    value: bytes | None
-    """None for a put."""
-    version: Version
-
-
 class Reply(NamedTuple):
     """A server's reply to the operations of one session: a single command, or a sub-batch."""
 
-    answers: list[Answer | None]
-    """One per operation. None for a get of a key that has no value."""
+    values: Sequence[bytes | None]
+    """For each operation, the value that it has read. None for a put, and for a get of a key that has no value."""
+    versions: Sequence[Version | None]
+    """For each operation, the version that it has written or read, if any."""
     clock: NodeClock
     """The server's clock just after the last operation."""
 
     def pack(self) -> bytes:
-        """Serialize the reply. It holds each distinct vector clock once."""
-        pasts: dict[bytes, int] = {}
-        rows = [answer and _row(*answer, pasts) for answer in self.answers]
-        packed: bytes = msgpack.packb((rows, list(pasts), self.clock.to_wire()))
+        """Serialize the reply."""
+        packed: bytes = msgpack.packb((self.values, _versions_to_wire(self.versions), self.clock.to_wire()))
         return packed
 
     @classmethod
     def unpack(cls, packed: bytes) -> Reply:
-        """Unpack and validate the result of `pack`. Raises ValueError or TypeError if it is malformed."""
-        rows, pasts, clock = msgpack.unpackb(packed, use_list=False)
-        if {type(rows), type(pasts)} != {tuple} or not {*map(type, pasts)} <= {bytes}:
-            raise ValueError("not a reply")
-        found = [row for row in rows if row is not None]
-        values, timestamps, servers, incarnations, counters, indexes = zip(*found, strict=True) if found else [()] * 6
-        check_numbers(timestamps + servers + incarnations + counters + indexes)
-        if not {*map(type, values)} <= {bytes, NoneType} or 0 in counters or max(indexes, default=-1) >= len(pasts):
-            raise ValueError("not answers")
-        shared = list(map(shared_past, pasts))
-        versions = map(Version, timestamps, servers, incarnations, counters, map(shared.__getitem__, indexes))
-        answers = map(Answer, values, versions)
-        return cls([row and next(answers) for row in rows], NodeClock.from_wire(clock))
+        """Deserialize the result of `pack`."""
+        values, versions, clock = msgpack.unpackb(packed)
+        return cls(values, _versions_from_wire(*versions), NodeClock.from_wire(clock))
 
 
-def _row(first: bytes | None, version: Version, pasts: dict[bytes, int]) -> tuple[Any, ...]:
-    """Encode a key or value and its version. The `past` is replaced by its number in *pasts*, which it is added to."""
-    timestamp, server, incarnation, counter, past = version
-    return first, timestamp, server, incarnation, counter, pasts.setdefault(past, len(pasts))
+def _versions_to_wire(versions: Iterable[Version | None]) -> tuple[list[Any], list[bytes]]:
+    """Return a row for each version, and each distinct `past` once. A row ends with the index of its `past`."""
+    pasts: dict[bytes, int] = {}
+    rows = [version and (*version[:-1], pasts.setdefault(version.past, len(pasts))) for version in versions]
+    return rows, list(pasts)
+
+
+def _versions_from_wire(rows: list[Any], pasts: list[bytes]) -> list[Any]:
+    shared = list(map(shared_past, pasts))
+    return [row and Version(row[0], row[1], row[2], row[3], shared[row[4]]) for row in rows]
 
 
 @lru_cache(maxsize=1024)
@@ -365,17 +347,14 @@ class SessionState(NamedTuple):
 
     def pack(self) -> bytes:
         """Serialize the state."""
-        pasts: dict[bytes, int] = {}
-        rows = [_row(key, version, pasts) for key, version in self.versions.items()]
-        packed: bytes = msgpack.packb((self.clock.pack(), rows, list(pasts)))
+        packed: bytes = msgpack.packb((self.clock.pack(), [*self.versions], _versions_to_wire(self.versions.values())))
         return packed
 
     @classmethod
     def unpack(cls, packed: bytes) -> SessionState:
         """Deserialize the result of `pack`."""
-        clock, rows, pasts = msgpack.unpackb(packed)
-        versions = {key: Version._make([*fields, pasts[index]]) for key, *fields, index in rows}
-        return cls(VectorClock.unpack(clock), versions)
+        clock, keys, versions = msgpack.unpackb(packed)
+        return cls(VectorClock.unpack(clock), dict(zip(keys, _versions_from_wire(*versions), strict=True)))
 
 
 # -- a store in chunks -------------------------------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import assert_never
 
 from formats.messages import (
@@ -18,7 +18,6 @@ from formats.messages import (
     Unsatisfied,
     Value,
     Write,
-    in_chunks,
 )
 
 
@@ -32,10 +31,9 @@ def answer_line(key: bytes, answer: GetAnswer) -> tuple[bytes, ...]:
     return line(key, answer.encode() if isinstance(answer, str) else answer[0])
 
 
-def store_lines(writes: Iterable[Write]) -> Iterator[bytes]:
-    """Yield the output of printStore for these writes, in chunks."""
-    for chunk in in_chunks(writes):
-        yield b"".join([part for write in chunk for part in line(write.key, write.value)])
+def lines(writes: Iterable[Write]) -> bytes:
+    """Return the lines that printStore prints for these writes."""
+    return b"".join([part for write in writes for part in line(write.key, write.value)])
 
 
 def printed(command: Command, outcome: CommandOutcome) -> list[bytes]:
@@ -47,7 +45,7 @@ def printed(command: Command, outcome: CommandOutcome) -> list[bytes]:
             return [*line(command.key, Missing.KEY.value.encode())]
         case Unsatisfied():
             return [*line(command.key, Missing.DEPENDENCY.value.encode())]
-        case PrintedStore(chunks):  # already formatted by the server, with `store_lines`
+        case PrintedStore(chunks):  # already formatted by the server, with `lines`
             return chunks
         case Store(_, entries):
             return [chunk for key, value, _ in entries for chunk in line(key, value)]

@@ -90,6 +90,12 @@ class ServerBatch:
         self.closed = True
 
 
+def reply_bytes(reply: Reply) -> int:
+    """Return the total size of the values and of the distinct clocks in a reply."""
+    pasts = {version.past for version in reply.versions if version is not None}
+    return sum(map(len, filter(None, reply.values))) + sum(map(len, pasts))
+
+
 class ServerBatches:
     """A server's latest batch, and its decision while it is prepared. `Peer` prepares, commits and discards it."""
 

@@ -41,13 +41,14 @@ class GossipLoop:
                 return exchange
 
     def check_not_redundant(self, answer: GossipAnswer | None) -> None:
-        """Raise RedundantExchangeError for a chunk of a long answer that has no new write. The exchange should fail.
+        """Raise RedundantExchangeError for a chunk of a long answer with only known writes. The exchange should fail.
 
         A server that is far behind pulls from all its partners at once. This leaves the bulk to the fastest of them.
         """
         if answer is None or answer.pull is None or answer.pull.cursor is None:
             return
-        if all(self._peer.model.context.covers(write.dot) for write in answer.delta.writes):
+        writes = answer.delta.writes  # none, if the chunk had only losers that await their winners
+        if writes and all(self._peer.model.context.covers(write.dot) for write in writes):
             raise RedundantExchangeError
 
     def done(self, exchange: Exchange) -> None:

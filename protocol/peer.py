@@ -52,8 +52,8 @@ from typing import NamedTuple, Protocol
 from formats import validation
 from formats.delta import Delta, pack_delta, unpack_delta
 from formats.messages import Operation
-from model import Decision, Model, Pull, PullAnswer, PullRequest
-from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches
+from model import Change, Decision, Model, Pull, PullAnswer, PullRequest
+from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, reply_bytes
 from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
 from router import Router, TableEntry
@@ -211,15 +211,14 @@ class Peer:
         Raises ExchangesPausedError, LatePutError or an error from the log, in which case the store is unchanged.
         """
         self.check_not_paused()
-        decision = self._decide_and_log(operations, None)
+        decision = self.model.decide(operations)
+        self._log_puts(decision, None)
         self._apply(decision, now)
         return decision
 
-    def _decide_and_log(self, operations: Sequence[Operation], batch_id: int | None) -> Decision:
-        decision = self.model.decide(operations)
+    def _log_puts(self, decision: Decision, batch_id: int | None) -> None:
         if decision.writes:
             self._log.append(pack_delta(decision.writes), self.model, batch_id)
-        return decision
 
     def _apply(self, decision: Decision, now: float) -> None:
         if decision.writes:
@@ -244,10 +243,11 @@ class Peer:
         The batch is aborted if its answers would be too large, which returns None, or if this raises as `execute` does.
         """
         batch.close()
-        operations = batch.operations()
-        if self.model.answer_bytes(operations) > self._batch_limit:
+        decision = self.model.decide(batch.operations())
+        if sum(map(reply_bytes, decision.replies.values())) > self._batch_limit:
             return None
-        decision = self.batches.prepared = self._decide_and_log(operations, batch.batch_id)
+        self._log_puts(decision, batch.batch_id)
+        self.batches.prepared = decision
         batch.replies = {session: reply.pack() for session, reply in decision.replies.items()}
         return decision
 
@@ -340,15 +340,15 @@ class Peer:
             raise NotLinkedError
         return Exchange(self, neighbour, link, is_gossip)
 
-    def apply_answer(self, answer: GossipAnswer, now: float) -> None:
-        """Log and apply a neighbour's answer. Duplicate and late answers are harmless.
+    def apply_answer(self, answer: GossipAnswer, now: float, plan: Iterable[Change] | None = None) -> None:
+        """Log and apply a neighbour's answer. Duplicate and late answers are harmless. See `Model.apply` for *plan*.
 
         Raises ExchangesPausedError or an error from the log, in which case nothing has changed.
         """
         self.check_not_paused()
         if answer.pull is not None and self.model.would_change(*answer.delta):
             self._log.append(answer.pull.delta, self.model)
-            self.model.apply(*answer.delta)
+            self.model.apply(*answer.delta, plan)
             self.gossip.schedule(now)
         self.update_membership(answer.entries, now)
 
@@ -389,7 +389,7 @@ class Exchange:
             server, table.joined_at(server), self._is_gossip, table.epoch, entries, self._pull.request()
         )
 
-    def receive(self, answer: GossipAnswer | None, now: float) -> None:
+    def receive(self, answer: GossipAnswer | None, now: float, plan: Iterable[Change] | None = None) -> None:
         """Log and apply the answer to the last request. None means that the other server has rejected the link.
 
         Raises NotLinkedError, ExchangesPausedError or an error from the log. Earlier answers remain applied.
@@ -398,7 +398,7 @@ class Exchange:
             raise NotLinkedError
         if answer.pull is not None:
             self._pull.receive(answer.pull)
-            self._peer.apply_answer(answer, now)
+            self._peer.apply_answer(answer, now, plan)
         elif self._neighbour_epoch is None:
             self._neighbour_epoch = answer.epoch
         else:

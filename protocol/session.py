@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from formats.messages import (
-    Answer,
     GetAnswer,
     Missing,
     Operation,
@@ -93,23 +92,22 @@ class Session:
         """Process the reply to one or more operations on these keys, and return what their gets print."""
         self.clock = self.clock.merge(reply.clock)
         gets: list[GetAnswer] = []
-        for key, answer in zip(keys, reply.answers, strict=True):
-            if self._is_stale(key, answer):
+        for key, value, version in zip(keys, reply.values, reply.versions, strict=True):
+            if value is None and version is not None:  # a put
+                self._versions[key] = version
+            elif self._is_stale(key, version):
                 gets.append(Missing.DEPENDENCY.value)
-            elif answer is None:
+            elif value is None or version is None:
                 gets.append(Missing.KEY.value)
             else:
-                self._versions[key] = answer.version
-                if answer.value is not None:
-                    gets.append((answer.value, answer.version.timestamp))
+                self._versions[key] = version
+                gets.append((value, version.timestamp))
         return gets
 
-    def _is_stale(self, key: bytes, answer: Answer | None) -> bool:
+    def _is_stale(self, key: bytes, found: Version | None) -> bool:
         """Return whether a get has found an older version than the session has seen, or none although it has."""
         seen = self._versions.get(key)
-        if seen is None:
-            return False
-        return answer is None or (answer.value is not None and is_older(answer.version, seen))
+        return seen is not None and (found is None or is_older(found, seen))
 
     def versions(self, keys: Iterable[bytes] | None = None) -> dict[bytes, Version]:
         """Return the remembered versions of these keys, or of all keys. Unseen keys are left out."""

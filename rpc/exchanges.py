@@ -11,6 +11,10 @@ out a delay, and no other exchange notices. The gossip thread only starts these 
 The exchanges of stabilize run in the thread that serves the master, and advance only during the master's calls, so none
 continues after stabilize has returned. On a link with a delay, that thread works on other exchanges in the meantime
 (see `CallScheduler`).
+
+Merging an answer takes longer the more siblings the server holds, so the merge is computed without the server's lock,
+and then applied under it in one step: no get sees part of an answer. Answers are merged one at a time, or each would
+make the others' work outdated.
 """
 
 from __future__ import annotations
@@ -24,6 +28,7 @@ from typing import Any
 import msgpack
 
 from formats.messages import PullProgress
+from model import Change
 from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
@@ -119,6 +124,7 @@ class Exchanges:
         """How many keys have been merged so far. A probe reads this without the lock."""
         self._peer = peer
         self._lock = lock
+        self._merging = threading.Lock()  # taken before `_lock`
         self._log_error = log_error
         self._wait_for_release = wait_for_release
         self._after_append = after_append
@@ -168,18 +174,28 @@ class Exchanges:
                 answer = None if packed is None else GossipAnswer.from_bytes(packed)
             except (TypeError, ValueError) as error:
                 raise transport.RemoteError("a malformed answer") from error
-            with self._lock:
-                self._wait_for_release()
-                if exchange in self._cancelled:
-                    raise NotLinkedError
-                if is_gossip:
-                    self._gossip.check_not_redundant(answer)
-                before = self._peer.model.clock.read().vector
-                exchange.receive(answer, time.monotonic())
-                self._after_append()
-                if tracing.on and answer is not None:
-                    self._trace(exchange.neighbour, request, answer, before)
+            with self._merging:
+                plan = [] if answer is None else self._plan_merge(answer)
+                with self._lock:
+                    self._wait_for_release()
+                    if exchange in self._cancelled:
+                        raise NotLinkedError
+                    if is_gossip:
+                        self._gossip.check_not_redundant(answer)
+                    before = self._peer.model.clock.read().vector
+                    exchange.receive(answer, time.monotonic(), plan)
+                    self._after_append()
+                    if tracing.on and answer is not None:
+                        self._trace(exchange.neighbour, request, answer, before)
             yield AT_ONCE
+
+    def _plan_merge(self, answer: GossipAnswer) -> list[Change]:
+        """Compute the merge of an answer without the server's lock, and count the steps."""
+        plan = []
+        for change in self._peer.model.plan_merge(answer.delta.writes):
+            plan.append(change)
+            self.merge_steps += 1
+        return plan
 
     def _trace(self, neighbour: int, request: GossipRequest, answer: GossipAnswer, before: VectorClock) -> None:
         """Record an answer if it brought writes, or changed the vector clock from *before*."""

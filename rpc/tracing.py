@@ -196,11 +196,11 @@ def operations(requested: list[Operation], reply: Reply, session: int | None = N
     """Encode the operations of one *session* and their answers, for the event `executed`."""
     answers: list[Any] = []
     past = None
-    for answer in reply.answers:
-        if answer is None:
+    for value, version in zip(reply.values, reply.versions, strict=True):
+        if version is None:
             answers.append(Missing.KEY.value)
             continue
-        value, (timestamp, *dot, its_past) = answer
+        timestamp, *dot, its_past = version
         if value is not None:
             answers.append([value, timestamp, dot])
         else:

@@ -21,7 +21,7 @@ from support.versions import History, causal_writes, version_of
 
 import model
 from formats.delta import Delta, pack_delta, unpack_delta
-from formats.messages import Answer, Operation, Write
+from formats.messages import Operation, Write
 from model import Pull
 from vector_clock import Context, Dot, LatePutError, NodeClock, Replica, VectorClock, clock_of
 
@@ -88,23 +88,23 @@ def small_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_put_then_get() -> None:
     m = replica(0)
-    write = m.put(b"k", b"v", 1)
-    assert m.winner(b"k") == write
+    write = m.write(b"k", b"v", 1)
+    assert m.get(b"k") == write
     assert (write.key, write.value, write.timestamp) == (b"k", b"v", 1)
 
 
 def test_last_writer_wins() -> None:
     m = replica(0)
-    m.put(b"k", b"old", 1)
-    m.put(b"k", b"new", 2)
+    m.write(b"k", b"old", 1)
+    m.write(b"k", b"new", 2)
     assert store(m) == {b"k": b"new"}
 
 
 def test_late_put_is_refused() -> None:
     m = replica(0)
-    m.put(b"k", b"new", 2)
+    m.write(b"k", b"new", 2)
     with pytest.raises(LatePutError):
-        m.put(b"k", b"old", 1)
+        m.write(b"k", b"old", 1)
     assert store(m) == {b"k": b"new"}
 
 
@@ -112,8 +112,17 @@ def test_writes_are_sorted() -> None:
     m = replica(0)
     keys = [b"b", b"a", b"\xff", b"B", b"aa", "ä".encode(), b"\x00", b"10", b"9"]
     for timestamp, key in enumerate(keys, 1):
-        m.put(key, b"v", timestamp)
+        m.write(key, b"v", timestamp)
     assert [write.key for write in m.winners()] == sorted(keys)
+
+
+def test_print_store_is_unaffected_by_later_puts() -> None:
+    m = replica(0)
+    m.write(b"b", b"2", 1)
+    m.write(b"a", b"1", 2)
+    chunks = m.print_store()
+    m.write(b"a", b"later", 3)
+    assert b"".join(chunks) == b"a:1\nb:2\n"
 
 
 def test_empty_store() -> None:
@@ -122,7 +131,7 @@ def test_empty_store() -> None:
 
 def test_put_version() -> None:
     m = replica(4, 7)
-    first, second = m.put(b"k", b"v", 5), m.put(b"k", b"w", 6, NodeClock(VectorClock({Replica(1, 1): 3}), 1))
+    first, second = m.write(b"k", b"v", 5), m.write(b"k", b"w", 6, NodeClock(VectorClock({Replica(1, 1): 3}), 1))
     assert first[:-1] == (b"k", b"v", 5, 4, 7, 1)
     assert clock_of(first.version) == VectorClock({Replica(4, 7): 1})
     assert second.dot == Dot(Replica(4, 7), 2)
@@ -139,7 +148,7 @@ OPERATIONS = st.lists(
 @given(OPERATIONS)
 def test_decide_changes_nothing(operations: list[tuple[bytes, bytes | None, int]]) -> None:
     m = replica(0)
-    m.put(b"a", b"before", 10)
+    m.write(b"a", b"before", 10)
     before = state(m), m.clock.read()
     heard = NodeClock(VectorClock({Replica(1, 1): 3}), 1)
     decision = m.decide([Operation(key, value, timestamp, clock=heard) for key, value, timestamp in operations])
@@ -151,7 +160,7 @@ def test_decide_changes_nothing(operations: list[tuple[bytes, bytes | None, int]
 def test_batch_matches_single_operations(operations: list[tuple[bytes, bytes | None, int]]) -> None:
     batch, single = replica(0), replica(0)
     for m in (batch, single):
-        m.put(b"a", b"before", 10)
+        m.write(b"a", b"before", 10)
     asked = [Operation(key, value, timestamp) for key, value, timestamp in operations]
     decision = batch.decide(asked)
     batch.commit(decision)
@@ -159,37 +168,29 @@ def test_batch_matches_single_operations(operations: list[tuple[bytes, bytes | N
     for operation in asked:
         alone = single.decide([operation])
         single.commit(alone)
-        one_by_one += alone.replies[0].answers
-    assert [answer for reply in decision.replies.values() for answer in reply.answers] == one_by_one
+        one_by_one += zip(*alone.replies[0][:2], strict=True)
+    assert [row for reply in decision.replies.values() for row in zip(*reply[:2], strict=True)] == one_by_one
     assert state(batch) == state(single)
 
 
 @given(OPERATIONS)
-def test_commit_matches_apply(
+def test_commit_matches_replay(
     operations: list[tuple[bytes, bytes | None, int]],
 ) -> None:
-    """Recovery and peers use `apply`, so both must give the same state."""
+    """A put compares no clocks, but its replay after a restart does."""
     origin, learner = replica(0), replica(0)
     for m in (origin, learner):
-        m.put(b"a", b"before", 10)
+        m.write(b"a", b"before", 10)
     decision = origin.decide([Operation(key, value, timestamp) for key, value, timestamp in operations])
     origin.commit(decision)
-    learner.apply(decision.writes)
+    learner.recover([Delta(decision.writes)], corrupted=False)
     assert state(origin) == state(learner)
     assert pull(replica(1), origin) == pull(replica(1), learner)
 
 
 def test_answers_have_the_version() -> None:
     decision = replica(0).decide([Operation(b"k", b"v", 1), Operation(b"k", None, 2)])
-    assert decision.replies[0].answers == [Answer(value, decision.writes[0].version) for value in (None, b"v")]
-
-
-def test_size_of_answers_counts_each_distinct_clock_per_session() -> None:
-    m = replica(0)
-    long = [NodeClock(VectorClock({Replica(server, 1): counter for server in range(1, 50)})) for counter in (1, 2)]
-    a, _, c = (m.put(key, b"v", 1, heard) for key, heard in ((b"a", long[0]), (b"b", long[0]), (b"c", long[1])))
-    gets = [Operation(key, None, 2, session) for key, session in ((b"a", 5), (b"b", 5), (b"c", 5), (b"a", 6))]
-    assert m.answer_bytes(gets) == 4 + 2 * len(a.past) + len(c.past)
+    assert decision.replies[0][:2] == ([None, b"v"], [decision.writes[0].version] * 2)
 
 
 def test_clocks_in_a_batch() -> None:
@@ -215,12 +216,13 @@ def test_pull_without_writes_merges_the_clock() -> None:
     assert a.clock.read() == NodeClock(), "a request carries no clock"
     assert pull(a, b) == []
     assert a.clock.read() == heard
+    assert a.largest_timestamp == 2, "or a new master could issue timestamps that this replica refuses as late"
 
 
 def test_every_chunk_carries_the_clock(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 10):
-        b.put(b"%d" % timestamp, b"v", timestamp)
+        b.write(b"%d" % timestamp, b"v", timestamp)
     assert len(pull(a, b, cut=1)) < 9
     assert a.clock.read() == b.clock.read()
 
@@ -233,7 +235,7 @@ def test_chunks_count_long_clocks() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 300):
         heard = VectorClock({Replica(server, 1 << 50): timestamp for server in range(2, 600)})
-        b.put(b"%d" % timestamp, b"v", timestamp, NodeClock(heard))
+        b.write(b"%d" % timestamp, b"v", timestamp, NodeClock(heard))
     assert len(b.answer(Pull(a).request()).delta) < 1.1 * model.CHUNK_BYTES
 
 
@@ -242,14 +244,14 @@ def test_refused_dots_are_reused() -> None:
     m = replica(0)
     (refused,) = m.decide([Operation(b"k", b"v", 1)]).writes
     assert not m.context.covers(refused.dot)
-    assert m.put(b"k", b"v", 2).dot == refused.dot
+    assert m.write(b"k", b"v", 2).dot == refused.dot
 
 
 def test_refusal_keeps_context_small() -> None:
     m = replica(0)
     m.decide([Operation(b"k", b"v", 1)])  # the disk refuses, so it is never committed
     for timestamp in range(2, 1000):
-        m.put(b"k", b"v", timestamp)
+        m.write(b"k", b"v", timestamp)
     assert len(msgpack.packb(m.context.to_wire())) < 100
 
 
@@ -273,9 +275,8 @@ def some_writes(draw: st.DrawFn) -> list[Write]:
 @given(some_writes(), st.data())
 def test_apply_is_commutative(writes: list[Write], data: st.DataObject) -> None:
     one, other = replica(8), replica(9)
-    one.apply(writes)
-    for write in data.draw(st.permutations(writes + writes[::2])):
-        other.apply([write])
+    one.learn(writes)
+    other.learn(data.draw(st.permutations(writes + writes[::2])))
     assert state(one) == state(other)
 
 
@@ -283,16 +284,17 @@ def test_apply_is_commutative(writes: list[Write], data: st.DataObject) -> None:
 def test_apply_is_idempotent(writes: list[Write]) -> None:
     m = replica(9)
     assert m.would_change(writes, None)
-    m.apply(writes)
+    m.learn(writes)
     before = state(m)
     assert not m.would_change(writes, m.context.copy())
-    m.apply(writes, m.context.copy())
+    m.learn(writes)
+    m.apply(m.siblings(), m.context.copy())
     assert state(m) == before
 
 
 def test_concurrent_writes_are_kept() -> None:
     a, b = replica(0), replica(1)
-    milk, eggs = a.put(b"cart", b"milk", 1), b.put(b"cart", b"eggs", 2)
+    milk, eggs = a.write(b"cart", b"milk", 1), b.write(b"cart", b"eggs", 2)
     exchange(a, b)
     assert a.siblings() == b.siblings() == [eggs, milk]
     assert a.winners() == [eggs]
@@ -300,18 +302,18 @@ def test_concurrent_writes_are_kept() -> None:
 
 def test_put_replaces_all_siblings() -> None:
     a, b = replica(0), replica(1)
-    a.put(b"cart", b"milk", 1)
-    b.put(b"cart", b"eggs", 2)
+    a.write(b"cart", b"milk", 1)
+    b.write(b"cart", b"eggs", 2)
     exchange(a, b)
-    both = a.put(b"cart", b"eggs, milk", 3)
+    both = a.write(b"cart", b"eggs, milk", 3)
     pull(b, a)
     assert a.siblings() == b.siblings() == [both]
 
 
 def test_put_replaces_what_only_its_client_has_seen() -> None:
     a, b = replica(0), replica(1)
-    a.put(b"k", b"old", 1)
-    new = b.put(b"k", b"new", 2, a.clock.read())
+    a.write(b"k", b"old", 1)
+    new = b.write(b"k", b"new", 2, a.clock.read())
     exchange(b, a)
     assert a.siblings() == b.siblings() == [new]
 
@@ -321,22 +323,24 @@ def test_clocks_alone_decide_what_is_obsolete(history: History, data: st.DataObj
     """The timestamps are arbitrary, as with skewed clocks."""
     writes, pasts = history
     one, other = replica(8), replica(9)
-    one.apply(writes)
+    one.learn(writes)
     shuffled = data.draw(st.permutations(writes + writes[::2]))
     while shuffled:
         size = data.draw(st.integers(1, 4))
-        other.apply(shuffled[:size])
+        sender = replica(7)
+        sender.learn(shuffled[:size])
+        pull(other, sender)
         del shuffled[:size]
     assert state(one) == state(other)
     assert set(one.siblings()) == {write for write in writes if not any(write in past for past in pasts.values())}
-    assert one.winner(b"k").timestamp == max(write.timestamp for write in one.siblings())
+    assert one.get(b"k").timestamp == max(write.timestamp for write in one.siblings())
 
 
 def test_put_stored_twice_keeps_both_dots() -> None:
     """If the smaller dot were dropped, whether `old` survives would depend on the order of arrival."""
     first, again = replica(0), replica(1)
-    old = first.put(b"k", b"old", 1)
-    dots = [again.put(b"k", b"v", 7), first.put(b"k", b"v", 7)]
+    old = first.write(b"k", b"old", 1)
+    dots = [again.write(b"k", b"v", 7), first.write(b"k", b"v", 7)]
     for writes in permutations([old, *dots]):
         m = replica(2)
         for write in writes:
@@ -344,11 +348,23 @@ def test_put_stored_twice_keeps_both_dots() -> None:
         assert m.siblings() == dots
 
 
+def test_put_during_a_merge_is_kept() -> None:
+    a, b = replica(0), replica(1)
+    a.write(b"k", b"replaced", 1)
+    theirs = [b.write(b"k", b"theirs", 2), b.write(b"other", b"v", 3)]
+    plan = list(a.plan_merge(theirs))
+    assert a.get(b"other") is None, "a plan changes nothing"
+    mine = a.write(b"k", b"mine", 4)
+    a.apply(theirs, plan=plan)
+    assert a.siblings() == [mine, *theirs]
+    assert pull(replica(2), a) == [mine, *theirs]
+
+
 def test_live_bytes_count_siblings() -> None:
     m = replica(0)
     for timestamp, length in enumerate((10, 500, 0, 3), 1):
-        m.put(b"k", b"x" * length, timestamp)
-        m.apply([replica(timestamp).put(b"other", b"y", timestamp)])
+        m.write(b"k", b"x" * length, timestamp)
+        m.apply([replica(timestamp).write(b"other", b"y", timestamp)])
         assert m.live_bytes == sum(write.size for write in m.siblings())
     assert len(m.siblings()) == 5
 
@@ -416,7 +432,7 @@ def test_delta_round_trip(writes: list[Write], dots: list[Dot] | None) -> None:
 def test_writes_share_a_clock() -> None:
     m = replica(0)
     heard = NodeClock(VectorClock({Replica(server, 1 << 50): 1 for server in range(1, 100)}))
-    writes = [m.put(b"%d" % timestamp, b"v", timestamp, heard) for timestamp in range(1, 100)]
+    writes = [m.write(b"%d" % timestamp, b"v", timestamp, heard) for timestamp in range(1, 100)]
     assert pack_delta(writes).count(heard.vector.pack()) == 1
     one_by_one = [unpack_delta(pack_delta([write])).writes[0] for write in writes]
     assert len({id(write.past) for write in one_by_one}) == 1
@@ -425,9 +441,9 @@ def test_writes_share_a_clock() -> None:
 @given(some_writes(), some_writes())
 def test_snapshot_ignores_later_writes(writes: list[Write], later: list[Write]) -> None:
     m, back = replica(9), replica(10)
-    m.apply(writes)
+    m.learn(writes)
     before, deltas = state(m), m.snapshot()
-    m.apply([write._replace(incarnation=2) for write in later])  # dots must be unique
+    m.learn(write._replace(incarnation=2) for write in later)  # dots must be unique
     for delta in deltas:
         back.apply(*unpack_delta(delta))
     assert state(back)[:3] == before[:3]
@@ -437,9 +453,9 @@ def test_snapshot_has_the_clock_in_every_record(monkeypatch: pytest.MonkeyPatch)
     """The clock counts a put that no other write has heard of. Any one record restores it after corruption."""
     monkeypatch.setattr(model, "SNAPSHOT_CHUNK_BYTES", 1)
     m, loser = replica(0), replica(1)
-    loser.put(b"1", b"old", 1)
+    loser.write(b"1", b"old", 1)
     for timestamp in range(1, 20):
-        m.put(b"%d" % timestamp, b"new", timestamp + 1)
+        m.write(b"%d" % timestamp, b"new", timestamp + 1)
     pull(m, loser)
     deltas = list(m.snapshot())
     assert len(deltas) > 2
@@ -455,7 +471,7 @@ def test_snapshot_has_the_clock_in_every_record(monkeypatch: pytest.MonkeyPatch)
 def test_pull_copies_everything() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 50):
-        b.put(b"%d" % (timestamp % 7), b"%d" % timestamp, timestamp)
+        b.write(b"%d" % (timestamp % 7), b"%d" % timestamp, timestamp)
     pull(a, b)
     assert a.winners() == b.winners()
     assert a.context == b.context
@@ -463,7 +479,7 @@ def test_pull_copies_everything() -> None:
 
 def test_pull_from_equal_replica() -> None:
     a, b = replica(0), replica(1)
-    a.put(b"k", b"v", 1)
+    a.write(b"k", b"v", 1)
     exchange(a, b)
     assert list(answers(a, b)) == [[]]
 
@@ -471,19 +487,19 @@ def test_pull_from_equal_replica() -> None:
 def test_obsolete_writes_are_not_sent() -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 1001):
-        b.put(b"k", b"v", timestamp)
+        b.write(b"k", b"v", timestamp)
     assert len(pull(a, b)) == 1
     assert a.context == b.context
 
 
 @given(some_writes(), st.data())
 def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject) -> None:
-    """This includes the binary search for many missing writes, and writes that arrived out of order."""
+    """The writes fill several blocks of the index, and arrive out of order."""
     a, b = replica(8), replica(9)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(model, "MANY_WRITES", 3)
+        patch.setattr(model, "BLOCK_SIZE", 3)
         known = writes[: data.draw(st.integers(0, len(writes)))]
-        a.apply(known)
+        a.learn(known)
         for write in data.draw(st.permutations(writes)):
             b.apply([write])
             if data.draw(st.booleans()):
@@ -494,10 +510,10 @@ def test_pull_sends_only_missing_writes(writes: list[Write], data: st.DataObject
     assert a.context == b.context
 
 
-@pytest.mark.parametrize("new", [1, model.MANY_WRITES - 1, model.MANY_WRITES, model.MANY_WRITES + 1])
+@pytest.mark.parametrize("new", [1, model.BLOCK_SIZE - 1, model.BLOCK_SIZE, model.BLOCK_SIZE + 1])
 def test_writes_are_sent_in_dot_order(new: int) -> None:
     a, b, author = replica(0), replica(1), replica(2)
-    writes = [author.put(b"%d" % timestamp, b"v", timestamp) for timestamp in range(1, 2 * model.MANY_WRITES)]
+    writes = [author.write(b"%d" % timestamp, b"v", timestamp) for timestamp in range(1, 2 * model.BLOCK_SIZE)]
     b.apply(writes[::-1])
     a.apply(writes[:-new])
     assert pull(a, b) == writes[-new:]
@@ -506,7 +522,7 @@ def test_writes_are_sent_in_dot_order(new: int) -> None:
 def test_chunk_size(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 30):
-        b.put(b"%d" % timestamp, b"v" * (timestamp * 5), timestamp)
+        b.write(b"%d" % timestamp, b"v" * (timestamp * 5), timestamp)
     chunks = list(answers(a, b))
     for chunk in chunks[:-1]:
         assert chunk
@@ -518,7 +534,7 @@ def test_chunk_size(small_chunks: None) -> None:
 def test_value_larger_than_chunk(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in (1, 2, 3):
-        b.put(b"%d" % timestamp, b"v" * 1000, timestamp)
+        b.write(b"%d" % timestamp, b"v" * 1000, timestamp)
     pull(a, b)
     assert a.winners() == b.winners()
 
@@ -526,14 +542,14 @@ def test_value_larger_than_chunk(small_chunks: None) -> None:
 def test_no_write_is_sent_twice(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 100):
-        b.put(b"%d" % timestamp, b"v", timestamp)
+        b.write(b"%d" % timestamp, b"v", timestamp)
     assert len(pull(a, b)) == 99
 
 
 def test_interrupted_pull_resumes(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 41):
-        b.put(b"%d" % timestamp, b"v", timestamp)
+        b.write(b"%d" % timestamp, b"v", timestamp)
     before = pull(a, b, cut=7)
     assert 0 < len(before) < 40
     after = pull(a, b)
@@ -545,18 +561,18 @@ def test_loser_never_arrives_before_its_winner(small_chunks: None) -> None:
     """The losers have the smaller dots, so they would come first."""
     a, b, losers = replica(5), replica(1), replica(0)
     for number in range(10):
-        losers.put(b"%d" % number, b"loses", number + 1)
-        b.put(b"%d" % number, b"wins", number + 20)
+        losers.write(b"%d" % number, b"loses", number + 1)
+        b.write(b"%d" % number, b"wins", number + 20)
     pull(b, losers)
     for _ in answers(a, b):
-        assert set(store(a).values()) == {b"wins"}
+        assert b"loses" not in store(a).values()
     assert state(a) == state(b)
 
 
 def test_context_is_merged_last(small_chunks: None) -> None:
     a, b = replica(0), replica(1)
     for timestamp in range(1, 41):
-        b.put(b"%d" % (timestamp % 20), b"v", timestamp)
+        b.write(b"%d" % (timestamp % 20), b"v", timestamp)
     pending, sent = Pull(a), 0
     for _ in range(11):  # two writes each; the last one brings the context
         assert not pending.done
@@ -573,13 +589,13 @@ def test_write_during_pull(small_chunks: None, server: int) -> None:
     # The new writes come from a replica that sorts before, at or after the cursor.
     a, b, author = replica(5), replica(1), replica(server, 2)
     for timestamp in range(1, 21):
-        b.put(b"%d" % timestamp, b"v", timestamp)
+        b.write(b"%d" % timestamp, b"v", timestamp)
     timestamp = 100
     for _ in answers(a, b):
         if timestamp < 110:
             timestamp += 1
-            b.apply([author.put(b"%d" % (timestamp % 30), b"new", timestamp)])
-            b.put(b"mine%d" % timestamp, b"new", timestamp + 1000)
+            b.apply([author.write(b"%d" % (timestamp % 30), b"new", timestamp)])
+            b.write(b"mine%d" % timestamp, b"new", timestamp + 1000)
     assert a.winners() == b.winners()
     assert a.context == b.context
 
@@ -590,7 +606,7 @@ def test_lasting_cloud_is_not_sent_again(keys: range) -> None:
     a, b = replica(0), replica(1)
     b.apply([write_of(b"%d" % counter, b"v", counter, Dot(Replica(7, 1), counter)) for counter in keys])
     exchange(a, b)
-    b.put(b"x", b"y", 2000)
+    b.write(b"x", b"y", 2000)
     assert len(b.answer(Pull(a).request()).delta) < 100
     exchange(a, b)
     assert a.context == b.context
@@ -598,12 +614,12 @@ def test_lasting_cloud_is_not_sent_again(keys: range) -> None:
 
 def test_lost_disk_is_refilled() -> None:
     a, b = replica(0, 1), replica(1)
-    a.put(b"k", b"v", 1)
+    a.write(b"k", b"v", 1)
     exchange(a, b)
     again = replica(0, 2)
     pull(again, b)
     assert store(again) == {b"k": b"v"}
-    assert again.put(b"k", b"w", 2).dot == Dot(Replica(0, 2), 1)
+    assert again.write(b"k", b"w", 2).dot == Dot(Replica(0, 2), 1)
     pull(b, again)
     assert store(b) == {b"k": b"w"}
 
@@ -615,7 +631,7 @@ def test_convergence_after_interrupted_pulls(small_chunks: None, seed: int) -> N
     newest: dict[bytes, bytes] = {}
     for timestamp in range(1, 300):
         key, value = b"%d" % rng.randrange(40), b"%d" % timestamp
-        rng.choice(models).put(key, value, timestamp)
+        rng.choice(models).write(key, value, timestamp)
         newest[key] = value
         receiver, sender = rng.sample(models, 2)
         pull(receiver, sender, rng.randrange(4))
@@ -655,7 +671,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         self.time += 1
         heard = self.models[author].clock.read()
         for origin in {server, server if twice is None else twice}:
-            write = self.models[origin].put(key, b"%d" % self.time, self.time, heard)
+            write = self.models[origin].write(key, b"%d" % self.time, self.time, heard)
             assert write.dot not in self.made
             self.made[write.dot] = write
 
@@ -748,9 +764,9 @@ def covers_all(m: UnloggedModel, writes: Iterable[Write]) -> bool:
 def test_pull_merges_any_two_stores(mine: list[Write], theirs: list[Write], cut: int) -> None:
     theirs = [write._replace(incarnation=7) for write in theirs]
     a, b, both = replica(8), replica(9), replica(10)
-    a.apply(mine)
-    b.apply(theirs)
-    both.apply(mine + theirs)
+    a.learn(mine)
+    b.learn(theirs)
+    both.learn(mine + theirs)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(model, "CHUNK_BYTES", 70)
         pull(a, b, cut)

@@ -17,6 +17,7 @@ from support.versions import History, causal_writes, version_of
 
 from vector_clock import (
     Causality,
+    CausalOrder,
     Context,
     Dot,
     LatePutError,
@@ -29,7 +30,6 @@ from vector_clock import (
     clock_of,
     happened_before,
     is_older,
-    siblings_among,
 )
 
 # Few replicas and small counters, so that clocks often are equal or one above the other.
@@ -263,18 +263,22 @@ def test_happened_before(history: History) -> None:
 
 
 @given(causal_writes(), st.data())
-def test_siblings_agree_with_happened_before(history: History, data: st.DataObject) -> None:
-    writes = data.draw(st.lists(st.sampled_from(history[0]), min_size=1, unique=True))
-    expected = [one for one in writes if not any(happened_before(one, other) for other in writes)]
-    assert siblings_among(writes) == sorted(expected, key=lambda write: write.version, reverse=True)
+def test_causal_order_agrees_with_happened_before(history: History, data: st.DataObject) -> None:
+    writes, order = history[0], CausalOrder()
+    for _ in range(3):
+        some = data.draw(st.lists(st.sampled_from(writes), unique=True))
+        others = [one for one in some if not any(happened_before(one, other) for other in some)]
+        expected = [one for one in writes if not any(one == other or happened_before(one, other) for other in others)]
+        assert order.not_covered(writes, by=others) == expected
 
 
-def test_siblings_read_each_distinct_clock_once() -> None:
-    shared = [Dot(Replica(server, 1), 1) for server in range(50)]
-    versions = [version_of(server + 1, Dot(Replica(server, 1), 2), shared) for server in range(50)]
+def test_causal_order_reads_each_distinct_clock_once() -> None:
+    dots = [Dot(Replica(server, 1), 1) for server in range(50)]
+    versions, order = [version_of(1, Dot(dot.replica, 2), [dot]) for dot in dots], CausalOrder()
     _counters_of_past.cache_clear()
-    assert siblings_among(versions) == versions[::-1]
-    assert _counters_of_past.cache_info()[:2] == (0, 1)
+    for split in range(1, 50):
+        assert order.not_covered(versions[split:], by=versions[:split]) == versions[split:]
+    assert _counters_of_past.cache_info()[:2] == (0, 49)
 
 
 @given(causal_writes())

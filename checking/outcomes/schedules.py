@@ -13,7 +13,6 @@ from checking.outcomes.plan import Change, Get, Plan, Print, Put, Stabilize
 from checking.outcomes.search import Budget, BudgetExhaustedError, OutcomeSearch, SearchState
 from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
 from formats.messages import NoValue, Operation, OperationOutcome, Reply, Unsatisfied, Value
-from formats.output import store_lines
 from protocol.peer import Exchange, GossipAnswer, Peer
 from protocol.session import Session
 from protocol.stabilize import stabilize
@@ -54,8 +53,7 @@ class _Replay:
             elif isinstance(event, Stabilize):
                 stabilize(self._cluster)
             elif isinstance(event, Print):
-                writes = self._cluster.peers[event.server].model.winners()
-                self._printed[event.line] = b"".join(store_lines(writes))
+                self._printed[event.line] = b"".join(self._cluster.peers[event.server].model.print_store())
             else:
                 self._operate(event)
         return self._printed

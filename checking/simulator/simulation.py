@@ -456,7 +456,7 @@ class Simulation(World):
 def small_limits() -> Iterator[None]:
     """Lower the size limits within this block, to get chunked answers, compaction and the gossip overlay."""
     limits: dict[Any, dict[str, int]] = {
-        model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "MANY_WRITES": 2},
+        model: {"CHUNK_BYTES": 200, "SNAPSHOT_CHUNK_BYTES": 200, "BLOCK_SIZE": 2},
         storage: {"SLACK_BYTES": 700, "TIMESTAMP_BYTES": 300},
         router: {"FEW_NEIGHBOURS": 2, "MAX_CHILDREN": 2},
     }

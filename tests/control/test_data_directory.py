@@ -60,7 +60,7 @@ def test_missing_clock(eager: None, tmp_path: Path) -> None:
 
 def test_clock_starts_above_a_store_that_is_ahead(tmp_path: Path) -> None:
     replica, peer, warnings = Incarnation(tmp_path / "server-3"), UnloggedModel(Replica(7, 1)), []
-    peer.put(b"k", b"v", FAR)
+    peer.write(b"k", b"v", FAR)
     replica.pull_from(peer)
     replica.close()
     directory = DataDirectory(tmp_path)

@@ -101,7 +101,7 @@ def test_flipped_byte_in_log(eager: None, folders: Folders, compacted: bool) -> 
         for number in range(1, len(states)):
             if number != hit:
                 for write in set(states[number][1][0]) - set(states[number - 1][1][0]):
-                    held = recovered.model.winner(write.key)
+                    held = recovered.model.get(write.key)
                     assert isinstance(held, Write)
                     assert held.version >= write.version
         assert_heals(recovered, intact, written)

@@ -6,8 +6,8 @@ MUTANTS = [
     Mutant(
         "a batched get misses an earlier put",
         "model.py",
-        "last_puts.get(key) or self.winner(key)",
-        "self.winner(key)",
+        "last_puts.get(key) or self.get(key)",
+        "self.get(key)",
         violates(", not Value"),
     ),
     Mutant(
@@ -168,7 +168,7 @@ MUTANTS = [
     Mutant(
         "batch answers have no size limit",
         "protocol/peer.py",
-        "if self.model.answer_bytes(operations) > self._batch_limit:",
+        "if sum(map(reply_bytes, decision.replies.values())) > self._batch_limit:",
         "if False:",
         fails(
             "master/test_batching.py::test_answers_too_large_for_batch",

@@ -6,8 +6,8 @@ MUTANTS = [
     Mutant(
         "a put ignores its client's clock",
         "model.py",
-        "                    clock.merge(client_clock)\n",
-        "                    pass\n",
+        "decision.clock.merge(client)",
+        "pass",
         violates("but has heard of"),
     ),
     Mutant(
@@ -20,15 +20,15 @@ MUTANTS = [
     Mutant(
         "a pull ignores the sender's clock",
         "model.py",
-        "            self.clock.merge(clock)\n",
-        "",
+        "self.clock.merge(clock)",
+        "pass",
         violates("but has heard of"),
     ),
     Mutant(
         "a partial answer has no clock",
         "model.py",
-        "PullAnswer(pack_delta(chunk, None, clock), (",
-        "PullAnswer(pack_delta(chunk), (",
+        "pack_delta(ready, None, clock)",
+        "pack_delta(ready)",
         violates("but has heard of"),
     ),
     Mutant(
@@ -62,9 +62,9 @@ MUTANTS = [
     Mutant(
         "a batch reply has the final clock",
         "model.py",
-        "    return decision\n\n    def commit",
-        "    return decision._replace(replies={at: Reply(answers[at], clock.read()) for at in answers})\n\n"
-        "    def commit",
+        "        return decision\n",
+        "        last = decision.clock.read()\n"
+        "        return decision._replace(replies={at: Reply(values[at], versions[at], last) for at in values})\n",
         violates("but has heard of"),
     ),
     Mutant(

@@ -20,22 +20,22 @@ MUTANTS = [
     Mutant(
         "the last write to arrive wins",
         "model.py",
-        "= prune(candidates)",
-        "= candidates[-1:]",
+        "return sorted([*mine, *theirs], key=rank, reverse=True)",
+        "return [*mine, *theirs][-1:]",
         violates("but was sent a loser of"),
     ),
     Mutant(
         "the context is sent with a partial answer",
         "model.py",
-        "PullAnswer(pack_delta(chunk, None, clock), (",
-        "PullAnswer(pack_delta(chunk, self.context, clock), (",
+        "pack_delta(ready, None, clock)",
+        "pack_delta(ready, self.context if has_more else None, clock)",
         violates("but was sent a loser of"),
     ),
     Mutant(
         "a chunked pull skips its final pass",
         "model.py",
-        "PullAnswer(pack_delta(chunk, None, clock), None)",
-        "PullAnswer(pack_delta(chunk, self.context, clock), None)",
+        "pack_delta(ready, None, clock)",
+        "pack_delta(ready, None if has_more else self.context, clock)",
         violates("know of the same writes, but hold"),
     ),
     Mutant(
@@ -69,9 +69,8 @@ MUTANTS = [
     Mutant(
         "a put is applied before it is logged",
         "protocol/peer.py",
-        "        decision = self._decide_and_log(operations, None)\n",
-        "        self.model.commit(decision := self.model.decide(operations))\n"
-        "        if decision.writes:\n            self._log.append(pack_delta(decision.writes), self.model)\n",
+        "        self._log_puts(decision, None)\n",
+        "        self.model.commit(decision)\n        self._log_puts(decision, None)\n",
         violates("which nobody has written"),
     ),
     Mutant(
@@ -122,29 +121,29 @@ MUTANTS = [
     Mutant(
         "a session forgets its writes",
         "protocol/session.py",
-        "                self._versions[key] = answer.version\n                if answer.value is not None:\n",
-        "                if answer.value is not None:\n                    self._versions[key] = answer.version\n",
+        "# a put\n                self._versions[key] = version",
+        "# a put\n                pass",
         violates(", not Unsatisfied"),
     ),
     Mutant(
         "a session forgets its reads",
         "protocol/session.py",
-        "self._versions[key] = answer.version",
-        "if answer.value is None: self._versions[key] = answer.version",
+        "self._versions[key] = version\n                gets.append",
+        "gets.append",
         violates(", not Unsatisfied"),
     ),
     Mutant(
         "a missing value satisfies any session",
         "protocol/session.py",
-        "return answer is None or (",
-        "return answer is not None and (",
+        "(found is None or is_older(",
+        "(found is not None and is_older(",
         violates(", not Unsatisfied"),
     ),
     Mutant(
         "a session cannot read its own write",
         "protocol/session.py",
-        "is_older(answer.version, seen)",
-        "not is_older(seen, answer.version)",
+        "is_older(found, seen)",
+        "not is_older(seen, found)",
         violates(", not Value"),
     ),
     Mutant(
@@ -231,21 +230,11 @@ MUTANTS = [
         ),
     ),
     Mutant(
-        "falsy answers pass validation",
-        "formats/messages.py",
-        "[row for row in rows if row is not None]",
-        "[row for row in rows if row]",
-        fails(
-            "formats/test_messages.py::test_invalid_reply[rows1-pasts1]",
-            "Failed: DID NOT RAISE any of (ValueError, TypeError)",
-        ),
-    ),
-    Mutant(
         "the dot index is never sorted",
         "model.py",
-        "            self._unsorted.add(replica)\n",
-        "            pass\n",
-        violates("know of the same writes, but hold"),
+        "insort(self._in_order, name)",
+        "self._in_order.append(name)",
+        fails("test_model.py::test_writes_are_sent_in_dot_order", "assert pull(a, b) == writes[-new:]"),
     ),
     Mutant(
         "a client keeps the socket of a broken connection",

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 from support.versions import version_of
 
 from checking.simulator.cluster import MemoryLog
-from formats.messages import NoValue, Operation, Stored, Unsatisfied, Value
+from formats.messages import NoValue, Operation, Reply, Stored, Unsatisfied, Value
 from model import Decision
-from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch
+from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route, SubBatch, reply_bytes
 from protocol.peer import ExchangesPausedError, Peer
 from protocol.session import Session
-from vector_clock import Dot, Replica
+from vector_clock import Dot, NodeClock, Replica, Version
 
 SERVER_OF = {10: 0, 11: 0, 12: 1}
 """Client -> its server."""
@@ -247,3 +247,8 @@ def test_size_counts_keys_and_values() -> None:
     batch.add(5, b"key", b"value")
     batch.add(5, b"other key", None)
     assert (batch.size, batch.bytes) == (2, 17)
+
+
+def test_size_of_a_reply_counts_each_distinct_clock() -> None:
+    versions = [Version(1, 0, 1, 1, past) for past in (bytes(100), bytes(100), bytes(20))]
+    assert reply_bytes(Reply([b"abc", b"", None, None], [*versions, None], NodeClock())) == 3 + 100 + 20

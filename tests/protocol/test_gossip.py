@@ -219,6 +219,17 @@ def test_long_answer_is_fetched_once(monkeypatch: pytest.MonkeyPatch) -> None:
     assert cluster.bytes < 2 * 100 * 1000
 
 
+def test_empty_chunk_does_not_end_an_exchange(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The losers have the smaller dots, and are withheld until their winners have arrived."""
+    monkeypatch.setattr("model.CHUNK_BYTES", 200)
+    cluster = TimedCluster(topology("chain", 3))
+    for server in (0, 1):
+        cluster.peers[server].execute([Operation(b"%d" % n, b"v", 10 * server + n + 1) for n in range(10)], 0.0)
+    cluster.pull({1: [0]})
+    cluster.run(until=lambda: cluster.now > 100)
+    assert len(cluster.peers[2].model.siblings()) == 20
+
+
 # -- after stabilize -----------------------------------------------------------------------------------------
 
 

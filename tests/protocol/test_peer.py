@@ -223,7 +223,7 @@ def test_unknown_sender_is_introduced() -> None:
     assert old.router.neighbours == {1}
     assert old.gossip.partners(5.0) == [1], "it has seen that the other one knows more"
     assert len(complete(old.exchange(1), new, 5.0)) == 1
-    assert old.model.winner(b"k") == new.model.winner(b"k")
+    assert old.model.get(b"k") == new.model.get(b"k")
 
 
 def test_introduction_is_sent_once() -> None:
@@ -248,7 +248,7 @@ def test_request_from_old_incarnation() -> None:
     send_membership(links, one, again)
     assert one.answer_pull(stale, 5.0) is None
     gossip_until_idle([one, again])
-    assert again.model.winner(b"k") == one.model.winner(b"k")
+    assert again.model.get(b"k") == one.model.get(b"k")
 
 
 def test_nothing_crosses_cut_link() -> None:

@@ -11,7 +11,6 @@ from support.versions import version_of
 
 from formats.delta import unpack_delta
 from formats.messages import (
-    Answer,
     GetAnswer,
     Missing,
     NoValue,
@@ -34,7 +33,7 @@ RIVAL = version_of(25, Dot(Replica(1, 1), 1))
 
 def read(session: Session, key: bytes, found: Version | None) -> GetAnswer:
     """Give a session the reply to a get that has found this version."""
-    (answer,) = session.receive([key], Reply([found and Answer(b"v", found)], NodeClock()))
+    (answer,) = session.receive([key], Reply([found and b"v"], [found], NodeClock()))
     return answer
 
 
@@ -111,7 +110,7 @@ def test_undo_sub_batch() -> None:
     session = having_read(MID)
     clock = NodeClock(VectorClock({Replica(1, 1): 3}), 3)
     sub_batch = SubBatch(session, msgpack.packb([b"k", b"new", b"k"]), msgpack.packb([[b"v", b"v", None], [2, 3, 4]]))
-    gets = sub_batch.receive(Reply([Answer(None, NEW), Answer(None, RIVAL), Answer(b"v", NEW)], clock).pack())
+    gets = sub_batch.receive(Reply([None, None, b"v"], [NEW, RIVAL, NEW], clock).pack())
     assert (gets, session.versions(), session.clock) == ([(b"v", NEW.timestamp)], {b"k": NEW, b"new": RIVAL}, clock)
     sub_batch.undo()
     assert (session.versions(), session.clock) == ({b"k": MID}, NodeClock())
@@ -210,7 +209,8 @@ def test_every_reply_is_merged() -> None:
     def ask(server: int, operation: Operation) -> Reply:
         sent.append(operation.clock)
         return Reply(
-            [Answer(None if operation.value else b"v", NEW if server else OLD)],
+            [None if operation.value else b"v"],
+            [NEW if server else OLD],
             NodeClock(VectorClock({Replica(server, 1): 1}), 5 - server),
         )
 
@@ -297,7 +297,7 @@ class SessionMachine(RuleBasedStateMachine):
         return decision.replies[0]
 
     def held(self, server: int, key: bytes) -> int:
-        winner = self.models[server].winner(key)
+        winner = self.models[server].get(key)
         return winner.timestamp if winner else 0
 
     @rule(client=st.sampled_from(CLIENTS), server=st.sampled_from(SERVERS), key=st.sampled_from(KEYS))

@@ -36,7 +36,7 @@ def test_kill_after_any_append(eager: None, folders: Folders, seed: int) -> None
         while background and rng.random() < 0.6:
             background.do()
         if rng.random() < 0.2:
-            peer.put(b"key%d" % rng.randrange(20), b"peer%d" % incarnation, next(TIME))
+            peer.write(b"key%d" % rng.randrange(20), b"peer%d" % incarnation, next(TIME))
             replica.pull_from(peer)
         else:
             replica.put(*random_puts(rng))
@@ -102,7 +102,7 @@ def test_long_clocks_do_not_cause_endless_compaction(eager: None, folders: Folde
     peer, replica = UnloggedModel(Replica(5, 1)), folders.start()
     for number in range(1, 100):
         heard = VectorClock({Replica(server, 1 << 50): number for server in range(10, 60)})
-        peer.put(b"key%d" % number, b"v", next(TIME), NodeClock(heard))
+        peer.write(b"key%d" % number, b"v", next(TIME), NodeClock(heard))
     replica.pull_from(peer)
     replica.put((b"x", b"v"))
     assert generation(replica) == 1
@@ -128,7 +128,7 @@ def test_snapshot_keeps_writes_with_one_clock_together() -> None:
     heard = NodeClock(VectorClock({Replica(server, 1 << 50): 1 for server in range(10, 60)}))
     authors, model = [UnloggedModel(Replica(server, 1)) for server in (1, 2)], UnloggedModel(Replica(0, 1))
     authors[0].clock.merge(heard)
-    model.apply(authors[number % 2].put(b"key%d" % number, b"v" * 100, number) for number in range(2000))
+    model.apply(authors[number % 2].write(b"key%d" % number, b"v" * 100, number) for number in range(2000))
     deltas = list(model.snapshot())
     assert sum(heard.vector.pack() in delta for delta in deltas) <= len(deltas) // 2 + 1
 

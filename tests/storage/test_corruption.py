@@ -209,7 +209,7 @@ def test_files_swapped_between_servers(eager: None, folders: Folders, kind: str)
     recovered.pull_from(peer_of(one))
     for write in written + others:
         if write.server == 0 and recovered.model.context.covers(write.dot):
-            held = recovered.model.winner(write.key)
+            held = recovered.model.get(write.key)
             assert isinstance(held, Write)
             assert held.version >= write.version
 

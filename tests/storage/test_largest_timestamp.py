@@ -23,7 +23,7 @@ FAR = 1 << 50
 def pull(replica: Incarnation, server: int, timestamp: int, value: bytes = b"v") -> None:
     """Make a replica pull one write from a new peer, which knows nothing else."""
     peer = UnloggedModel(Replica(server, 1))
-    peer.put(b"k%d" % server, value, timestamp)
+    peer.write(b"k%d" % server, value, timestamp)
     replica.pull_from(peer)
 
 

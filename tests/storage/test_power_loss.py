@@ -86,7 +86,7 @@ def run_workload(replica: RecordedIncarnation, rng: Random, steps: int) -> None:
         while replica.background and rng.random() < 0.4:
             replica.background.do()
         if rng.random() < 0.2:
-            peer.put(b"key%d" % rng.randrange(20), b"peer%d" % step, next(TIME))
+            peer.write(b"key%d" % rng.randrange(20), b"peer%d" % step, next(TIME))
             replica.pull_from(peer)
         else:
             replica.put(*random_puts(rng))
@@ -121,7 +121,7 @@ def compacted(folder: Path) -> bool:
 def assert_held(replica: Incarnation, state: State) -> None:
     """Check that each write of *state* is present or superseded."""
     for write in state[0]:
-        held = replica.model.winner(write.key)
+        held = replica.model.get(write.key)
         assert isinstance(held, Write)
         assert held.version >= write.version
 

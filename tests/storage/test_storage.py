@@ -55,7 +55,7 @@ def test_puts_survive_restart(folders: Folders, fsync: str) -> None:
 def test_pulled_writes_survive_restart(folders: Folders) -> None:
     peer = UnloggedModel(Replica(5, 1))
     for value in (b"1", b"2", b"3"):
-        peer.put(b"k", value, next(TIME))
+        peer.write(b"k", value, next(TIME))
     replica = folders.start()
     replica.pull_from(peer)
     restarted = folders.recovered(replica.folder)

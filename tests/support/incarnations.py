@@ -168,7 +168,7 @@ def small_history(replica: Incarnation, compacted: bool) -> tuple[list[Write], l
     peer = UnloggedModel(Replica(5, 1))
     for step in range(5):
         if step == 2:
-            written += [peer.put(b"a", b"old", next(TIME)), peer.put(b"a", b"peer", next(TIME))]
+            written += [peer.write(b"a", b"old", next(TIME)), peer.write(b"a", b"peer", next(TIME))]
             replica.pull_from(peer)
         elif step == 3:
             written += replica.put((b"b", b"grouped"), batch=1)
@@ -197,7 +197,7 @@ def assert_safe(recovered: Incarnation, written: list[Write]) -> None:
     assert set(recovered.model.siblings()) <= set(written)
     for write in written:
         if recovered.model.context.covers(write.dot):
-            held = recovered.model.winner(write.key)
+            held = recovered.model.get(write.key)
             assert isinstance(held, Write)
             assert held.version >= write.version
 

@@ -107,8 +107,8 @@ class Host:
 
     def put(self, key: bytes, value: bytes, timestamp: int) -> None:
         reply = self.call("execute", pack_operation(Operation(key, value, timestamp)))
-        (answer,), clock = Reply.unpack(reply)
-        assert (answer.value, answer.version.timestamp, clock.latest) == (None, timestamp, timestamp)
+        (read,), (version,), clock = Reply.unpack(reply)
+        assert (read, version.timestamp, clock.latest) == (None, timestamp, timestamp)
 
     def contents(self) -> tuple[bytes, bytes]:
         return self.call("print_store"), self.call("context", b"")

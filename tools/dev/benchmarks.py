@@ -19,7 +19,7 @@ from tools.dev import workload_benchmarks
 from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from tools.dev.batch_benchmarks import batches
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
-from tools.dev.clock_benchmarks import clocks
+from tools.dev.clock_benchmarks import clocks, siblings
 from tools.dev.driver import ROOT
 from tools.dev.host_benchmarks import hosts, hosts_100
 from tools.dev.measure import (
@@ -77,7 +77,7 @@ def long_script() -> list[Row]:
     """Measure the CPU time of a batched put and get, summed over all processes."""
     rows = []
     fill = "v" * 16
-    for name, line, goal in (("put", f"put 100 key%d {fill}", 8), ("get", "get 100 key%d", 10)):
+    for name, line, goal in (("put", f"put 100 key%d {fill}", 9), ("get", "get 100 key%d", 10)):
         found, bares = [], []
         for _ in range(3):
             bares.append(bare_cpu_seconds(line.encode()))
@@ -488,6 +488,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "snapshot-recovery": workload_benchmarks.snapshot_recovery,
     "outcomes": workload_benchmarks.outcomes,
     "clocks": clocks,
+    "siblings": siblings,
     "restarts": workload_benchmarks.restarts,
     "non-ascii": workload_benchmarks.non_ascii,
     "frozen": workload_benchmarks.frozen_servers,

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from tools.dev.measure import Row, alternate, cluster, puts, run_script
+from functools import partial
+
+from tools.dev.measure import Row, TimedMaster, alternate, cluster, cpu_seconds, puts, run_script, timed_master
+
+REPLICATED_WRITES = 125_000
+"""About how many copies of writes each stabilize of `siblings` makes, whatever the number of servers."""
 
 
 def clocks() -> list[Row]:
@@ -20,3 +25,33 @@ def clocks() -> list[Row]:
 def _compare(script: str, baseline: str, *options: str) -> tuple[float, float, float]:
     options += ("--gossip-interval=0",)
     return alternate(lambda: run_script(script, *options), lambda: run_script(baseline, *options))
+
+
+def siblings() -> list[Row]:
+    """Compare the servers' CPU time per replicated write when all of them write the same keys, and when none do."""
+    rows = []
+    for servers in (10, 36, 80):
+        conflict, plain, ratio = alternate(partial(_replicate, servers, True), partial(_replicate, servers, False), 3)
+        name = f"a replicated write that conflicts, against one that doesn't; {servers} servers whose clocks all differ"
+        rows.append(Row(name, f"{conflict * 1e6:.1f} µs", f"{plain * 1e6:.1f} µs", ratio, "×", 1.5))
+    return rows
+
+
+def _replicate(servers: int, conflicts: bool) -> float:
+    """Return the CPU seconds per copy of a write in one stabilize."""
+    keys = REPLICATED_WRITES // (servers * (servers - 1))
+    with timed_master("--gossip-interval=0") as master:
+        _start_with_different_clocks(master, servers)
+        prefixes = {100 + server: "k" if conflicts else f"{server}/" for server in range(servers)}
+        master.do("".join(puts(keys, keys, 16, 1, prefix, client) for client, prefix in prefixes.items()), 100)
+        pids = master.pids("server ")
+        before = cpu_seconds(pids)
+        master.do("stabilize", 100)
+        return (cpu_seconds(pids) - before) / (keys * servers * (servers - 1))
+
+
+def _start_with_different_clocks(master: TimedMaster, servers: int) -> None:
+    """Give each server a full clock, and a client that has just written on the previous server."""
+    greetings = puts(servers, servers, 16, servers, "hello")
+    moves = [f"createConnection {100 + n} {(n + 1) % servers}\nbreakConnection {100 + n} {n}" for n in range(servers)]
+    master.do(f"{cluster(servers, servers)}{greetings}stabilize\n{greetings}" + "\n".join(moves), 100)

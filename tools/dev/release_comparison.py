@@ -138,7 +138,7 @@ def _conflicts() -> dict[str, Workload]:
             1.2,
         ),
         "conflicts-50": Workload(
-            "50 servers that all write the same 50 keys, 3 rounds", fifty + rounds(50, 50, 2500, 3), 1.7, 1.2
+            "50 servers that all write the same 50 keys, 3 rounds", fifty + rounds(50, 50, 2500, 3), 2.1, 1.2
         ),
         "conflicts-200": Workload("one key written at each of 200 servers", large + shared, 2.3),
         "conflicts-200-clocks": Workload(

@@ -11,8 +11,9 @@ from collections.abc import Iterable, Sequence
 
 from formats.messages import Write, shown_once
 from formats.text import listed
+from model import merge
 from tools.report.timeline import Conflict, RunTimeline
-from vector_clock import rank, siblings_among
+from vector_clock import CausalOrder, counter_of, rank, replica_of
 
 FIRST_RELEASE_WITH_SIBLINGS = (0, 5)
 
@@ -47,20 +48,22 @@ class Stores:
         return tuple(numbers[write] for write in shown_once(numbers))
 
     def hold(self, server: int, key: bytes, writes: Sequence[int]) -> None:
-        """Let a server hold those of *writes* that are not obsolete, and nothing else for the key."""
-        store = self._held.setdefault(server, {})
-        if not writes:
-            del store[key]
-        elif len(writes) == 1:
-            store[key] = tuple(writes)
-        else:
-            numbers = {self._writes[number]: number for number in writes}
-            kept = siblings_among(numbers) if keeps_siblings(self._timeline.version) else [max(numbers, key=rank)]
-            store[key] = tuple(numbers[write] for write in kept)
+        """Let a server hold these siblings, and nothing else for the key."""
+        self._held.setdefault(server, {}).pop(key, None)
+        if writes:
+            self.merge(server, key, writes)
 
     def merge(self, server: int, key: bytes, writes: Sequence[int]) -> None:
-        """Add writes that arrive together, in any order, and drop the obsolete ones."""
-        self.hold(server, key, [*self._all(server, key), *writes])
+        """Add writes that arrive together, and drop the obsolete ones. They are siblings, or one server's puts."""
+        held = self._all(server, key)
+        numbers = {self._writes[number]: number for number in (*writes, *held)}
+        if keeps_siblings(self._timeline.version):
+            arrived = sorted((self._writes[number] for number in writes), key=counter_of)
+            latest = {replica_of(write): write for write in arrived}
+            kept = merge([self._writes[number] for number in held], [*latest.values()], CausalOrder())
+        else:
+            kept = [max(numbers, key=rank)]
+        self._held.setdefault(server, {})[key] = tuple(numbers[write] for write in kept)
 
     def _all(self, server: int, key: bytes) -> tuple[int, ...]:
         return self._held[server].get(key, ()) if server in self._held else ()
