@@ -33,9 +33,9 @@ chmod +x handed-in/bob/master
 
 grade() {
     echo "-- grade $*" | sed "s|$DAADKVS/||"
-    python3 "$DAADKVS/scripts/grade.py" "$@" > graded
+    python3 "$DAADKVS/scripts/grade.py" "$@" > graded 2>&1
     echo "status $?"
-    sed 's/^\( *why \).*/\1…/; /^ \{24\}/d; /It printed/d' graded # the reasons are sentences for people
+    sed 's/^\( *why \).*/\1…/; /^ \{24\}/d; /It printed/d; /^Needs your attention:/d; /machine was busy/d' graded # sentences for people
 }
 grade lessons --init
 python3 -c 'import tomllib; print(*tomllib.load(open("lessons/tests.toml", "rb")))'
