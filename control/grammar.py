@@ -264,9 +264,14 @@ def _similar(word: str, names: tuple[str, ...]) -> tuple[str, ...]:
     containing = [name for lowercase, name in by_lowercase.items() if word in lowercase] if len(word) > 2 else []
     if containing:
         return tuple(containing) if len(containing) <= 3 else ()
-    return tuple(
-        by_lowercase[lowercase] for lowercase in difflib.get_close_matches(word, by_lowercase, n=1, cutoff=0.7)
-    )
+    candidates = [lowercase for lowercase, name in by_lowercase.items() if _has_similar_verb(word, name)]
+    return tuple(by_lowercase[lowercase] for lowercase in difflib.get_close_matches(word, candidates, n=1, cutoff=0.7))
+
+
+def _has_similar_verb(word: str, name: str) -> bool:
+    """Check whether *word* starts roughly like *name*. A shared noun isn't enough: killClient is not a joinClient."""
+    verb = re.split("[A-Z]", name)[0]
+    return difflib.SequenceMatcher(None, word[: len(verb)], verb).ratio() >= 0.6
 
 
 # -- commands as JSON objects ------------------------------------------------------------------------------

@@ -69,6 +69,11 @@ def test_typo_suggestions(word: str, meant: str) -> None:
     assert error_of(word.encode()) == error_of(word.encode() + b" 1 2")
 
 
+@pytest.mark.parametrize("word", ["killClient", "stopServer", "deleteConnection", "makeConnection", "healConnection"])
+def test_another_verb_is_not_a_typo(word: str) -> None:
+    assert error_of(word.encode() + b" 1 2") == f"unknown command: {word}"
+
+
 def test_interactive_commands_not_suggested() -> None:
     assert grammar.unknown(b"statsu", grammar.ALL_COMMANDS) == "unknown command: statsu; did you mean status?"
     assert error_of(b"statsu") == "unknown command: statsu"
