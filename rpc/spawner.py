@@ -264,18 +264,22 @@ class ForkServer:
         return FairDeadline(timeout, lambda: [pid]).wait(lambda seconds: kill_in_session(self.pid, pid, seconds))
 
     def end(self, timeout: float) -> None:
-        """Wait for all processes to exit now that they are disconnected. Kill those left after *timeout* seconds."""
+        """Wait for all processes to exit now that they are disconnected. Kill those left after *timeout* seconds.
+
+        A process in uninterruptible sleep or a frozen cgroup dies only when it wakes. It gets another *timeout*.
+        """
         self._remote.close()
         os.close(self._master_alive)
         if not self._was_used:
             os.kill(self.pid, signal.SIGKILL)  # it has no children, and may still be importing
         poller = select.poll()
         poller.register(self._children_sentinel, select.POLLIN)
+        after_kill = Deadline(timeout)
         if not Deadline(timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
             try:
                 os.killpg(self.pid, signal.SIGKILL)
             except ProcessLookupError:
                 pass
-            poller.poll(timeout * 1000)
-        os.waitpid(self.pid, 0)
+            after_kill.wait(lambda seconds: poller.poll(seconds * 1000))
+        after_kill.poll(lambda: os.waitpid(self.pid, os.WNOHANG)[0], process_table.EXIT_POLL_SECONDS)
         os.close(self._children_sentinel)

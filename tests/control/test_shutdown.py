@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import select
 import signal
@@ -259,3 +260,22 @@ def test_broken_pipe(stream: str) -> None:
     finally:
         process.kill()
         process.wait()
+
+
+PTRACE_SEIZE = 0x4206
+
+
+@pytest.mark.long
+@pytest.mark.skipif(sys.platform != "linux", reason="not applicable without PTRACE_SEIZE")
+def test_fork_server_that_outlasts_sigkill() -> None:
+    """Only its debugger can reap a traced process. To the master, that looks like uninterruptible sleep."""
+    with MasterProcess() as master:
+        master.do()
+        wait_until(lambda: "spawner" in master.pids(), "the fork server")
+        pid = master.pids()["spawner"]
+        if ctypes.CDLL(None).ptrace(PTRACE_SEIZE, pid, None, None):
+            pytest.skip("not applicable where ptrace is forbidden")
+        try:
+            assert master.end() == 1  # the sentinel of `do` is an error
+        finally:
+            os.waitpid(pid, 0)
