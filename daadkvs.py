@@ -25,6 +25,7 @@ import sys
 import threading
 import weakref
 from contextlib import suppress
+from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, SupportsIndex
 
 if sys.version_info < (3, 11):  # noqa: UP036 - the importing interpreter may be older
@@ -234,7 +235,8 @@ class Run:
             arguments.append("--record")
         self._master = _MasterConnection([*arguments, *options])
         self._finalizer = weakref.finalize(self, self._master.close)
-        header = self._master.request(b"", 1)[0]
+        # This first line keeps gossip from being held back, and settles the master's input encoding as UTF-8.
+        header, *messages = self._master.request(b"resumeGossip\n", 2)
         self._trace = header.get("trace")
         self._history = header.get("history")
         self.version: str = header["version"]
@@ -242,6 +244,7 @@ class Run:
         """The master's process id."""
         self.events: list[Event] = []
         """All deaths and warnings so far."""
+        self._collect(messages)
 
     def close(self) -> None:
         """Stop all processes and remove the temporary files. A command in flight is aborted."""
@@ -290,19 +293,19 @@ class Run:
 
     def put(self, client: SupportsIndex, key: Text, value: Text) -> Answer:
         """Write a value through a client. Key and value may be any bytes."""
-        return self._put_or_get("put", client, key=_to_bytes(key), value=_to_bytes(value))
+        return self._execute_with_key("put", client, key=_to_bytes(key), value=_to_bytes(value))
 
     def get(self, client: SupportsIndex, key: Text) -> Answer:
         """Read a key through a client. The answer has either a `value` or an `error`."""
-        return self._put_or_get("get", client, key=_to_bytes(key))
+        return self._execute_with_key("get", client, key=_to_bytes(key))
 
-    def _put_or_get(self, name: str, client: SupportsIndex, **data: bytes) -> Answer:
+    def _execute_with_key(self, name: str, node: SupportsIndex, **data: bytes) -> Answer:
         """Send a script line if that expresses the key and value exactly, and a JSON object otherwise."""
         if _fits_on_line(**data):
-            return self._execute(name, client, *data.values())
-        client_id = int(client) if isinstance(client, Text) else operator.index(client)
+            return self._execute(name, node, *data.values())
+        node_id = int(node) if isinstance(node, Text) else operator.index(node)
         fields = {field: raw.decode("utf-8", "surrogateescape") for field, raw in data.items()}
-        return self.command(json.dumps({"f": name, "ids": [client_id], **fields}))
+        return self.command(json.dumps({"f": name, "ids": [node_id], **fields}))
 
     def _execute(self, *words: SupportsIndex | Text) -> Answer:
         encoded = [_to_bytes(word) if isinstance(word, Text) else b"%d" % operator.index(word) for word in words]
@@ -311,7 +314,7 @@ class Run:
     def command(self, line: Text) -> Answer:
         """Execute one line of a script."""
         data = _to_bytes(line)
-        answers = [] if b"\n" in data else self.script(data)
+        answers = [] if b"\n" in data else self._run_lines(data, check=True)
         if not answers:
             raise DaadkvsError(f"this is not one command: {line!r:.80}")
         return answers[0]
@@ -319,9 +322,12 @@ class Run:
     def script(self, text: Text, check: bool = True) -> list[Answer]:
         """Execute a script, with puts and gets in batches, and return one answer per command.
 
-        All lines run even if some fail. With *check*, the first error is then raised, with all answers in `answers`.
+        *text* may have any encoding and line endings that a script file may have. All lines run even if some fail. With
+        *check*, the first error is then raised, with all answers in `answers`.
         """
-        lines = _to_bytes(text)
+        return self._run_lines(_decode_script(_to_bytes(text)), check)
+
+    def _run_lines(self, lines: bytes, check: bool) -> list[Answer]:
         if not lines.endswith(b"\n"):
             lines += b"\n"
         answers = self._collect(self._master.request(lines, lines.count(b"\n")))
@@ -357,16 +363,10 @@ class Run:
 
     def versions(self, server: SupportsIndex, key: Text) -> list[Version]:
         """Return a server's siblings of a key, the winner first. There are several only if writes were concurrent."""
-        raw = _to_bytes(key)
-        words = (raw,) if _fits_on_line(raw) else ()  # any other key is picked from the whole store
-        versions = self._execute("versions", server, *words).json["versions"]
+        versions = self._execute_with_key("versions", server, key=_to_bytes(key)).json["versions"]
         if any("value" not in version for version in versions):
             raise DaadkvsError(f"versions: {server} is a client, not a server")
-        return [
-            Version(_from_json(version["value"]), version["timestamp"], version["clock"])
-            for version in versions
-            if _to_bytes(version["key"]) == raw
-        ]
+        return [Version(_from_json(version["value"]), version["timestamp"], version["clock"]) for version in versions]
 
     def status(self) -> Status:
         """Return the servers, clients and partitions."""
@@ -411,7 +411,8 @@ class Run:
     def history(self) -> list[dict[str, Any]]:
         """Return the history so far: a header, then an entry for the start and the end of each command."""
         with open(self._recording(self._history), encoding="ascii") as file:
-            return [json.loads(line) for line in file]
+            *lines, _ = file.read().split("\n")  # another thread's command may have left half a line
+        return [json.loads(line) for line in lines]
 
     def report(self, path: str | os.PathLike[str], title: str | None = None) -> None:
         """Write an HTML report of the run so far, with the history checker's verdict."""
@@ -487,6 +488,42 @@ def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
 
 _LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000])[^ \t\n]+")
 """A key that a script line can hold: one word. Unicode whitespace at its start would count as a separator."""
+
+
+_COMMAND_START = re.compile(
+    r"\s*(put|get|stabilize|printStore|(join|kill)Server|joinClient|(break|create|shape)Connection)(\s|$)",
+    re.IGNORECASE,
+)
+
+
+def _decode_script(data: bytes) -> bytes:
+    """Convert a script to UTF-8 with LF line endings, by the rules of control/line_reader.py. Raises DaadkvsError.
+
+    The master can't do that here, because it sees all scripts of a run as one input.
+    """
+    text_formats = _load_module("formats", "text.py")
+    try:
+        data = text_formats.Decoder().decode(data, final=True)
+    except text_formats.NotTextError as error:
+        raise DaadkvsError(str(error)) from None
+    if b"\n" in data:
+        return data
+    parts = [part.removeprefix("\ufeff").strip() for part in data.decode("utf-8", "replace").split("\r")]
+    if not any(map(_COMMAND_START.match, parts[1:])):  # any CR belongs to a key or value
+        return data
+    if not all(part[:1] in ("", "#") or _COMMAND_START.match(part) for part in parts):
+        raise DaadkvsError("lines end in CR alone, and some are not commands; save it with LF line endings")
+    return data.replace(b"\r", b"\n")
+
+
+@cache
+def _load_module(*path: str) -> Any:
+    """Import one of our files that needs no others, without adding to `sys.path` or `sys.modules`."""
+    spec = importlib.util.spec_from_file_location(f"daadkvs_{path[-1].removesuffix('.py')}", os.path.join(_APP, *path))
+    assert spec and spec.loader
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
 
 
 def _fits_on_line(key: bytes, value: bytes | None = None) -> bool:
@@ -745,11 +782,7 @@ def main() -> NoReturn:
 
 def pytest_configure(config: Any) -> None:
     """Register the `daadkvs_run` fixture. pytest calls this hook if Daadkvs is installed."""
-    spec = importlib.util.spec_from_file_location("daadkvs_fixtures", os.path.join(_APP, "scripts", "fixtures.py"))
-    assert spec and spec.loader
-    fixtures = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(fixtures)
-    config.pluginmanager.register(fixtures)
+    config.pluginmanager.register(_load_module("scripts", "fixtures.py"))
 
 
 if __name__ == "__main__":

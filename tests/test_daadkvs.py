@@ -9,6 +9,7 @@ import re
 import signal
 import subprocess
 import sys
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -182,6 +183,43 @@ def test_script_continues_after_error(daadkvs_run: Run) -> None:
         ("ok", None, "v"),
     ]
     assert daadkvs_run.script("# nothing\n\n") == []
+
+
+@pytest.mark.long
+def test_script_however_it_was_saved() -> None:
+    text = "# title\njoinClient 5 0\nput 5 k grün\nget 5 k\n"
+    with Run(trace=False) as run:
+        with pytest.raises(DaadkvsError, match=r"^this is an HTML page"):
+            run.script("<html>\njoinServer 0\n")
+        with pytest.raises(DaadkvsError, match=r"^unknown command"):
+            run.command("status".encode("utf-16"))
+        run.join_server(0)
+        for encoding, line_ending, end in product(("utf-8-sig", "utf-16", "utf-32"), ("\r", "\r\n"), ("", "\x1a")):
+            answers = run.script((text.replace("\n", line_ending) + end).encode(encoding))
+            assert [answer.value for answer in answers] == [None, None, "grün"]
+        with pytest.raises(DaadkvsError, match=r"^lines end in CR alone"):
+            run.script("put 5 k a\rb\rget 5 k")
+        run.script("put 5 k a\rb")
+        run.put(5, "l", "a\rget 5 k")
+        assert run.store(0) == {"k": "a\rb", "l": "a\rget 5 k"}
+
+
+@pytest.mark.long
+def test_versions_fetches_one_key(daadkvs_run: Run) -> None:
+    populate(daadkvs_run).put(5, "my cart", "milk")
+    assert [version.value for version in daadkvs_run.versions(0, "my cart")] == ["milk"]
+    with pytest.raises(DaadkvsError) as raised:
+        daadkvs_run.versions(9, "my cart")
+    assert raised.value.answers[0].json["key"] == "my cart"
+
+
+@pytest.mark.long
+def test_history_omits_an_unfinished_line(tmp_path: Path) -> None:
+    with Run(f"--history={tmp_path}/history") as run:
+        complete = populate(run).history()
+        with open(tmp_path / "history", "a") as file:
+            file.write('{"type": "inv')
+        assert run.history() == complete
 
 
 @pytest.mark.long
