@@ -3,8 +3,8 @@
 Answers go to stdout, errors to stderr, and everything else to the terminal. With TERM=dumb there is no line editor and
 no colour.
 
-Ctrl-C discards the current line, or stops waiting for the running command. To make that work, each signal writes a byte
-to a wakeup pipe, which every wait for input or for a process also watches.
+Ctrl-C discards the current line, stops waiting for the running command, or stops a long listing. To make that work,
+each signal writes a byte to a wakeup pipe, which every wait for input or for a process also watches.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import select
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -55,6 +55,9 @@ PROMPT = "daadkvs> "
 MIN_COLUMNS = 20
 """Output is formatted for at least this width, and wraps on a narrower terminal."""
 
+CHUNK_CHARACTERS = 4096
+"""How much of a listing is written between two checks for Ctrl-C. Shorter output is never cut."""
+
 FILE_COMMANDS = ("run", "step", "report")
 
 REPORT_SCRIPT = Path(__file__).resolve().parent.parent / "scripts" / "report.py"
@@ -77,6 +80,7 @@ class Prompt:
         self._editor: LineEditor | _PlainInput | None = None
         self._keys: dict[str, None] = {}
         self._interrupted = False
+        self._has_dropped_output = False  # because of the pending Ctrl-C
         self.wakeup_fd, self._wakeup_writer = os.pipe()
         for fd in (self.wakeup_fd, self._wakeup_writer):
             os.set_blocking(fd, False)
@@ -93,7 +97,7 @@ class Prompt:
 
     def _clear_session(self) -> None:
         """Reset the state that belongs to one cluster."""
-        self._output = PromptOutput(SessionTracker(lambda: self._runner.cluster))
+        self._output = PromptOutput(SessionTracker(lambda: self._runner.cluster), self._until_interrupted)
         if terminal.supports_colour(2):
             self._output.style = coloured
         self._runner.output = self._output
@@ -189,6 +193,7 @@ class Prompt:
         """Clear a pending Ctrl-C, so that it can't affect the next command. Return True if there was one."""
         _drain(self.wakeup_fd)
         interrupted, self._interrupted = self._interrupted, False
+        self._has_dropped_output = False
         self._indicator.hide()
         return interrupted
 
@@ -200,7 +205,20 @@ class Prompt:
         self._indicator.hide()
         terminal.write(self.terminal_fd, text)
 
-    # -- commands ----- ------------------------------------------------------------------------------------
+    def _until_interrupted(self, texts: Iterable[str]) -> Iterator[str]:
+        """Yield the texts of a listing in chunks, for the caller to write. After Ctrl-C, end with a notice."""
+        written = 0
+        for text in texts:
+            for start in range(0, len(text), CHUNK_CHARACTERS):
+                if self._interrupted and written >= CHUNK_CHARACTERS:
+                    self._has_dropped_output = True
+                    self._print("\n(the rest of the output was dropped)")
+                    return
+                chunk = text[start : start + CHUNK_CHARACTERS]
+                written += len(chunk)
+                yield chunk
+
+    # -- commands ------------------------------------------------------------------------------------------
 
     def _run_lines(self, typed: list[str]) -> bool:
         """Run typed or pasted lines, stopping at Ctrl-C. Return False to leave the prompt."""
@@ -232,7 +250,7 @@ class Prompt:
         if not name or name.startswith("#") or name in grammar.COMMANDS:
             with self._indicating_wait():
                 succeeded = self._runner.run_line(data, self._line_number)
-            if self._interrupted and succeeded:
+            if self._interrupted and succeeded and not self._has_dropped_output:
                 self._print("(the command completed anyway)")
             if name == "put" and len(words) >= 3:
                 remember_key(self._keys, words[1])
@@ -308,7 +326,8 @@ class Prompt:
         except grammar.CommandError as error:
             self._runner.error(f"versions: {error}")
         else:
-            self._print("\n".join(lines))
+            for chunk in self._until_interrupted(f"{line}\n" for line in lines):
+                self.show(chunk)
 
     def _why(self, line: str = "") -> None:
         if line and not (line.isdecimal() and len(line) <= 18):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from console import terminal
@@ -161,10 +161,12 @@ class PromptOutput(TrackedOutput):
     This takes up to half a second if a server is unresponsive.
     """
 
-    def __init__(self, tracker: SessionTracker) -> None:
+    def __init__(self, tracker: SessionTracker, until_interrupted: Callable[[Iterable[str]], Iterable[str]]) -> None:
+        """Create the output. Answers for a terminal pass through *until_interrupted*, which may drop their end."""
         from control.explain import Explanations  # scripts start faster without it
 
         super().__init__(tracker)
+        self._until_interrupted = until_interrupted
         self.explanations = Explanations(tracker)
         self._unexplained: tuple[str, Command] | None = None
 
@@ -185,9 +187,11 @@ class PromptOutput(TrackedOutput):
     def flush(self) -> None:
         self._step = None  # later errors belong to interactive commands
         text = self._take_printed()
-        if os.isatty(1):  # a stored value must not be able to control the terminal
-            text = visible(text.decode("utf-8", "backslashreplace")).encode()
-        write_all(1, text)
+        if os.isatty(1):
+            for chunk in self._until_interrupted([text.decode("utf-8", "backslashreplace")]):
+                write_all(1, visible(chunk).encode())  # a stored value must not be able to control the terminal
+        else:
+            write_all(1, text)
         if self._unexplained is not None:
             (where, command), self._unexplained = self._unexplained, None
             self.explanations.add(where, command, self.tracker.why(command))

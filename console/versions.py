@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any
 
 from control.cluster import Cluster
@@ -42,18 +42,19 @@ def _siblings(found: ServerChanges) -> list[BriefWrite]:
 # -- text --------------------------------------------------------------------------------------------------
 
 
-def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> list[str]:
-    """Return the lines for the prompt, for one key or for all. Raises CommandError."""
+def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> Iterator[str]:
+    """Return the lines for the prompt, for one key or for all. They are formatted lazily. Raises CommandError."""
     found = cluster.versions(node_id, key)
     notation = _Notation(found.clock)
     of_key = "" if key is None else f" for {format_key(key)}"
+    lines: Iterator[str]
     if isinstance(found, SessionState):
-        lines = [f"{format_key(one)}: {notation.version(version)}" for one, version in sorted(found.versions.items())]
+        lines = (f"{format_key(one)}: {notation.version(version)}" for one, version in sorted(found.versions.items()))
         kind, nothing = "client", f"(it remembers no version{of_key})"
     else:
-        lines = list(_server_lines(found, notation))
+        lines = _server_lines(found, notation)
         kind, nothing = "server", f"(it holds no value{of_key})"
-    return [f"{kind} {node_id} has the clock {notation.clock(found.clock)}", *(lines or [nothing])]
+    return chain([f"{kind} {node_id} has the clock {notation.clock(found.clock)}", next(lines, nothing)], lines)
 
 
 def _server_lines(found: ServerChanges, notation: _Notation) -> Iterator[str]:

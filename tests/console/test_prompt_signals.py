@@ -17,7 +17,7 @@ from support.terminal import (
     start_cluster,
 )
 
-from tools.dev.driver import LIMIT_SECONDS, processes, state, wait_until
+from tools.dev.driver import LIMIT_SECONDS, processes, run, state, wait_until
 
 
 @pytest.mark.long
@@ -174,3 +174,21 @@ def test_ctrl_c_echo_is_separate(tmp_path: Path, term: str) -> None:
         terminal.until_prompt(4)
         assert "error: get: gave up waiting" in terminal.lines
         os.kill(pid, signal.SIGCONT)
+
+
+@pytest.mark.long
+def test_ctrl_c_stops_a_listing(tmp_path: Path) -> None:
+    """The listing is far larger than the terminal's buffer, so the master is still writing when Ctrl-C arrives."""
+    keys = 5000
+    puts = "".join(f"put 5 key{number} {'v' * 90}\n" for number in range(keys))
+    assert run(f"joinServer 0\njoinClient 5 0\n{puts}", f"--data-dir={tmp_path}/data").status == 0
+    with Terminal(tmp_path, f"--data-dir={tmp_path}/data") as terminal:
+        terminal.do("joinServer 0")
+        for line in ("printStore 0", "versions 0"):
+            terminal.raw = b""
+            terminal.type(f"{line}\r")
+            terminal.until(lambda: b"key0:" in terminal.raw, "the listing")
+            terminal.type(CTRL_C)
+            terminal.until_prompt()
+            assert terminal.raw.count(b"key") < keys / 2
+            assert terminal.lines[-2] == "(the rest of the output was dropped)"
