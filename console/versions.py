@@ -9,8 +9,9 @@ from typing import Any
 
 from control.cluster import Cluster
 from control.explain import format_key, format_value
+from formats.limits import MAX_VALUE
 from formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
-from formats.text import to_text
+from formats.text import SHOWN_BYTES, to_text
 from vector_clock import VectorClock, Version, clock_of
 
 
@@ -52,14 +53,16 @@ def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> Iter
         lines = (f"{format_key(one)}: {notation.version(version)}" for one, version in sorted(found.versions.items()))
         kind, nothing = "client", f"(it remembers no version{of_key})"
     else:
-        lines = _server_lines(found, notation)
+        lines = _server_lines(found, notation, SHOWN_BYTES if key is None else MAX_VALUE)
         kind, nothing = "server", f"(it holds no value{of_key})"
     return chain([f"{kind} {node_id} has the clock {notation.clock(found.clock)}", next(lines, nothing)], lines)
 
 
-def _server_lines(found: ServerChanges, notation: _Notation) -> Iterator[str]:
+def _server_lines(found: ServerChanges, notation: _Notation, max_value_bytes: int) -> Iterator[str]:
     for key, group in groupby(_siblings(found), lambda write: write.key):
-        winner, *losers = (f"{format_value(write.value)}  {notation.version(write.version)}" for write in group)
+        winner, *losers = (
+            f"{format_value(write.value, max_value_bytes)}  {notation.version(write.version)}" for write in group
+        )
         if losers:
             yield f"{format_key(key)}: a conflict of {len(losers) + 1} siblings"
             yield f"  wins   {winner}"

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from formats.messages import EMPTY_CONTEXT, Command, CommandOutcome, NoValue, ServerChanges, Stored, Value, shown_once
-from formats.text import capital, listed, shown
+from formats.text import SHOWN_BYTES, capital, listed, shown
 
 if TYPE_CHECKING:
     from control.membership import Overview
@@ -192,10 +192,10 @@ def _bracketed(where: str) -> str:
     return f" ({line_of(where)})" if where else ""
 
 
-def format_value(value: bytes) -> str:
-    """Format a value on one line, in quotes if it is empty, has a newline, or starts or ends with whitespace."""
+def format_value(value: bytes, limit: int = SHOWN_BYTES) -> str:
+    """Format up to *limit* bytes of a value on one line, quoted if it is empty, has a newline or outer whitespace."""
     is_plain = value and b"\n" not in value and value[0] not in b" \t" and value[-1] not in b" \t"
-    return shown(value) if is_plain else _quote(value)
+    return shown(value, limit) if is_plain else _quote(value, limit)
 
 
 def format_key(key: bytes) -> str:
@@ -203,8 +203,8 @@ def format_key(key: bytes) -> str:
     return _quote(key) if b" " in key or b"\t" in key else format_value(key)
 
 
-def _quote(data: bytes) -> str:
-    return '"' + shown(data).replace("\t", r"\t") + '"'
+def _quote(data: bytes, limit: int = SHOWN_BYTES) -> str:
+    return '"' + shown(data, limit).replace("\t", r"\t") + '"'
 
 
 # -- collecting the facts in a running master --------------------------------------------------------------

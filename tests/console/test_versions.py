@@ -41,6 +41,17 @@ def test_at_the_prompt(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_one_key_shows_whole_values(tmp_path: Path) -> None:
+    common = "x" * 300
+    assert run(CONFLICT.replace("cart ", f"cart {common}"), f"--data-dir={tmp_path}/data").status == 0
+    with Terminal(tmp_path, f"--data-dir={tmp_path}/data") as terminal:
+        terminal.do("joinServer 0")
+        whole = "".join(terminal.do("versions 0 cart"))
+        assert f"{common}eggs" in whole and f"{common}milk" in whole
+        assert "".join(terminal.do("versions 0")).count("(304") == 2
+
+
+@pytest.mark.long
 def test_ctrl_c_gives_up(tmp_path: Path) -> None:
     with Terminal(tmp_path, "--timeout=1000") as terminal:
         terminal.do("joinServer 0")
