@@ -157,8 +157,8 @@ class TrackedOutput(TextOutput):
 class PromptOutput(TrackedOutput):
     """The output of the prompt, which keeps an explanation of each get for `why`.
 
-    An ERR_DEP is explained as soon as it has been printed, because gossip may change the servers before the user asks.
-    This takes up to half a second if a server is unresponsive.
+    The servers are queried as soon as an answer has been printed, because they may change before the user asks. This
+    takes up to half a second if a server is unresponsive.
     """
 
     def __init__(self, tracker: SessionTracker, until_interrupted: Callable[[Iterable[str]], Iterable[str]]) -> None:
@@ -167,15 +167,15 @@ class PromptOutput(TrackedOutput):
 
         super().__init__(tracker)
         self._until_interrupted = until_interrupted
-        self.explanations = Explanations(tracker)
-        self._unexplained: tuple[str, Command] | None = None
+        self.explanations = Explanations()
+        self._unexplained: tuple[str, Command, list[str], Value | NoValue | None] | None = None
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
-            self.explanations.add(step.where, command, self.tracker.why_answered(command, outcome), outcome)
+            self._unexplained = step.where, command, self.tracker.why_answered(command, outcome), outcome
+        elif isinstance(outcome, Unsatisfied):
+            self._unexplained = step.where, command, [], None
         super().answer(step, command, outcome)
-        if isinstance(outcome, Unsatisfied):
-            self._unexplained = step.where, command
 
     def fail(self, text: str, message: str, uncertain: Exception | None = None) -> None:
         if (step := self._step) is not None:
@@ -193,5 +193,9 @@ class PromptOutput(TrackedOutput):
         else:
             write_all(1, text)
         if self._unexplained is not None:
-            (where, command), self._unexplained = self._unexplained, None
-            self.explanations.add(where, command, self.tracker.why(command))
+            (where, command, reasons, outcome), self._unexplained = self._unexplained, None
+            if outcome is None:
+                reasons = self.tracker.why(command)
+            elif isinstance(outcome, Value):
+                reasons += self.tracker.conflicts(command.key, outcome)
+            self.explanations.add(where, command, reasons, outcome)

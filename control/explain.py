@@ -316,12 +316,14 @@ class SessionTracker:
         return None if answer.server in reached else put.servers[0]
 
     def conflicts(self, key: bytes, answer: Value) -> list[str]:
-        """Describe the siblings of an answer, if its server still has it as the winner. Queries that server."""
+        """Describe the siblings of the answer to a get that has just returned. Queries its server."""
         found = self._cluster().changes_since({answer.server: EMPTY_CONTEXT}, MAX_VALUE_BYTES, key).get(answer.server)
         siblings = shown_once(found.siblings) if found else []
         if len(siblings) < 2 or siblings[0].version.timestamp != answer.timestamp:
             return []
-        losers = listed(_with_author(self._write_at(one.value, one.version.timestamp)) for one in siblings[1:])
+        losers = listed(  # the padding is not shown, but restores the size
+            _with_author(self._write_at(one.value.ljust(one.size, b"."), one.version.timestamp)) for one in siblings[1:]
+        )
         return [
             f"The key is in conflict: server {answer.server} also holds {losers}.",
             f"These writes are concurrent, so none has replaced another. {format_value(answer.value)} wins because it "
@@ -371,15 +373,12 @@ class _Explanation(NamedTuple):
     heading: str
     reasons: list[str]
     is_err_dep: bool
-    read: tuple[bytes, Value] | None = None
-    """The key and the answer, if the get returned a value."""
 
 
 class Explanations:
     """The explanations of the most recent gets."""
 
-    def __init__(self, tracker: SessionTracker) -> None:
-        self._tracker = tracker
+    def __init__(self) -> None:
         self._recent: deque[_Explanation] = deque(maxlen=MAX_EXPLANATIONS)
 
     def add(self, where: str, command: Command, reasons: list[str], outcome: Value | NoValue | None = None) -> None:
@@ -389,8 +388,7 @@ class Explanations:
         else:
             answer = "ERR_DEP" if outcome is None else "ERR_KEY"
         heading = f"{where}: {shown(command.line)} returned {answer}."
-        read = (command.key, outcome) if isinstance(outcome, Value) else None
-        self._recent.append(_Explanation(where, heading, reasons, outcome is None, read))
+        self._recent.append(_Explanation(where, heading, reasons, outcome is None))
 
     def add_failure(self, where: str, line: bytes, error: str) -> None:
         """Remember that the get in *line* failed with an *error*, so that an older get isn't explained instead."""
@@ -402,7 +400,7 @@ class Explanations:
         for entry in reversed(self._recent):
             if not line or int(entry.where.rpartition(" ")[2]) == int(line):
                 reasons = entry.reasons or ["The servers' values could not be determined."]
-                return [entry.heading, *reasons, *(self._tracker.conflicts(*entry.read) if entry.read else ())]
+                return [entry.heading, *reasons]
         return []
 
     def none_in(self, line: str) -> str:

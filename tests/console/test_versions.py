@@ -41,6 +41,17 @@ def test_at_the_prompt(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_why_describes_the_siblings_at_the_time_of_the_get(tmp_path: Path) -> None:
+    lines = CONFLICT.replace("stabilize", "get 6 cart\nstabilize\nget 6 cart").splitlines()
+    with Terminal(tmp_path, "--gossip-interval=0") as terminal:
+        for line in lines:
+            terminal.do(line)
+        assert "conflict" not in "".join(terminal.do("why 7"))
+        terminal.do("put 6 cart both")
+        assert "- The key is in conflict: server 1 also holds milk (by client 5 in line 5)." in terminal.do("why 9")
+
+
+@pytest.mark.long
 def test_one_key_shows_whole_values(tmp_path: Path) -> None:
     common = "x" * 300
     assert run(CONFLICT.replace("cart ", f"cart {common}"), f"--data-dir={tmp_path}/data").status == 0

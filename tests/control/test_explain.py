@@ -62,7 +62,7 @@ def test_only_copy_on_dead_server() -> None:
 
 def test_why_explains_the_latest_get() -> None:
     tracker = make_tracker((1,))
-    explanations = Explanations(tracker)
+    explanations = Explanations()
     explanations.add("line 1", GET, tracker.why_answered(GET, NoValue(1)), NoValue(1))
     tracker.done(PUT, Stored(1, 7), "line 2")
     explanations.add("line 3", GET, ["a reason"])
