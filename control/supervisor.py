@@ -210,7 +210,11 @@ class Supervisor:
 
     def _disconnected(self) -> set[Member]:
         """Return the members with a closed connection, without blocking. That includes all that have failed."""
-        readable = [key.data for key, _ in self._open.select(0)]  # some have only sent an answer
+        readable = [key.data for key, _ in self._open.select(0)]
+        for remote, _ in readable:
+            if remote.alive:  # an answer that nobody waits for would keep it readable
+                with suppress(transport.CallError):
+                    remote.read_answers()
         return {*(member for remote, member in readable if not remote.alive), *self._closed.values()}
 
     def close(self) -> None:

@@ -9,6 +9,7 @@ import pytest
 from control.membership import ClientEntry, Membership
 from control.supervisor import Supervisor
 from rpc import transport
+from rpc.connection import Connection
 
 
 @pytest.fixture
@@ -36,10 +37,20 @@ def test_deaths_are_reported_once_in_order(supervisor, deaths):
     peer[7].close()
     peer[5].close()
     with peer[6]:
-        peer[6].send(b"the beginning of an answer")
+        peer[6].send(b"\0\0")  # the beginning of an answer
         supervisor.report_deaths()
         supervisor.report_deaths()
     assert deaths == [5, 7]
+
+
+def test_ignored_answers_are_read(supervisor, deaths):
+    """Otherwise every later check would find the connection readable, and examine it again."""
+    remote, peer = connected(supervisor, 5)
+    remote.notify("ping")
+    with closing(Connection(peer, transport.Service())) as connection:
+        assert connection.receive(0) and remote.has_input
+        supervisor.report_deaths()
+        assert not remote.has_input and deaths == []
 
 
 def test_stalled_call_closes_connection(supervisor, deaths):
