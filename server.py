@@ -417,6 +417,11 @@ class Server(transport.Service):
                 self._peer.gossip.converged(Context.from_wire(msgpack.unpackb(shared)))
             self._exchanges.resume_gossip()
 
+    def exposed_release_gossip(self) -> None:
+        """End the pause, and gossip as early as if there had been none."""
+        with self._lock:
+            self._exchanges.release_gossip()
+
     def _after_append(self) -> None:
         """Wake the sync and gossip threads if they have work to do. The caller holds the lock."""
         if self._options.fsync == "interval":

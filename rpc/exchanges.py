@@ -284,6 +284,10 @@ class Exchanges:
         """Start exchanges again after an interval, including the cancelled ones. The caller holds the lock."""
         if self._is_gossip_paused:
             self._peer.gossip.resumed(time.monotonic())
+        self.release_gossip()
+
+    def release_gossip(self) -> None:
+        """End a pause without restarting the timers, so that overdue exchanges start now. The caller holds the lock."""
         self._is_gossip_paused = False
         self._wake.notify()
 
