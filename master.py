@@ -125,8 +125,9 @@ def run_commands(arguments: Arguments, runner: CommandRunner, prompt: Prompt | N
         if prompt is not None:
             prompt.run(__version__)
         else:
+            script_runner = ScriptRunner(runner, arguments)
             for name in arguments.scripts or ["-"]:
-                ScriptRunner(runner, arguments).run(name)
+                script_runner.run(name)
     except signals.Stop as stop:
         return 128 + stop.signum
     except streams.OutputClosedError as error:

@@ -206,7 +206,7 @@ def _add_server_options(parser: argparse.ArgumentParser) -> None:
         metavar="SECONDS",
         type=seconds,
         help="a server with new writes gossips after this long without further updates; 0 turns gossip off "
-        f"(default: {Arguments.gossip_interval:g}, but a script that is complete at the start sees no gossip until it "
+        f"(default: {Arguments.gossip_interval:g}, but a script sees no gossip until its input pauses or it "
         "shapes a link)",
     )
     parser.add_argument(

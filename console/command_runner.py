@@ -7,7 +7,6 @@ import sys
 import traceback
 from typing import TYPE_CHECKING, Literal, assert_never
 
-from console.complete_input import is_complete
 from console.text_output import TextOutput
 from control import grammar, trace_events
 from control.advice import Advice
@@ -37,7 +36,6 @@ class CommandRunner:
         self._where = ""  # the location in error messages, such as "line 12"
         self._line = 0
         self._command_name = ""
-        self._may_hold_gossip = False
 
     def begin_run(self, version: str, interactive: bool) -> None:
         """Open the output, the trace and the history, and write their headers. Raises StartupError.
@@ -51,7 +49,6 @@ class CommandRunner:
             from control.explain import SessionTracker
 
             self.output = JsonOutput(SessionTracker(lambda: self.cluster))
-        self._may_hold_gossip = not interactive and not arguments.is_given("gossip_interval")
         header = {"version": version}
         if (trace_folder := tracing.folder()) is not None:
             begin_trace()
@@ -111,25 +108,11 @@ class CommandRunner:
         if self.history is not None and not self.history.in_flight:  # otherwise its batch has recorded it
             self.history.invoke([command])
         try:
-            if self._may_hold_gossip:
-                self._hold_gossip_if_complete(command)
             outcome = self.cluster.execute(command)
         except Exception as error:
             self._command_failed(command, error)
         else:
             self.complete(step, command, outcome)
-
-    def _hold_gossip_if_complete(self, command: Command) -> None:
-        """Hold gossip back if the whole input exists. Input that is open when the first client joins sees gossip.
-
-        One check before the first command would race with `cat FILE |`, which wakes the master by writing, and closes
-        the pipe only afterwards. Checking until a client joins is still early enough, since nothing can be put before.
-        """
-        if is_complete(self.arguments.scripts or ["-"]):
-            self._may_hold_gossip = False
-            self.cluster.hold_gossip()
-        elif command.name == "joinClient":
-            self._may_hold_gossip = False
 
     def _inspect(self, step: ScriptStep, inspection: grammar.Inspection) -> None:
         if not inspection.is_line:
@@ -143,7 +126,6 @@ class CommandRunner:
                 case "snapshot":
                     self.output.snapshot(self.cluster, *inspection.ids)
                 case "pauseGossip" | "resumeGossip":
-                    self._may_hold_gossip = False  # the program controls gossip itself
                     self.output.switch_gossip(self.cluster, paused=inspection.name == "pauseGossip")
                 case _:
                     assert_never(inspection.name)

@@ -212,8 +212,8 @@ TOPICS = {
             "joinServer links a server to every running server. breakConnection and createConnection change single "
             "links. Servers that can reach each other, over any number of hops, form a partition; status lists them.",
             "A server with new writes gossips with its neighbours after one second without further updates "
-            "(--gossip-interval; 0 turns gossip off). By default, a script that is complete when Daadkvs starts sees "
-            "no gossip. stabilize replicates immediately, within each partition.",
+            "(--gossip-interval; 0 turns gossip off). By default, a script sees no gossip until its input pauses, "
+            "which a file never does. stabilize replicates immediately, within each partition.",
             "Nothing crosses a broken link, and clients never relay writes between servers. shapeConnection makes a "
             "link slow and lossy.",
             "A client tries its servers in the order in which it was connected to them. It fails over to the next if a "

@@ -11,6 +11,7 @@ import os
 from typing import NamedTuple
 
 from console.command_runner import CommandRunner
+from console.gossip_hold import GossipHold
 from console.progress import ProgressBar, progress_bar_for
 from console.streams import hidden_when_writing, write_all
 from console.text_output import line_formatter
@@ -45,24 +46,33 @@ class PendingBatch(NamedTuple):
 
 
 class ScriptRunner:
-    """Feeds the lines of a script to a `CommandRunner`, or to the cluster in batches."""
+    """Feeds the lines of a run's scripts to a `CommandRunner`, or to the cluster in batches."""
 
     def __init__(self, runner: CommandRunner, arguments: Arguments) -> None:
         self._runner = runner
         self._arguments = arguments
         self._format_line = line_formatter(1)
         self._planner: BatchPlanner
+        cluster = runner.cluster
+        if not arguments.is_given("gossip_interval"):
+            cluster.hold_gossip()
+        self._hold = GossipHold(lambda: cluster.holds_gossip, cluster.release_gossip, self._warn)
+
+    def _warn(self, text: str) -> None:
+        self._runner.attribute_errors_to("")
+        self._runner.warning(text)
 
     def run(self, name: str) -> None:
         """Run the script in a file, or on standard input if *name* is "-"."""
         runner, arguments = self._runner, self._arguments
         file = None if name == "-" else name
         try:
-            fd = 0 if file is None else os.open(file, os.O_RDONLY | os.O_CLOEXEC)
+            fd = 0 if file is None else self._hold.open_script(file)
         except OSError as error:  # it was still readable at start-up
             runner.error(f"{name}: {error.strerror}")
             return
         script = Script(fd, f"{file}: line" if file else "line", self._echo if arguments.show else None, arguments.json)
+        self._hold.watch(script.reader)
         self._planner = BatchPlanner()
         runner.output.begin_file(file)
         progress = None if arguments.quiet or arguments.show else progress_bar_for(fd)
@@ -86,6 +96,7 @@ class ScriptRunner:
                 script.wait()
                 if self._arguments.batching and script.has_backlog():
                     pending = self._collect(script)
+            self._hold.before_command()
             commands = 1 if pending is None else pending.batch.size
             if pending is None:
                 if (step := script.next()) is None:

@@ -379,13 +379,22 @@ class Cluster:
     # -- gossip --------------------------------------------------------------------------------------------
 
     def hold_gossip(self) -> None:
-        """Pause gossip until a link is shaped, so that the output of a complete script doesn't depend on timing.
+        """Start all servers without gossip, until `release_gossip` or a shaped link. Call this before any command.
 
-        Does nothing if a link is shaped already, or gossip is paused.
+        Does nothing if links are shaped by default.
         """
-        if self._gossip == "running" and self._members.shapes is None:
-            self.pause_gossip()
+        if self._members.shapes is None:
             self._gossip = "held"
+
+    @property
+    def holds_gossip(self) -> bool:
+        """Whether gossip is still held back. A pause or a resumption ends the hold too."""
+        return self._gossip == "held"
+
+    def release_gossip(self) -> None:
+        """End the hold. This waits for no answer, so it can't get a frozen server killed."""
+        self._gossip = "running"
+        self._supervisor.notify_servers(dict.fromkeys(self._members.links, ("release_gossip",)))
 
     def pause_gossip(self) -> None:
         """Stop gossip until `resume_gossip`, also on servers that join later. No exchange in flight is applied."""

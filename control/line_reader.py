@@ -6,9 +6,10 @@ import os
 import re
 import select
 import termios
+import time
 import tty
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from control import grammar
@@ -48,7 +49,7 @@ class LineReader:
 
     def __init__(self, fd: int, allow_json: bool = False) -> None:
         """Read from *fd*. With *allow_json*, lines that hold a JSON object have a higher size limit."""
-        self._fd = fd
+        self.fd = fd
         self._allow_json = allow_json
         self._decoder = Decoder()
         self._partial: bytearray | OversizedLine = bytearray()  # the line whose end has not arrived
@@ -58,13 +59,18 @@ class LineReader:
         """The complete lines that have been read but not consumed."""
         self.failure = ""
         """The error that stopped reading, or ""."""
+        self.last_read_bytes = 0
+        self.last_read_time = time.monotonic()
+        self.before_wait: Callable[[], None] = lambda: None
+        """Called when all lines have been consumed, before a read that may block."""
 
     def wait(self) -> None:
         """Wait until a line is available or the input has ended."""
         while not self.lines and not self._at_eof:
-            if self._decoder.holds_line_ending and not wait_for(self._fd, select.POLLIN, CTRL_Z_SECONDS):
+            if self._decoder.holds_line_ending and not wait_for(self.fd, select.POLLIN, CTRL_Z_SECONDS):
                 self._split(self._decoder.release())
             else:
+                self.before_wait()
                 self._read()
 
     def next(self) -> bytes | OversizedLine | None:
@@ -75,25 +81,31 @@ class LineReader:
     def ready(self) -> bool:
         """Check whether a complete line has already arrived. Never blocks."""
         for _ in range(MAX_READY_READS):
-            if self.lines or self._at_eof or not wait_for(self._fd, select.POLLIN, timeout=0):
+            if self.lines or self._at_eof or not wait_for(self.fd, select.POLLIN, timeout=0):
                 break
             self._read()
         return bool(self.lines)
 
     def has_backlog(self) -> bool:
         """Check whether anything beyond the next line has been read."""
-        return len(self.lines) > 1 or bool(self._partial)
+        return len(self.lines) > 1 or self.is_within_line
+
+    @property
+    def is_within_line(self) -> bool:
+        """Whether a line has begun whose end has not been read."""
+        return bool(self._partial)
 
     def _read(self) -> None:
         try:
-            data = os.read(self._fd, READ_BYTES)
+            data = os.read(self.fd, READ_BYTES)
         except BlockingIOError:
-            wait_for(self._fd, select.POLLIN)
+            wait_for(self.fd, select.POLLIN)
             return
         except OSError as error:
             self.failure, data = str(error.strerror), b""
+        self.last_read_bytes, self.last_read_time = len(data), time.monotonic()
         self._at_eof = not data
-        if may_be_cut(self._fd, data):
+        if may_be_cut(self.fd, data):
             self._partial = CUT_LINE
         try:
             data = self._decoder.decode(data, final=self._at_eof)

@@ -56,7 +56,7 @@ class Script:
         *show* is called with every line that `next` reads, including comments. *for_programs* selects the grammar of
         `--json`, in which blank lines and comments are steps too.
         """
-        self._reader = LineReader(fd, allow_json=for_programs)
+        self.reader = LineReader(fd, allow_json=for_programs)
         self._name = name
         self._show = show
         self._for_programs = for_programs
@@ -68,29 +68,29 @@ class Script:
     @property
     def failure(self) -> str:
         """The error that stopped reading, or ""."""
-        return self._reader.failure
+        return self.reader.failure
 
     def next(self) -> ScriptStep | None:
         """Wait for the next step and return it, or None at the end of the script."""
-        while (line := self._reader.next()) is not None:
+        while (line := self.reader.next()) is not None:
             if (step := self._consume(line)) is not None:
                 return step
         return None
 
     def wait(self) -> None:
         """Wait until a line is available or the script has ended."""
-        self._reader.wait()
+        self.reader.wait()
 
     def has_backlog(self) -> bool:
         """Check whether input beyond the next line is buffered, so that a batch may be possible."""
-        return self._reader.has_backlog()
+        return self.reader.has_backlog()
 
     def take(self, accept: Callable[[bytes], bool], limit: int = MAX_TAKEN_LINES) -> RawLines:
         """Take up to *limit* lines that have already arrived, until *accept* rejects one. Never blocks."""
         taken: list[bytes] = []
         first_number = self.number + 1
-        buffered = self._reader.lines
-        while len(taken) < limit and (buffered or self._reader.ready()):
+        buffered = self.reader.lines
+        while len(taken) < limit and (buffered or self.reader.ready()):
             line = buffered[0]
             if not isinstance(line, bytes) or not accept(line):
                 break
@@ -102,7 +102,7 @@ class Script:
 
     def put_back(self, raw: RawLines) -> None:
         """Undo the latest `take`, which returned *raw*, so that its lines are read again."""
-        self._reader.lines.extendleft(reversed(raw.lines))
+        self.reader.lines.extendleft(reversed(raw.lines))
         self.number -= len(raw.lines)
         self.position -= len(raw.lines) + sum(map(len, raw.lines))
 

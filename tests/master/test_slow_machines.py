@@ -6,6 +6,7 @@ The scripts are those of tests/commands/, and others whose gets would see gossip
 from __future__ import annotations
 
 import os
+import select
 import subprocess
 import sys
 import time
@@ -17,9 +18,10 @@ from pathlib import Path
 import pytest
 from support.transcripts import COMMAND_FILES
 
+from control.line_reader import wait_for
 from protocol.gossip_timer import INTERVAL_SECONDS
 from rpc.process_table import descendants
-from tools.dev.driver import LIMIT_SECONDS, ROOT, titles, wait_until
+from tools.dev.driver import LIMIT_SECONDS, ROOT, command, titles, wait_until
 from tools.dev.starvation import busy_loops, last_core
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(sys.platform != "linux", reason="not applicable without taskset")]
@@ -108,6 +110,29 @@ def test_stalled_reader(scripts: list[Path]) -> None:
             assert master.stderr is not None
             results[script.name] = stdout.read()[filler:], master.stderr.read(), master.wait(LIMIT_SECONDS)
     assert results == expected(scripts)
+
+
+def test_script_larger_than_a_pipe(tmp_path: Path) -> None:
+    """The writer is starved of CPU, and the first answers block until gossip would be overdue."""
+    value = "v" * 1000
+    script = tmp_path / "script"
+    script.write_text(
+        f"joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 11 1\nput 10 a {value}\n"
+        + "get 10 a\n" * 100
+        + "".join(f"put 11 key{number} {value}\n" for number in range(500))
+        + "get 11 a\n"
+    )
+    starved = ["taskset", "-c", str(last_core()), "nice", "-n", "19"]
+    with (
+        busy_loops(1, seconds=8),
+        subprocess.Popen([*starved, "cat", script], stdout=subprocess.PIPE) as writer,
+        subprocess.Popen(command(), stdin=writer.stdout, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as master,
+    ):
+        assert master.stdout is not None
+        wait_for(master.stdout.fileno(), select.POLLIN, LIMIT_SECONDS)
+        time.sleep(2 * INTERVAL_SECONDS)
+        stdout, stderr = master.communicate(timeout=LIMIT_SECONDS)
+    assert (stdout.decode().replace(value, "v"), stderr) == ("a:v\n" * 100 + "a:ERR_KEY\n", b"")
 
 
 def fill(pipe: int) -> int:
