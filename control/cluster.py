@@ -82,6 +82,10 @@ class Cluster:
         bound, reserve = (
             (data.recover_clock(_microseconds, self.startup_warnings.append), data.write_clock) if data else (0, None)
         )
+        self.startup_warnings += [
+            f"{path}: its stored data is ignored; servers read only server-ID/log.N and server-ID/snapshot.N"
+            for path in (data.find_misplaced() if data else ())
+        ]
         self._clock = HybridClock(_microseconds, bound, reserve)
         self._batch_calls: BatchCalls
         self._unfinished_batch: tuple[set[int], int] | None = None  # its servers and its id

@@ -27,6 +27,7 @@ tell what has been issued already, and two runs may start from identical files.
 from __future__ import annotations
 
 import errno
+import glob
 import os
 import re
 from collections.abc import Callable, Mapping
@@ -35,7 +36,7 @@ from random import randrange
 from urllib.parse import quote, unquote
 
 from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
-from formats.wal import StorageError
+from formats.wal import MAGIC, StorageError
 from storage import largest_timestamp
 
 LARGEST_CLOCK = 1 << 60
@@ -49,6 +50,9 @@ MAX_OFFSET_STEP = 1 << 36
 
 OFFSET_LIMIT = 1 << 52
 """Where the offset wraps around. Until the year 2112, incarnations stay below 2**53, and so exact in JavaScript."""
+
+_SERVER_FOLDER = re.compile("server-(0|[1-9][0-9]*)")
+_STORE_FILE = re.compile(r"(log|snapshot)\.(0|[1-9][0-9]*)(\.part|\.damaged-.*)?")
 
 
 class CorruptClockError(StorageError):
@@ -83,6 +87,25 @@ class DataDirectory:
         offset = (last + 1 + self._random_below(MAX_OFFSET_STEP)) % OFFSET_LIMIT
         self._lock.write(b"%020d\n" % offset)
         return offset
+
+    def find_misplaced(self) -> list[Path]:
+        """Return the files and folders with logs or snapshots that no server would read.
+
+        This finds a backup that was unpacked one level too deep or too high, and copies under another name.
+        """
+        used: list[Path] = []
+        unused: dict[Path, Path] = {}  # file -> the first part of its path that is wrong
+        for pattern in ("server-*/*", "*/server-*/*", "log.*"):
+            for name in glob.glob(pattern, root_dir=self.path):
+                file, (first, *rest) = self.path / name, Path(name).parts
+                if not rest or not _SERVER_FOLDER.fullmatch(first):
+                    unused[file] = self.path / first
+                elif not _STORE_FILE.fullmatch(rest[0]):
+                    unused[file] = self.path / first / rest[0]
+                else:
+                    used.append(file)
+        linked = {*map(os.path.realpath, used)} if unused else set()
+        return sorted({unused[file] for file in unused if _has_records(file) and os.path.realpath(file) not in linked})
 
     # -- the clock -----------------------------------------------------------------------------------------
 
@@ -182,6 +205,17 @@ class DataDirectory:
         except OSError as error:
             remove(part)
             raise StorageError(f"{file}: {error.strerror}") from error
+
+
+def _has_records(file: Path) -> bool:
+    """Check whether a file starts like a log or a snapshot."""
+    try:
+        if not file.is_file():
+            return False
+        with open(open_file(file, os.O_RDONLY), "rb") as opened:
+            return opened.read(len(MAGIC)) == MAGIC
+    except OSError:
+        return False
 
 
 def _write(file: Path, flags: int, content: bytes) -> None:

@@ -11,6 +11,7 @@ from support.models import UnloggedModel
 
 from control.data_directory import MAX_SKIP, OFFSET_LIMIT, CorruptClockError, DataDirectory
 from formats.wal import StorageError
+from tools.dev.driver import run
 from vector_clock import Replica
 
 FAR = 1 << 50
@@ -135,3 +136,37 @@ def test_clock_on_full_disk(tmp_path: Path, name: str) -> None:
 def test_directory_is_exclusive(tmp_path: Path) -> None:
     holder = DataDirectory(tmp_path)
     assert run_python(OPEN, "master", holder.path) == f"{tmp_path}: in use by another master"
+
+
+@pytest.mark.parametrize(
+    ("copy", "reported"),
+    [
+        ("data/server-0/log.0", "data"),
+        ("server-0/server-0/log.0", "server-0/server-0"),
+        ("server-0 (1)/log.0", "server-0 (1)"),
+        ("server-0/log (conflicted copy).0", "server-0/log (conflicted copy).0"),
+        ("server-0/Copy of log.0", "server-0/Copy of log.0"),
+        ("log.0", "log.0"),
+        ("server-1/snapshot.3.part", None),
+        ("server-0/log.0.damaged-7", None),
+    ],
+)
+def test_misplaced_data(eager: None, tmp_path: Path, copy: str, reported: str | None) -> None:
+    Incarnation(tmp_path / "server-0").close()
+    (tmp_path / "server-0" / "log.txt").write_text("notes")
+    os.mkfifo(tmp_path / "server-0" / "pipe")
+    (tmp_path / copy).parent.mkdir(parents=True, exist_ok=True)
+    (tmp_path / copy).write_bytes((tmp_path / "server-0" / "log.0").read_bytes())
+    assert DataDirectory(tmp_path).find_misplaced() == ([tmp_path / reported] if reported else [])
+
+
+def test_linked_store_is_not_misplaced(eager: None, tmp_path: Path) -> None:
+    Incarnation(tmp_path / "disk" / "server-0").close()
+    (tmp_path / "server-0").symlink_to("disk/server-0")
+    assert DataDirectory(tmp_path).find_misplaced() == []
+
+
+def test_master_warns_about_misplaced_data(eager: None, tmp_path: Path) -> None:
+    Incarnation(tmp_path / "data" / "server-0").close()
+    result = run("", f"--data-dir={tmp_path}")
+    assert result.status == 0 and [line.split(": ")[:2] for line in result.errors] == [["warning", f"{tmp_path}/data"]]
