@@ -127,8 +127,8 @@ PAGES = {
         example=("versions 0", "versions 0 colour", "versions 5"),
         see_also=("clocks", "status", "printStore"),
         details="It is read-only. For a server, it shows the siblings of each key, the winner first. For a client, it "
-        "shows the version that it last wrote or read of each key. A clock is written as {SERVER: COUNTER, …}, with "
-        "SERVER/INCARNATION if a restarted server has several entries.",
+        "shows the version that it last wrote or read of each key. In a clock such as {S0: 2, S1′: 1}, S0 is server 0, "
+        "and S1′ is server 1 after its first restart. Long values are cut, unless a KEY is given.",
     ),
     "why": CommandHelp(
         example=("why", "why 9"),

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import chain, groupby
 from typing import Any
 
@@ -12,7 +11,9 @@ from control.explain import format_key, format_value
 from formats.limits import MAX_VALUE
 from formats.messages import BriefWrite, ServerChanges, SessionState, shown_once
 from formats.text import SHOWN_BYTES, to_text
-from vector_clock import VectorClock, Version, clock_of
+from vector_clock import Replica, VectorClock, Version, clock_of
+
+RESTART_MARKS = ("", "′", "″", "‴")
 
 
 def versions_to_json(cluster: Cluster, node_id: int, key: bytes | None) -> dict[str, Any]:
@@ -46,7 +47,7 @@ def _siblings(found: ServerChanges) -> list[BriefWrite]:
 def versions_to_lines(cluster: Cluster, node_id: int, key: bytes | None) -> Iterator[str]:
     """Return the lines for the prompt, for one key or for all. They are formatted lazily. Raises CommandError."""
     found = cluster.versions(node_id, key)
-    notation = _Notation(found.clock)
+    notation = _Notation([*cluster.replicas, *(dot.replica for dot in found.clock.entries)])
     of_key = "" if key is None else f" for {format_key(key)}"
     lines: Iterator[str]
     if isinstance(found, SessionState):
@@ -72,18 +73,18 @@ def _server_lines(found: ServerChanges, notation: _Notation, max_value_bytes: in
 
 
 class _Notation:
-    """Writes clocks as {SERVER: COUNTER, …}. A server with several entries is written as SERVER/INCARNATION."""
+    """Writes clocks as {S0: 2, S1: 1, S1′: 3}, with the marks for restarts that play uses."""
 
-    def __init__(self, widest: VectorClock) -> None:
-        """Prepare for clocks whose entries all occur in *widest*."""
-        self._entries = Counter(dot.replica.server for dot in widest.entries)
+    def __init__(self, replicas: Iterable[Replica]) -> None:
+        """Prepare for clocks whose entries all belong to these *replicas*."""
+        self._names: dict[Replica, str] = {}
+        for server, incarnations in groupby(sorted({*replicas}), lambda replica: replica.server):
+            for restarts, replica in enumerate(incarnations):
+                mark = RESTART_MARKS[restarts] if restarts < len(RESTART_MARKS) else f"({restarts})"
+                self._names[replica] = f"S{server}{mark}"
 
     def clock(self, clock: VectorClock) -> str:
-        entries = [
-            f"{server}/{incarnation}: {counter}" if self._entries[server] > 1 else f"{server}: {counter}"
-            for (server, incarnation), counter in clock.entries
-        ]
-        return "{" + ", ".join(entries) + "}"
+        return "{" + ", ".join(f"{self._names[replica]}: {counter}" for replica, counter in clock.entries) + "}"
 
     def version(self, version: Version) -> str:
         return f"{self.clock(clock_of(version))}  timestamp {version.timestamp}"

@@ -61,7 +61,7 @@ from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
 from rpc import tracing, transport
 from rpc.deadline import Deadline
-from vector_clock import Context, VectorClock
+from vector_clock import Context, Replica, VectorClock
 
 
 class Cluster:
@@ -455,6 +455,11 @@ class Cluster:
     def overview(self) -> Overview:
         """Return the state of the cluster as the master knows it, without any remote call."""
         return self._members.overview()
+
+    @property
+    def replicas(self) -> list[Replica]:
+        """The incarnations of all servers that have started in this run."""
+        return self._launcher.started
 
     def awaited(self) -> str:
         """Name the process that the master is waiting for, or return "". Safe to call from any thread."""

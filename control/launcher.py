@@ -18,6 +18,7 @@ from formats.limits import RECOVERY_TIMEOUTS
 from formats.wal import StorageError
 from rpc import transport
 from rpc.server_options import ServerOptions
+from vector_clock import Replica
 
 
 class Launcher:
@@ -44,6 +45,8 @@ class Launcher:
         self._clock = clock
         self._warn = warn
         self._incarnation_offset = incarnation_offset
+        self.started: list[Replica] = []
+        """The incarnations of all servers that have started in this run."""
 
     def start_server(self, server: ServerEntry) -> None:
         """Start or restart a server, and wait until it is ready. Raises CommandError, after rolling back."""
@@ -82,7 +85,9 @@ class Launcher:
         server.pid, server.address = started
         server.remote = host.connect(server.address, self._supervisor.limit)
         self._supervisor.watch(server.remote, server)
-        return self._await_recovery(server.remote)
+        largest_timestamp = self._await_recovery(server.remote)
+        self.started.append(Replica(server.id, incarnation))
+        return largest_timestamp
 
     def _options(self, server_id: int, host: Host, incarnation: int) -> bytes:
         """Pack the configuration of a server."""

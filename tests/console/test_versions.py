@@ -23,14 +23,14 @@ def test_at_the_prompt(tmp_path: Path) -> None:
         for line in CONFLICT.splitlines():
             terminal.do(line)
         assert versions("0") == [
-            "server 0 has the clock {0: 1, 1: 1}",
+            "server 0 has the clock {S0: 1, S1: 1}",
             "cart: a conflict of 2 siblings",
-            "  wins   eggs  {1: 1}",
-            "  loses  milk  {0: 1}",
+            "  wins   eggs  {S1: 1}",
+            "  loses  milk  {S0: 1}",
         ]
-        assert versions("5 cart") == ["client 5 has the clock {0: 1}", "cart: {0: 1}"]
+        assert versions("5 cart") == ["client 5 has the clock {S0: 1}", "cart: {S0: 1}"]
         terminal.do("put 5 cart both")
-        assert versions("0 cart")[1:] == ["cart: both  {0: 2, 1: 1}"]
+        assert versions("0 cart")[1:] == ["cart: both  {S0: 2, S1: 1}"]
         assert versions("0 other")[1:] == ["(it holds no value for other)"]
         terminal.do("killServer 1")
         assert versions("1") == ["error: versions: server 1 is not running"]
@@ -38,6 +38,17 @@ def test_at_the_prompt(tmp_path: Path) -> None:
         assert versions("x")[0].startswith("error: versions: not an id: x")
         for arguments in ("", "0 a b"):
             assert versions(arguments) == ["error: versions: wrong number of arguments; usage: versions ID [KEY]"]
+
+
+@pytest.mark.long
+def test_restarts_are_marked(tmp_path: Path) -> None:
+    """Starts without a put count too, so a mark doesn't depend on which other entries a clock has."""
+    data = f"--data-dir={tmp_path}/data"
+    assert run("joinServer 1\njoinClient 5 1\nput 5 k v\n", data).status == 0
+    with Terminal(tmp_path, data) as terminal:
+        for line in ("joinServer 1", "joinClient 5 1", *("killServer 1", "joinServer 1", "put 5 k v") * 3):
+            terminal.do(line)
+        assert terminal.do("versions 5")[0] == "client 5 has the clock {S1: 1, S1″: 1, S1‴: 1, S1(4): 1}"
 
 
 @pytest.mark.long
