@@ -661,6 +661,7 @@ class _MasterConnection:
         self._stderr = self.process.stderr
         self._owner_pid = os.getpid()
         self._exit_reason: str | None = None
+        self._partial_line = self._last_error = b""  # of stderr
         self._closed = False
         self._lock = threading.Lock()  # held during a request, and while closing the pipes
         self._requesting_thread: int | None = None
@@ -700,9 +701,6 @@ class _MasterConnection:
     def _finish(self) -> list[dict[str, Any]]:
         """Complete the pending request. Read while writing, because the master blocks when its stdout is full."""
         stdin, stdout = self._stdin.fileno(), self._stdout.fileno()
-        poller = select.poll()
-        poller.register(stdin, select.POLLOUT)
-        poller.register(stdout, select.POLLIN)
         while True:
             request = self._pending
             if request.writes:
@@ -711,17 +709,51 @@ class _MasterConnection:
                 self._pending = request.after_read()
             elif request.reads and not request.reads[-1]:  # end of file
                 raise DaadkvsError(self._explain_exit())
-            elif request.unsent and dict(poller.poll()).get(stdin) == select.POLLOUT:
+            elif not request.unsent and not request.missing:
+                return request.messages
+            elif self._await_pipes(writing=bool(request.unsent)).get(stdin) == select.POLLOUT:
                 with suppress(BrokenPipeError):  # the next read reports that the master has exited
                     request.writes.extend(map(os.write, [stdin], [request.unsent[: select.PIPE_BUF]]))
-            elif request.unsent or request.missing:
-                request.reads.extend(map(os.read, [stdout], [_READ_BYTES]))
             else:
-                return request.messages
+                request.reads.extend(map(os.read, [stdout], [_READ_BYTES]))
+
+    def _await_pipes(self, writing: bool) -> dict[int, int]:
+        """Relay stderr until stdout is readable or, if *writing*, stdin is writable. Return the events."""
+        poller = select.poll()
+        poller.register(self._stdout, select.POLLIN)
+        poller.register(self._stderr, select.POLLIN)
+        if writing:
+            poller.register(self._stdin, select.POLLOUT)
+        while self._stderr.fileno() in (events := dict(poller.poll())):
+            if not self._relay_stderr():
+                poller.unregister(self._stderr)
+        return events
+
+    def _relay_stderr(self) -> bool:
+        """Read from stderr, and pass on what the run's processes have printed. Return False at its end."""
+        data = os.read(self._stderr.fileno(), _READ_BYTES)
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
+        for line in lines:
+            if not line.startswith(b"["):  # no tag such as `[server 0]`
+                self._last_error = line
+            elif sys.stderr is not None:
+                print(line.decode("utf-8", "replace"), file=sys.stderr)
+        return bool(data)
+
+    def _drain_stderr(self, seconds: float) -> bool:
+        """Relay stderr until all processes of the run have closed it. Return False if it is silent for *seconds*."""
+        poller = select.poll()
+        poller.register(self._stderr, select.POLLIN)
+        while poller.poll(seconds * 1000):
+            if not self._relay_stderr():
+                return True
+        return False
 
     def _explain_exit(self) -> str:
         if self._exit_reason is None:
-            self._exit_reason = _failure_reason("the master", self.process.wait(), self._stderr.read())
+            status = self.process.wait()
+            self._drain_stderr(0)
+            self._exit_reason = _failure_reason("the master", status, self._last_error)
         return self._exit_reason
 
     def close(self) -> None:
@@ -734,21 +766,12 @@ class _MasterConnection:
         else:
             self._stdin.close()
         with suppress(ValueError, OSError):  # another thread may have closed the pipes
-            if not self._wait_for_stderr_eof():
+            if not self._drain_stderr(END_SECONDS):  # `Popen.wait(timeout)` would sleep
                 self.process.kill()  # its children exit on their own within 2 s
         self.process.wait()
         if self._requesting_thread != threading.get_ident():
             with self._lock:  # a waiting thread now reads end of file and releases the lock
                 self.close_pipes()
-
-    def _wait_for_stderr_eof(self) -> bool:
-        """Wait for the master to exit, without the sleeps of `Popen.wait(timeout)`. Return False on timeout."""
-        poller = select.poll()
-        poller.register(self._stderr, select.POLLIN)
-        while poller.poll(END_SECONDS * 1000):
-            if not os.read(self._stderr.fileno(), _READ_BYTES):
-                return True
-        return False
 
     def close_pipes(self) -> None:
         """Close this process's ends of the pipes."""

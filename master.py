@@ -23,13 +23,15 @@ environment.enter(__name__)
 
 import gc
 
-if __name__ == "__main__":
+if __name__ == "__main__" and not environment.is_hosted():
     gc.disable()  # imports create no garbage; `run` enables it again
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from console import command_line, signals, streams
 from console.command_runner import CommandRunner, describe_internal_error
+from console.host_process import restored_afterwards
 from console.script_runner import ScriptRunner
 from control.cluster import Cluster
 from control.hosts import EngineError
@@ -43,7 +45,8 @@ from control.settings import (
     make_settings,
 )
 from formats.wal import StorageError
-from rpc import tracing
+from rpc import debugging, tracing
+from rpc.tagged_output import TaggedOutput
 
 if TYPE_CHECKING:
     from console.prompt import Prompt
@@ -57,6 +60,9 @@ def main() -> int:
     streams.fill_closed_streams()
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
     arguments = command_line.parse(__version__)
+    debugging.install_hooks()
+    if "pdb" not in sys.modules:  # `python -m pdb` prints its prompt
+        sys.stdout = TaggedOutput()
     try:
         check_files(arguments.scripts)
         check_output_paths(arguments)
@@ -85,6 +91,7 @@ def run(arguments: Arguments) -> int:
         while prompt is not None and prompt.reset_requested:
             signals.block()
             runner.cluster.close()
+            runner.failed |= runner.cluster.has_bug
             tracing.disable()
             runner.cluster = start_cluster(arguments, settings, runner)
             status = run_commands(arguments, runner, prompt)
@@ -94,7 +101,7 @@ def run(arguments: Arguments) -> int:
 
     if tracing.failure:
         runner.recording_failed(f"{tracing.folder()}: {tracing.failure}; the trace is incomplete")
-    return status
+    return status or int(runner.cluster.has_bug)
 
 
 def _new_prompt(runner: CommandRunner) -> Prompt:
@@ -140,4 +147,5 @@ def run_commands(arguments: Arguments, runner: CommandRunner, prompt: Prompt | N
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    with restored_afterwards() if environment.is_hosted() else nullcontext():
+        sys.exit(main())

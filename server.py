@@ -30,7 +30,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Executor, ThreadPoolExecutor
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Literal
 
@@ -44,13 +44,13 @@ from model import Model
 from protocol.batch import ServerBatch
 from protocol.peer import GossipRequest, Peer, unpack_entries
 from protocol.shaping import Shape
-from rpc import tracing, transport
+from rpc import debugging, tracing, transport
 from rpc.deadline import Deadline
 from rpc.exchanges import Exchanges
 from rpc.probe import WorkInProgress
 from rpc.server_options import ServerOptions
 from storage import SYNC_SECONDS, Storage
-from vector_clock import Context, LatePutError, Replica
+from vector_clock import LatePutError, Replica
 
 
 class _WatchedLog:
@@ -91,10 +91,6 @@ class _ConnectionState(threading.local):
     chunks: Iterator[bytes] = iter(())
 
 
-class _FatalError(Exception):
-    """The server cannot continue."""
-
-
 class Server(transport.Service):
     """A replica with its disk, its links and its threads. Other processes call the methods named `exposed_…`."""
 
@@ -114,7 +110,7 @@ class Server(transport.Service):
         self._reported_progress = -1
         self._ready = threading.Event()
         self._failure: str | None = None
-        self._fatal_error: str | None = None  # why this server cannot continue
+        self._fatal_error: Exception | None = None  # what has ended one of its threads
         self._corruptions: list[str] = []
         self._exchanges = Exchanges(
             self._peer, self._lock, options.timeout, StorageError, self._wait_for_batch, self._after_append
@@ -127,7 +123,7 @@ class Server(transport.Service):
 
     def called(self, name: str, args: tuple[Any, ...]) -> Any:
         if self._fatal_error is not None:
-            raise _FatalError(self._fatal_error)
+            raise self._fatal_error
         return super().called(name, args)
 
     def exposed_ping(self) -> bool:
@@ -164,9 +160,9 @@ class Server(transport.Service):
             self._log.storage = storage
             self._peer.start(self._log)
             if options.gossip_interval > 0:
-                transport.start_thread(self._gossip_forever)
+                transport.start_thread(self._run_or_fail, self._exchanges.gossip_forever)
             if options.fsync == "interval":
-                transport.start_thread(self._sync_forever)
+                transport.start_thread(self._run_or_fail, self._sync_forever)
             if tracing.on:
                 tracing.event(
                     "started",
@@ -177,7 +173,8 @@ class Server(transport.Service):
                 )
         except (StorageError, transport.ResourceLimitError, MemoryError) as error:
             self.fail(transport.describe_error(error))
-        except Exception as error:  # a record with a valid checksum but invalid contents
+        except Exception as error:  # a bug, or a record with a valid checksum but invalid contents
+            debugging.report_bug(error)
             self.fail(f"its store can't be read: {type(error).__name__}: {error}")
         self._ready.set()
 
@@ -315,7 +312,7 @@ class Server(transport.Service):
 
         These are the siblings of *key*, or else of all keys that have changed since *context*.
         """
-        known = Context.from_wire(msgpack.unpackb(context))
+        known = messages.unpack_context(context)
         with self._lock:
             model = self._peer.model
             keys = dict.fromkeys(write.key for write in model.missing_in(known)) if key is None else [key]
@@ -414,7 +411,7 @@ class Server(transport.Service):
         """End the pause. *shared* is the packed context of the whole partition, if stabilize has succeeded."""
         with self._lock:
             if shared is not None:
-                self._peer.gossip.converged(Context.from_wire(msgpack.unpackb(shared)))
+                self._peer.gossip.converged(messages.unpack_context(shared))
             self._exchanges.resume_gossip()
 
     def exposed_release_gossip(self) -> None:
@@ -428,11 +425,13 @@ class Server(transport.Service):
             self._to_sync.set()
         self._exchanges.wake_up()
 
-    def _gossip_forever(self) -> None:
+    def _run_or_fail(self, loop: Callable[[], None]) -> None:
+        """Run a thread that the server can't do without. If it raises, so does the next call, which gets it killed."""
         try:
-            self._exchanges.gossip_forever()
-        except MemoryError as error:  # the next call fails, so the server is killed
-            self._fatal_error = transport.describe_error(error)
+            loop()
+        except Exception as error:
+            self._fatal_error = error
+            debugging.report_bug(error)
 
     def _sync_forever(self) -> None:
         while True:
@@ -452,9 +451,23 @@ class Server(transport.Service):
                     self._to_sync.set()  # try again after an interval
 
 
+class _Worker(ThreadPoolExecutor):
+    """An executor for storage, which tries a failed task again later and so would hide a bug in it."""
+
+    def submit(self, task: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        future = super().submit(task, *args, **kwargs)
+        future.add_done_callback(self._report)
+        return future
+
+    @staticmethod
+    def _report(done: Future[Any]) -> None:
+        if not isinstance(done.exception(), OSError):
+            debugging.report_bug(done.exception())
+
+
 def _start_worker() -> Executor:
     """Return an executor whose one thread is already running. Raises RuntimeError if it cannot be started."""
-    worker = ThreadPoolExecutor(1)
+    worker = _Worker(1)
     worker.submit(int).result()  # start the thread now, so that a failure cannot lose a real task
     return worker
 

@@ -17,9 +17,9 @@ import socket
 from pathlib import Path
 
 import server
-from formats.limits import DYING_SECONDS
+from formats.limits import DYING_SECONDS, EXIT_TIMEOUT_SECONDS
 from formats.wal import StorageError
-from rpc import transport
+from rpc import process_table, transport
 from rpc.fair_deadline import FairDeadline
 from rpc.forking import exit_signal_of, fork_listening
 from rpc.server_options import ServerOptions
@@ -50,7 +50,8 @@ class Watchdog(transport.Service):
         self._folder_to_sync = Path(unpacked.folder) if unpacked.fsync == "interval" else None
         ours, theirs = socket.socketpair()
         started = fork_listening(
-            f"daadkvs server {self._server_id} ({self._run_directory})",
+            f"server {self._server_id}",
+            self._run_directory,
             address,
             (theirs.fileno(),),
             lambda listener: server.main(listener, theirs, unpacked),
@@ -91,7 +92,11 @@ class Watchdog(transport.Service):
     def reap_server(self) -> None:
         """Wait for the dying server to exit, and remove its address."""
         assert self.liveness_socket is not None
-        self._exit_signal = exit_signal_of(os.waitpid(self._pid, 0)[1])
+        if process_table.is_traced(self._pid):  # it can't be reaped until its debugger has done so
+            process_table.kill(self._pid, EXIT_TIMEOUT_SECONDS, lambda _: True)
+            self._exit_signal = 0
+        else:
+            self._exit_signal = exit_signal_of(os.waitpid(self._pid, 0)[1])
         self.liveness_socket.close()
         self.liveness_socket = None
         transport.discard(self._address)

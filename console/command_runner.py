@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sys
-import traceback
 from typing import TYPE_CHECKING, Literal, assert_never
 
 from console.text_output import TextOutput
@@ -15,7 +14,7 @@ from control.script_reader import ScriptStep, parse_step
 from control.settings import Arguments, begin_trace
 from formats.causes import OTHER, Cause
 from formats.messages import Command, CommandOutcome
-from rpc import tracing, transport
+from rpc import debugging, tracing, transport
 
 if TYPE_CHECKING:
     from control.history import History
@@ -214,9 +213,8 @@ class CommandRunner:
 
 
 def describe_internal_error(error: Exception) -> str:
-    """Describe an unexpected exception in one line. If DAADKVS_DEBUG is set, also print its traceback."""
-    if "DAADKVS_DEBUG" in os.environ:
-        traceback.print_exception(error)
+    """Describe an unexpected exception in one line, after printing its traceback."""
+    debugging.report_bug(error)
     if isinstance(error, MemoryError):
         return "out of memory"
     first_line = str(error).strip().partition("\n")[0]

@@ -46,7 +46,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
 
     A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred, since a
     system Python may have other versions. Exits with an error if the packages can't be found. *name* is the caller's
-    `__name__`; a module that was merely imported is never restarted.
+    `__name__`. A module that was merely imported is never restarted, and neither is a program that `is_hosted`.
     """
     install_directory = os.path.dirname(os.path.dirname(_ROOT))
     if not IS_CHECKOUT and install_directory not in map(os.path.realpath, sys.path):
@@ -55,6 +55,9 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
         return
     if sys.version_info < OLDEST:
         _leave_old_python()
+    if is_hosted():
+        _join_host(packages)
+        return
     if packages and sys.prefix == sys.base_prefix:
         _restart_in_venv()  # first, because whatever is imported here must be imported again
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
@@ -67,14 +70,38 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a Ctrl-C must not show a traceback
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # deliver a Ctrl-C that arrived during start-up
-    if not packages:
-        return
+    if _missing(packages):
+        _restart_in_venv()
+        _require(packages)
+
+
+def _missing(packages: "Iterable[str]") -> "list[str]":
     from importlib.machinery import PathFinder  # lighter than importlib.util
 
-    missing = [package for package in packages if not PathFinder.find_spec(package)]
+    return [package for package in packages if not PathFinder.find_spec(package)]
+
+
+def _require(packages: "Iterable[str]") -> None:
+    missing = _missing(packages)
     if missing:
-        _restart_in_venv()
         _fail(f"required packages are missing; {advice(missing)}")
+
+
+def is_hosted() -> bool:
+    """Return whether another program, such as pdb or Jupyter, runs this one in its own process."""
+    frame = sys._getframe()
+    while frame.f_back is not None and frame.f_code.co_name != "<module>":
+        frame = frame.f_back
+    while frame.f_back is not None and frame.f_back.f_globals.get("__name__") == "runpy":  # python -m
+        frame = frame.f_back
+    return frame.f_back is not None
+
+
+def _join_host(packages: "Iterable[str]") -> None:
+    """Use the host's packages, or else those in .venv, if they are for the same version of Python."""
+    if _missing(packages):
+        sys.path.insert(1, os.path.join(_VENV, "lib", "python{}.{}".format(*sys.version_info), "site-packages"))
+    _require(packages)
 
 
 def _report_startup_error(kind: "type[BaseException]", error: BaseException, traceback: "TracebackType | None") -> None:
@@ -108,7 +135,7 @@ def _restart_in_venv() -> None:
     """Restart the program with .venv's Python, unless that is missing or already running."""
     python = os.path.join(_VENV, "bin", "python")
     here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, python))
-    if here != there and os.access(python, os.X_OK):
+    if here != there and os.access(python, os.X_OK) and not is_hosted():
         _restart(python)
 
 

@@ -35,7 +35,7 @@ from prompt_toolkit.output.vt100 import Vt100_Output
 from prompt_toolkit.styles import Style
 
 from console.completion import Suggestion, hint, split
-from console.terminal import pending_bytes
+from console.terminal import pending_bytes, wait_for_debugger
 from formats.text import read_stream
 
 HISTORY_LINES = 2000
@@ -216,7 +216,7 @@ class _Input(Vt100Input):
     """How many of the unread bytes arrived in canonical mode."""
 
     def read_keys(self) -> list[KeyPress]:
-        keys = super().read_keys()
+        keys = [] if wait_for_debugger() else super().read_keys()
         for index, key in enumerate(keys):
             if self.canonical_bytes <= 0:
                 break

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from console import terminal
 from console.terminal import ERASE_LINE
+from rpc import debugging
 
 MARGIN = 8
 """Columns left free for the echo of Ctrl-C. Without them the line could wrap, and would be only partly erased."""
@@ -172,6 +173,6 @@ class WaitIndicator:
             awaited = ""
         text = f"waiting for {awaited}" if awaited else "waiting"
         text = f"{text} … Ctrl-C gives up"[: max(1, self._columns() - MARGIN)]
-        if text != self._shown:
+        if text != self._shown and not debugging.is_prompting():
             self._write((ERASE_LINE if self._shown else "") + text)
             self._shown = text

@@ -135,6 +135,7 @@ class Prompt:
                 self._editor.left_canonical_mode()
             while True:
                 try:
+                    terminal.wait_for_debugger()
                     typed = self._queued or self._editor.read()
                 except EOFError:
                     self._print("")
@@ -429,6 +430,8 @@ class _PlainInput:
                 if self._interrupted():
                     terminal.write(self._terminal_fd, "\n")
                     raise KeyboardInterrupt
+                continue
+            if terminal.wait_for_debugger():
                 continue
             chunk = terminal.read(65536)
             if not chunk:

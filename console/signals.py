@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import sys
 from types import FrameType
 from typing import NoReturn
+
+from rpc import debugging
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 """The signals that stop a run. At the prompt, SIGINT only interrupts the current line or command."""
@@ -39,7 +40,7 @@ def unraisable(details: sys.UnraisableHookArgs) -> None:
         signal.signal(signal.SIGALRM, lambda *_: stop(signum, None))
         # The timer repeats, because a signal that arrives just before a system call does not interrupt it.
         signal.setitimer(signal.ITIMER_REAL, 0.001, 0.05)
-    elif "DAADKVS_DEBUG" in os.environ:
+    elif debugging.is_requested():
         sys.__unraisablehook__(details)
 
 

@@ -10,14 +10,19 @@ import os
 import signal
 import struct
 import termios
+import time
 import tty
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+
+from rpc import debugging
 
 ERASE_LINE = "\r\x1b[K"
 
 DEFAULT_COLUMNS = 80
 DEFAULT_ROWS = 24
+
+DEBUGGER_POLL_SECONDS = 0.05
 
 
 def open_for_writing() -> int:
@@ -61,6 +66,15 @@ def read(limit: int) -> bytes:
         return os.read(0, limit)
     except OSError:
         return b""
+
+
+def wait_for_debugger() -> bool:
+    """Wait while pdb, in some process of the run, is reading from the terminal. Return whether it was."""
+    was_prompting = False
+    while debugging.is_prompting():
+        was_prompting = True
+        time.sleep(DEBUGGER_POLL_SECONDS)
+    return was_prompting
 
 
 def pending_bytes() -> int:

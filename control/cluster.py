@@ -59,7 +59,7 @@ from formats.messages import (
 from formats.wal import StorageError
 from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
-from rpc import tracing, transport
+from rpc import debugging, tracing, transport
 from rpc.deadline import Deadline
 from vector_clock import Context, Replica, VectorClock
 
@@ -96,6 +96,9 @@ class Cluster:
         if any(settings.shape):
             self._ensure_shapes()
         self._run = RunDirectory()
+        debugging.begin(self._run.path)
+        self.has_bug = False
+        """Whether any local process has reported a bug. `close` sets this."""
         self.record = Path(self._run.path, "record")
         """The directory for the temporary history and trace, which are deleted at the end of the run."""
         try:
@@ -131,6 +134,7 @@ class Cluster:
         if self._is_closed:
             return
         self._is_closed = True
+        self.has_bug = debugging.end()
         if self._unfinished_batch is not None:
             self._batch_calls.abandon(*self._unfinished_batch)
         self._launcher.secure_stores([server for server in self._members.servers.values() if server.is_presumed_alive])

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from rpc import transport
 from rpc.deadline import Deadline
-from rpc.fair_deadline import FairDeadline
+from rpc.fair_deadline import CallDeadline
 
 Call = tuple[transport.Remote, str, *tuple[Any, ...]]
 """A connection, a method name and the arguments."""
@@ -59,15 +59,15 @@ def gather(calls: PendingCalls, deadline: Deadline) -> CallResults:
 def await_answers(
     calls: PendingCalls, seconds: float, depends_on: Callable[[int], list[int]] = lambda _: []
 ) -> CallResults:
-    """Give each process a `FairDeadline` of its own. They run concurrently. Failures are returned, not raised.
+    """Give each process a `CallDeadline` of its own. They run concurrently. Failures are returned, not raised.
 
     *depends_on* maps an id to any further processes that its answer needs.
     """
     results, in_flight = _split(calls)
 
-    def deadline_of(node_id: int) -> FairDeadline:
+    def deadline_of(node_id: int) -> CallDeadline:
         awaited = in_flight[node_id].remote.awaited
-        return FairDeadline(seconds, lambda: [*awaited(), *depends_on(node_id)])
+        return CallDeadline(seconds, lambda: [*awaited(), *depends_on(node_id)])
 
     def read(node_id: int) -> bool:
         """Wait for one step, or for as long as bytes keep coming. Return whether the call has ended."""

@@ -27,7 +27,7 @@ import msgpack
 
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Write, shared_past
-from formats.validation import check_bytes, check_numbers, checker
+from formats.validation import check_bytes, check_numbers, checker, decoder
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, WireContext
 
 
@@ -54,6 +54,7 @@ def pack_delta(writes: Iterable[Write], context: Context | None = None, clock: N
     return packed
 
 
+@decoder
 def unpack_delta(packed: bytes, from_disk: bool = False) -> Delta:
     """Deserialize a delta. Raises ValueError or TypeError if it is malformed.
 

@@ -35,7 +35,7 @@ import msgpack
 
 from formats.commands import Command as Command
 from formats.limits import MAX_KEY, MAX_VALUE
-from formats.validation import check_bytes, check_numbers, checker
+from formats.validation import check_bytes, check_numbers, checker, decoder
 from vector_clock import Context, Dot, NodeClock, Replica, VectorClock, Version, WireClock
 
 WRITE_OVERHEAD_BYTES = 64
@@ -153,6 +153,7 @@ class Columns(NamedTuple):
     clock: bytes
     """The client's clock: `NodeClock.to_wire`."""
 
+    @decoder
     def operations(self, session: int = 0) -> list[Operation]:
         """Unpack and validate the rows. Raises ValueError or TypeError if any is malformed."""
         keys, (values, timestamps), clock = [msgpack.unpackb(column, use_list=False) for column in self]
@@ -176,6 +177,7 @@ def pack_operation(operation: Operation) -> bytes:
     return packed
 
 
+@decoder
 def unpack_operation(packed: bytes) -> Operation:
     """Unpack and validate the result of `pack_operation`. Raises ValueError or TypeError if it is malformed."""
     row = msgpack.unpackb(packed, use_list=False)
@@ -316,6 +318,12 @@ class PullProgress(NamedTuple):
 
 EMPTY_CONTEXT: bytes = msgpack.packb(Context().to_wire())
 """The packed context of a replica that knows of no writes."""
+
+
+@decoder
+def unpack_context(packed: bytes) -> Context:
+    """Deserialize a packed context. Raises ValueError or TypeError if it is malformed."""
+    return Context.from_wire(msgpack.unpackb(packed))
 
 
 class BriefWrite(NamedTuple):

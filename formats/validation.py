@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import reduce
+from functools import reduce, wraps
 from operator import call
 from types import GenericAlias, NoneType, UnionType
-from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Any, Literal, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
 
 import msgpack
 
@@ -17,6 +17,30 @@ MAX_SECONDS = 1e6
 
 Check = Callable[[Any], bool]
 """A predicate that accepts decoded values of the expected type."""
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+_REJECTED = "The input is malformed."
+
+
+def decoder(decode: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Mark a function whose ValueError or TypeError means malformed input, and not a bug."""
+
+    @wraps(decode)
+    def marked(*args: _P.args, **kwargs: _P.kwargs) -> _T:
+        try:
+            return decode(*args, **kwargs)
+        except (ValueError, TypeError) as error:
+            error.add_note(_REJECTED)
+            raise
+
+    return marked
+
+
+def is_rejection(error: BaseException) -> bool:
+    """Return whether a `decoder` has raised this error."""
+    return _REJECTED in getattr(error, "__notes__", ())
 
 
 def checker(hint: Any) -> Check:
@@ -96,6 +120,7 @@ def check_numbers(column: Sequence[Any]) -> None:
         raise ValueError("not numbers")
 
 
+@decoder
 def unpack(packed: bytes, is_expected: Check, unicode_errors: str = "strict") -> Any:
     """Decode msgpack data. Raises ValueError if it is malformed or *is_expected* rejects it."""
     try:

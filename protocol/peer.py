@@ -111,10 +111,14 @@ class GossipRequest(NamedTuple):
     pull: PullRequest
 
     @classmethod
+    @validation.decoder
     def from_bytes(cls, packed: bytes) -> GossipRequest:
         """Decode and validate a request. Raises ValueError."""
         request = cls(*validation.unpack(packed, _is_request))
-        return request._replace(entries=list(map(TableEntry._make, request.entries)), pull=PullRequest(*request.pull))
+        pull = PullRequest(*request.pull)
+        _, cloud = pull.context
+        Context.from_wire(((), cloud))  # checks the order of its ranges
+        return request._replace(entries=list(map(TableEntry._make, request.entries)), pull=pull)
 
 
 class WireAnswer(NamedTuple):

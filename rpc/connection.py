@@ -31,7 +31,7 @@ from rpyc.core.channel import Channel as RpycChannel
 from rpyc.core.stream import Stream
 
 from formats import validation
-from rpc import tracing
+from rpc import debugging, tracing
 from rpc.deadline import TimeBudget
 
 MAX_MESSAGE = 80 << 20
@@ -498,4 +498,8 @@ class Service(rpyc.Service):  # type: ignore[misc]
             raise TypeError("there is no such method")
         if not check(args):
             raise TypeError(f"{name}: wrong arguments")
-        return getattr(self, f"exposed_{name}")(*args)
+        try:
+            return getattr(self, f"exposed_{name}")(*args)
+        except Exception as error:  # the caller gets only its type and text, and may retry without a word
+            debugging.report_bug(error)
+            raise

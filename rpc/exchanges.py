@@ -292,7 +292,7 @@ class Exchanges:
         self._wake.notify()
 
     def gossip_forever(self) -> None:
-        """Start each exchange when it is due. Raises MemoryError, after which an answer may be half applied."""
+        """Start each exchange when it is due. If this raises, as for a MemoryError, an answer may be half applied."""
         while True:
             exchange = self._await_gossip()
             try:

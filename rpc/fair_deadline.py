@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TypeVar
 
-from rpc import process_table
+from rpc import debugging, process_table
 from rpc.deadline import TimeBudget
 
 T = TypeVar("T")
@@ -65,3 +65,11 @@ class FairDeadline(TimeBudget):
             if is_runnable:
                 return min(step, max(0.0, used))
         return step
+
+
+class CallDeadline(FairDeadline):
+    """The timeout of a call, which also stands still for a debugger (rpc/debugging.py)."""
+
+    def charge(self, step: float) -> None:
+        if not debugging.suspends_timeouts():
+            super().charge(step)

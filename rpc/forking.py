@@ -12,9 +12,10 @@ import socket
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 
-from rpc import transport
+from rpc import debugging, tagged_output, transport
 
 if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
     from setproctitle import setproctitle
@@ -44,7 +45,8 @@ def inherit(*descriptors: int) -> None:
 
 
 def fork(
-    title: str,
+    name: str,
+    run_directory: str,
     keep: Iterable[int],
     main: Callable[[], object],
     on_error: Callable[[BaseException], object],
@@ -52,10 +54,11 @@ def fork(
 ) -> int:
     """Fork a process that runs *main* and exits, and return its id. Raises OSError.
 
-    `ps` shows the child as *title*. It keeps only the descriptors in *keep* and those given to `inherit`. Its standard
-    streams are /dev/null, except for stderr if DAADKVS_DEBUG is set, so it reports an exception by calling *on_error*.
+    `ps` shows the child with its *name* and *run_directory*. It keeps only stderr, the descriptors in *keep* and those
+    given to `inherit`. What it prints goes to stderr, tagged with its name. An exception is passed to *on_error*.
     With *new_session*, it leads its own session, and discards signals that reached its parent's group before that.
     """
+    known = _open_files() if debugging.is_requested() else None
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, TERMINAL_SIGNALS)
     child = -1  # stays -1 if the fork fails
     try:
@@ -67,21 +70,22 @@ def fork(
         return child
     status = 1
     try:
-        _detach(title, keep, new_session)
+        if known is not None:  # a debugger that follows forks has just opened a connection for the child
+            keep = [*keep, *(descriptor for descriptor, _ in _open_files() - known)]
+        _detach(name, run_directory, keep, new_session)
         main()
         status = 0
     except (KeyboardInterrupt, SystemExit):
         pass
     except BaseException as error:
-        if "DAADKVS_DEBUG" in os.environ:
-            sys.excepthook(*sys.exc_info())
+        debugging.report_bug(error)
         on_error(error)
     finally:
         os._exit(status)
 
 
 def fork_listening(
-    title: str, address: str, keep: Iterable[int], main: Callable[[transport.Listener], object]
+    name: str, run_directory: str, address: str, keep: Iterable[int], main: Callable[[transport.Listener], object]
 ) -> tuple[int, str] | str:
     """Fork a process that runs *main* with a listener. Return its id and address, or an error message.
 
@@ -95,7 +99,7 @@ def fork_listening(
             bound.listen(socket.SOMAXCONN)  # again, so that callers see this process as their peer, not its parent
             main(bound)
 
-        pid = fork(title, (bound.fileno(), *keep), serve, lambda error: transport.refuse_first_caller(bound, error))
+        pid = fork(name, run_directory, (bound.fileno(), *keep), serve, partial(transport.refuse_first_caller, bound))
         return pid, bound.address
     except (OSError, MemoryError) as error:
         if listener is not None:
@@ -111,7 +115,9 @@ def exit_signal_of(wait_status: int) -> int:
     return os.WTERMSIG(wait_status) if os.WIFSIGNALED(wait_status) else 0
 
 
-def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:
+def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: bool) -> None:
+    tagged_output.process = name
+    sys.stdout = sys.stderr = tagged_output.TaggedOutput()
     transport.set_interrupt_fd(None)
     if new_session:
         os.setsid()
@@ -121,18 +127,27 @@ def _detach(title: str, keep: Iterable[int], new_session: bool) -> None:
         signal.signal(signum, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     null = os.open(os.devnull, os.O_RDWR)
-    for standard in (0, 1) if "DAADKVS_DEBUG" in os.environ else (0, 1, 2):
+    for standard in (0, 1):
         os.dup2(null, standard)
-    kept = sorted({2, *keep, *_inherited, _highest_descriptor() + 1})
+    kept = sorted({2, *keep, *_inherited, max(_descriptors()) + 1})
     for low, high in pairwise(descriptor for descriptor in kept if descriptor >= 2):
         os.closerange(low + 1, high)
     if sys.platform != "darwin":
-        setproctitle(title)
+        setproctitle(f"daadkvs {name} ({run_directory})")
 
 
-def _highest_descriptor() -> int:
-    """Return a number that no open descriptor exceeds. A sandbox may have neither directory that lists them."""
+def _descriptors() -> Iterable[int]:
+    """Return numbers that include all open descriptors. A sandbox may have neither directory that lists them."""
     for directory in ("/proc/self/fd", "/dev/fd"):
         with suppress(OSError):
-            return max(map(int, os.listdir(directory)), default=MAX_DESCRIPTORS)
-    return MAX_DESCRIPTORS
+            return [*map(int, os.listdir(directory))] or range(MAX_DESCRIPTORS + 1)
+    return range(MAX_DESCRIPTORS + 1)
+
+
+def _open_files() -> set[tuple[int, int]]:
+    """Return each open descriptor with the inode of its file."""
+    files = set()
+    for descriptor in _descriptors():
+        with suppress(OSError):
+            files.add((descriptor, os.fstat(descriptor).st_ino))
+    return files

@@ -112,6 +112,14 @@ def working_directory(pid: int) -> str | None:
     return f"/proc/{pid}/cwd" if HAS_PROC else None
 
 
+def is_traced(pid: int) -> bool:
+    """Return whether a debugger such as gdb is attached to a process. Without /proc, return False."""
+    try:
+        return status(pid).get("TracerPid", "0").strip() != "0"
+    except OSError:
+        return False
+
+
 def kill(pid: int, timeout: float, is_target: Callable[[int], bool]) -> bool:
     """Kill a process, which need not be our child, if *is_target* confirms its identity.
 

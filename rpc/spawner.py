@@ -30,7 +30,7 @@ from itertools import islice
 from typing import Literal, NoReturn
 
 from formats.limits import DYING_SECONDS, END_TIMEOUT_SECONDS, PROBE_SECONDS
-from rpc import process_table, transport
+from rpc import debugging, process_table, transport
 from rpc.deadline import Deadline
 from rpc.fair_deadline import FairDeadline
 from rpc.forking import exit_signal_of, fork, fork_listening, inherit, raise_descriptor_limit
@@ -67,9 +67,9 @@ class ForkService(transport.Service):
     def exposed_start(self, role: Literal["watchdog", "client"], node_id: int, name: str) -> tuple[int, str] | str:
         """Start a process under a *name* unique in the run. Return its id and address, or an error message."""
         self._reap()
-        title = f"daadkvs {role} {node_id} ({self._run_directory})"
         started = fork_listening(
-            title,
+            f"{role} {node_id}",
+            self._run_directory,
             transport.new_address(self._listen_at, name),
             (),
             lambda listener: self._roles[role](listener, node_id, self._run_directory),
@@ -152,7 +152,8 @@ def _main(
             on_readable()
     except EOFError:
         service.shut_down(remove_folders)
-    except Exception as error:  # tell the master first
+    except Exception as error:  # report it before the kill
+        debugging.report_bug(error)
         transport.close_with_reason(sock, error)
         raise
     finally:
@@ -233,7 +234,8 @@ class ForkServer:
             _main(theirs, load_roles, run_directory, remove_folders)
 
         self.pid = fork(
-            f"daadkvs spawner ({run_directory})",
+            "spawner",
+            run_directory,
             (theirs.fileno(), children_alive, master_sentinel),
             main,
             lambda error: transport.close_with_reason(theirs, error),

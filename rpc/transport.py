@@ -53,7 +53,7 @@ from rpc.connection import (
     set_interrupt_fd,
 )
 from rpc.deadline import TimeBudget
-from rpc.fair_deadline import Awaited, FairDeadline
+from rpc.fair_deadline import Awaited, CallDeadline
 
 __all__ = [  # re-exported, so that other layers need only this module
     "HANGUP",
@@ -233,9 +233,9 @@ class Remote:
         self.on_close: Callable[[], None] | None = None
         """Called once when this end is closed, including by a failed call."""
 
-    def new_deadline(self, seconds: float | None = None) -> FairDeadline:
+    def new_deadline(self, seconds: float | None = None) -> CallDeadline:
         """Return a deadline for the peer, by default with the connection's timeout."""
-        return FairDeadline(self.timeout if seconds is None else seconds, self.awaited)
+        return CallDeadline(self.timeout if seconds is None else seconds, self.awaited)
 
     def call(self, name: str, *args: Any, timeout: float | None = None) -> Any:
         """Call the peer's exposed method *name*, and wait for the answer as `Pending.wait` does."""

@@ -89,6 +89,7 @@ def main() -> None:
     gc.freeze()
     channel, *streams = serve()
     sys.orig_argv = fork(channel, streams)
+    globals()["__name__"] = "runpy"  # this stands in for the interpreter, and must not look like a host such as pdb
     if sys.orig_argv[1] == "-m":
         sys.argv = sys.orig_argv[2:]
         sys.path.insert(0, os.getcwd())

@@ -30,3 +30,10 @@ def copy_sources(folder: Path) -> None:
     unfinished = shutil.ignore_patterns("*.pyc.*")  # another process is about to rename these
     for source in [*ROOT.glob("__pycache__"), *(ROOT / name for name in FOLDERS)]:
         shutil.copytree(source, folder / source.name, ignore=unfinished)
+
+
+def edit(file: Path, old: str, new: str) -> None:
+    """Replace the one occurrence of a text in a copied module."""
+    text = file.read_text()
+    assert text.count(old) == 1, f"{file.name} has {text.count(old)} times: {old}"
+    file.write_text(text.replace(old, new))

@@ -1,0 +1,124 @@
+"""Support for those who change the code: tracebacks of bugs, `breakpoint()`, and timeouts that wait for a debugger.
+
+Theory of operation
+-------------------
+The local processes of a run share two files in its directory, which an unmodified run never creates:
+
+- `bug` is created by a process that reports an uncaught exception. The master then exits with status 1.
+- `breakpoint` is locked while pdb prompts (rpc/terminal_pdb.py). No call times out meanwhile, and the master leaves the
+  terminal alone.
+
+Other debuggers can't take that lock. For them, DAADKVS_DEBUG=1 turns the timeouts of calls off for the whole run.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from formats.validation import is_rejection
+from formats.wal import StorageError
+from rpc import tagged_output
+
+SHORTAGES = (errno.ENOMEM, errno.EAGAIN, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT)
+
+_run_directory: str | None = None  # None outside a run, and on other machines
+_terminal: str | None = None
+_reported: set[tuple[str, int | None]] = set()  # files and lines
+
+
+def begin(run_directory: str) -> None:
+    """Set this process up for a run, and with it all that are forked later."""
+    global _run_directory, _terminal
+    _run_directory = run_directory
+    with suppress(OSError):  # forked processes have no controlling terminal, so they need its name
+        _terminal = next((os.ttyname(fd) for fd in (0, 2, 1) if os.isatty(fd)), None)
+
+
+def end() -> bool:
+    """Make all timeouts count again, for the shutdown. Return whether any process has reported a bug."""
+    global _run_directory
+    directory, _run_directory = _run_directory, None
+    return directory is not None and os.path.exists(f"{directory}/bug")
+
+
+def install_hooks() -> None:
+    """Report the uncaught exceptions of all threads, and take over `breakpoint()` unless a debugger has."""
+    threading.excepthook = lambda details: report_bug(details.exc_value)
+    if sys.breakpointhook is sys.__breakpointhook__:
+        sys.breakpointhook = _breakpoint
+
+
+# -- bugs --------------------------------------------------------------------------------------------------
+
+
+def report_bug(error: BaseException | None) -> None:
+    """Print the traceback of an uncaught exception if it is a bug, once for each place in this process."""
+    if error is None or not _is_bug(error):
+        return
+    with suppress(OSError, MemoryError):
+        import traceback  # most runs never need it
+
+        frames = traceback.extract_tb(error.__traceback__)
+        place = (frames[-1].filename, frames[-1].lineno) if frames else (repr(error), None)
+        if place not in _reported:
+            _reported.add(place)
+            tagged_output.write_lines("".join(traceback.format_exception(error)))
+        if _run_directory is not None:
+            os.close(os.open(f"{_run_directory}/bug", os.O_CREAT | os.O_WRONLY, 0o600))
+
+
+def _is_bug(error: BaseException) -> bool:
+    """Tell bugs from a lack of resources, a malformed message, and quitting pdb."""
+    is_shortage = isinstance(error, MemoryError | StorageError) or getattr(error, "errno", None) in SHORTAGES
+    is_exit = not isinstance(error, Exception) or type(error).__name__ == "BdbQuit"
+    return not (is_shortage or is_exit or is_rejection(error))
+
+
+# -- debuggers ---------------------------------------------------------------------------------------------
+
+
+def is_requested() -> bool:
+    """Return whether the user has set DAADKVS_DEBUG."""
+    return os.environ.get("DAADKVS_DEBUG", "") not in ("", "0")
+
+
+def suspends_timeouts() -> bool:
+    """Return whether a process that doesn't answer may be waiting in a debugger."""
+    return is_prompting() or (_run_directory is not None and is_requested())
+
+
+def is_prompting() -> bool:
+    """Return whether pdb is waiting for a command in some process of the run."""
+    if _run_directory is None:
+        return False
+    try:
+        with open(f"{_run_directory}/breakpoint", "rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+@contextmanager
+def _prompting() -> Iterator[None]:
+    """Hold the lock that `is_prompting` tests. One thread of the run has it at a time."""
+    with open(f"{_run_directory}/breakpoint", "ab") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
+
+
+def _breakpoint() -> None:
+    caller = sys._getframe(1)
+    if _terminal is None or _run_directory is None:
+        place = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
+        tagged_output.write_lines(f"skipped the breakpoint in {place}: pdb needs a terminal on the master's machine")
+        return
+    from rpc.terminal_pdb import TerminalPdb  # pdb is slow to import
+
+    TerminalPdb(_terminal, _prompting).set_trace(caller)
