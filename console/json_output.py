@@ -18,10 +18,9 @@ from console.text_output import TrackedOutput
 from console.versions import versions_to_json
 from control.cluster import Cluster
 from control.explain import SessionTracker
-from control.grammar import UncertainPutError
+from control.grammar import UncertainPutError, data_field_names
 from control.membership import Overview
 from control.script_reader import ScriptStep
-from formats.commands import data_field_names
 from formats.messages import (
     Command,
     CommandOutcome,

@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import Any, assert_never
+from typing import Any
 
 import msgpack
 
@@ -67,8 +67,6 @@ class SnapshotTracker:
         if self._baseline is None:
             return
         match command.name:
-            case "stabilize" | "joinServer":
-                self._baseline.may_have_replicated = True
             case "put" | "get":  # any reply may change the client's clock
                 self._baseline.dirty_keys[command.ids[0]].add(command.key)
                 if isinstance(outcome, Stored):
@@ -77,8 +75,8 @@ class SnapshotTracker:
                 pass  # every snapshot compares the status
             case "printStore":
                 pass
-            case _:
-                assert_never(command.name)
+            case _:  # stabilize, joinServer, or a command that someone has added
+                self._baseline.may_have_replicated = True
 
     def note_failure(self) -> None:
         """Record a failed command. An uncertain put or an interrupted stabilize may have changed any store."""

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from itertools import takewhile
 from pathlib import Path
-from typing import Literal, assert_never
+from typing import Literal
 
 import msgpack
 
@@ -181,7 +181,7 @@ class Cluster:
             case "stabilize":
                 self._stabilize(command)
             case _:
-                assert_never(command.name)
+                raise NotImplementedError(f"{command.name} is in the grammar, but has no case here")
         return Done()
 
     def _join_server(self, command: Command) -> None:

@@ -14,7 +14,6 @@ from typing import Literal, NamedTuple, cast
 
 from formats.causes import OTHER, Cause
 from formats.commands import Command as Command
-from formats.commands import CommandName, data_field_names, is_command_name
 from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
@@ -65,7 +64,7 @@ class Syntax(NamedTuple):
     """How many trailing arguments may be omitted."""
 
 
-COMMANDS: dict[CommandName, Syntax] = {
+COMMANDS: dict[str, Syntax] = {
     "joinServer": Syntax(1, ("id",)),
     "killServer": Syntax(1, ("id",)),
     "joinClient": Syntax(2, ("clientId", "serverId")),
@@ -77,6 +76,7 @@ COMMANDS: dict[CommandName, Syntax] = {
     "get": Syntax(1, ("clientId", "key")),
     "shapeConnection": Syntax(2, ("id1", "id2", "delay", "[jitter]", "[loss]"), optional=2),
 }
+"""The commands of a script. This table drives parsing, usage errors, completion and the JSON form."""
 
 InspectionName = Literal["status", "versions", "snapshot", "pauseGossip", "resumeGossip"]
 
@@ -107,8 +107,8 @@ PROMPT_ARGUMENTS = {
     "report": "[FILE]",
 }
 
-_PROGRAM_COMMANDS: dict[CommandName | InspectionName, Syntax] = {
-    **dict(COMMANDS.items()),
+_PROGRAM_COMMANDS: dict[str, Syntax] = {
+    **COMMANDS,
     "status": Syntax(0, ()),
     "versions": Syntax(1, ("ID", "[KEY]"), optional=1),
     "snapshot": Syntax(1, ("number",)),
@@ -125,9 +125,15 @@ _MAX_TYPO_BYTES = 24
 _NAMES = {name.lower().encode(): name for name in _PROGRAM_COMMANDS}
 
 
-def usage(name: CommandName | InspectionName) -> str:
+def usage(name: str) -> str:
     """Return the usage of a command, for example `put clientId key value`."""
     return " ".join((name, *_PROGRAM_COMMANDS[name].words))
+
+
+def data_field_names(name: str) -> tuple[str, ...]:
+    """Return the JSON names of the arguments that follow a command's ids."""
+    syntax = COMMANDS[name]
+    return ("shape",) if name == "shapeConnection" else syntax.words[syntax.ids :]
 
 
 def prompt_usage(name: str) -> str:
@@ -144,11 +150,11 @@ def is_blank_or_comment(line: bytes) -> bool:
     return line[start : start + 1] in (b"", b"#")
 
 
-def leading_command(line: bytes) -> CommandName | None:
+def leading_command(line: bytes) -> str | None:
     """Return the name of the command that a line starts with, in any letter case, or None."""
     word, _ = _read_word(line, _skip_whitespace(line, 0))
     name = _NAMES.get(word.lower())
-    return name if is_command_name(name) else None
+    return name if name in COMMANDS else None
 
 
 def parse(line: bytes) -> Command | None:
@@ -207,20 +213,20 @@ def _skip_whitespace(line: bytes, position: int) -> int:
 # -- validation --------------------------------------------------------------------------------------------
 
 
-def _command_name(word: bytes, allowed: Collection[str]) -> CommandName | InspectionName:
+def _command_name(word: bytes, allowed: Collection[str]) -> str:
     name = _NAMES.get(word.lower())
     if name is None or name not in allowed:
         raise CommandError(unknown(word, allowed))
     return name
 
 
-def _build(name: CommandName | InspectionName, id_words: list[bytes], *data: bytes) -> Command | Inspection:
+def _build(name: str, id_words: list[bytes], *data: bytes) -> Command | Inspection:
     """Validate the arguments of a command. *data* is its key and value, if any, or the shape of a shapeConnection."""
     key, value = (*data, b"", b"")[:2]
     ids = tuple([_parse_id(name, word) for word in id_words])
     if len(key) > MAX_KEY:
         raise CommandError(f"{name}: the key has {len(key)} bytes; at most {MAX_KEY} are allowed")
-    if not is_command_name(name):
+    if name not in COMMANDS:
         return Inspection(cast(InspectionName, name), ids, key if data else None)
     if len(value) > MAX_VALUE:
         raise CommandError(f"{name}: the value has {len(value)} bytes; at most {MAX_VALUE} are allowed")
@@ -294,7 +300,7 @@ def _parse_json(line: bytes) -> Command | Inspection:
     if not isinstance(fields.get("f"), str):
         raise CommandError('a JSON command needs the name of the command in "f"')
     name = _command_name(fields["f"].encode("utf-8", "replace"), _PROGRAM_COMMANDS)
-    required = data_field_names(name) if is_command_name(name) else ()
+    required = data_field_names(name) if name in COMMANDS else ()
     if name == "versions" and "key" in fields:
         required = ("key",)
     for field in fields:

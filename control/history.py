@@ -117,6 +117,8 @@ class History:
         process, arguments = _describe(command)
         if command.name == "shapeConnection":
             extra += f', "shape": {_bytes(command.key)}'
+        elif command.key and process == MASTER:  # a command that someone has added
+            extra += f', "arguments": {_pair(command.key, command.value)}'
         self._lines.append(
             f'{{"index": {self._index}, "type": "{kind}", "process": {process}, "f": "{command.name}", '
             f'"value": {result or arguments}, "time": {now}{extra}}}\n'
@@ -164,19 +166,8 @@ def _describe(command: Command) -> tuple[int | str, str]:
             return command.ids[0], _pair(command.key, command.value)
         case "get":
             return command.ids[0], f"[{_bytes(command.key)}, null]"
-        case (
-            "joinServer"
-            | "killServer"
-            | "joinClient"
-            | "breakConnection"
-            | "createConnection"
-            | "shapeConnection"
-            | "stabilize"
-            | "printStore"
-        ):
-            return MASTER, f"{list(command.ids)}"
         case _:
-            assert_never(command.name)
+            return MASTER, f"{list(command.ids)}"
 
 
 def _pair(key: bytes, value: bytes) -> str:

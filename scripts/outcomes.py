@@ -26,6 +26,7 @@ from checking.outcomes.analysis import LIMIT, outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import page, text, to_dict
 from control.examples import script_path
+from formats.commands import UnsupportedCommandError
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, read_file, read_stream
 from scripts.shared import at_least, make_parser, run_main
@@ -67,7 +68,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         return 2
     try:
         found = outcomes(script, limit=arguments.limit, deaths=arguments.deaths)
-    except NotTextError as error:
+    except (NotTextError, UnsupportedCommandError) as error:
         print(f"error: {arguments.script}: {error}", file=sys.stderr)
         return 2
     if arguments.report:

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from control.grammar import CommandError
+from formats.commands import UnsupportedCommandError
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError
 from rpc.tracing import TraceError, Traces, stream_run
@@ -115,7 +116,7 @@ def _page(timeline: RunTimeline, options: argparse.Namespace) -> str:
         raise TraceError(f"{error.filename}: {error.strerror}") from error
     except MismatchError as error:
         raise TraceError(f"{error}") from error
-    except NotTextError as error:
+    except (NotTextError, UnsupportedCommandError) as error:
         raise TraceError(f"{options.script}: {error}") from error
     return page(timeline, options.title or ", ".join(timeline.scripts) or "a run", verdict=verdict, outcomes=outcomes)
 
@@ -143,7 +144,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
                 _write(options.svg, draw(timeline))
             if output:
                 _write(output, _page(timeline, options))
-    except (OutputError, TraceError) as error:
+    except (OutputError, TraceError, UnsupportedCommandError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
     if output and not options.output:

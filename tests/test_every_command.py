@@ -1,11 +1,12 @@
 """Every command passes through every tool: the history, `check`, `outcomes`, snapshots, `report` and `grade`.
 
-A new command needs an entry in `EXAMPLES`. Each tool must then agree with the real run.
+A command that the tools learn needs an entry in `EXAMPLES`. Each tool must then agree with the real run.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import sys
 from pathlib import Path
@@ -53,7 +54,7 @@ class RecordedRun(NamedTuple):
         return done.stderr if status else done.stdout
 
 
-@pytest.fixture(scope="module", params=COMMANDS)
+@pytest.fixture(scope="module", params=COMMAND_NAMES)
 def recorded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> RecordedRun:
     lines, stdout = EXAMPLES[request.param]
     script = f"{SETUP}put 5 k v\n{lines}\n"
@@ -66,8 +67,14 @@ def recorded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 
 def test_every_command_has_a_syntax_and_an_example() -> None:
-    assert {*COMMAND_NAMES} == COMMANDS.keys() == EXAMPLES.keys()
+    assert {*COMMAND_NAMES} == EXAMPLES.keys() <= COMMANDS.keys()
     assert [name for name, (lines, _) in EXAMPLES.items() if name not in lines.split()] == []
+
+
+def test_every_command_of_the_store_is_dispatched() -> None:
+    script = "".join(f"{name}{' 0' * (len(form.words) - form.optional)}\n" for name, form in COMMANDS.items())
+    result = run(script.replace("shapeConnection 0 0 0", "shapeConnection 0 0 0ms"))
+    assert not re.search("internal error|usage|unknown command", result.stderr)
 
 
 @pytest.mark.long

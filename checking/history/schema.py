@@ -32,6 +32,12 @@ def _id_count(f: CommandName | EventName) -> int | None:
             assert_never(f)
 
 
+def unknown_command(entry: Any) -> str:
+    """Return the quoted name of a line's command if the checker doesn't know it, and otherwise ""."""
+    f = entry.get("f") if type(entry) is dict else None
+    return _short(f) if type(f) is str and f.isidentifier() and f not in NAMES else ""
+
+
 def find_defect(entry: Any) -> str:
     """Describe what is wrong with a line's fields, or return "" if it is well formed."""
     if type(entry) is not dict:

@@ -12,7 +12,7 @@ from typing import Any, BinaryIO, NamedTuple
 
 from checking.history.checker import Checker, ImpossibleHistoryError, UnknownVerdictError, show
 from checking.history.membership import InvalidHistoryError
-from checking.history.schema import find_defect
+from checking.history.schema import find_defect, unknown_command
 from formats.text import NotTextError, lines_of, printable
 
 FORMAT = 1
@@ -131,6 +131,8 @@ def _add_line(checker: Checker, line: int, raw: bytes) -> None:
         raise UnknownVerdictError(f"line {line} is nested too deeply") from None
     except ValueError:
         raise UnknownVerdictError(f"line {line} is not JSON") from None
+    if name := unknown_command(entry):
+        raise UnknownVerdictError(f"line {line}: unknown command {name}; the checker knows only the ten of Daadkvs")
     if defect := find_defect(entry):
         raise UnknownVerdictError(f"line {line}: malformed entry: {defect}")
     try:

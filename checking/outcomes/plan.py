@@ -155,7 +155,7 @@ def check_line_count(script: bytes, name: str) -> None:
 
 
 def make_plan(script: bytes, deaths: Sequence[Death] = ()) -> Plan:
-    """Plan a script, given the servers that crash during it. Raises NotTextError."""
+    """Plan a script, given the servers that crash during it. Raises NotTextError or UnsupportedCommandError."""
     return _Planner(deaths).plan(script)
 
 
@@ -193,6 +193,7 @@ class _Planner:
                 try:
                     if step.command is None:
                         raise CommandError(step.error)
+                    step.command.check_known(step.where)
                     self._plan.texts[self._line] = step.command.line
                     self._add(step.command)
                 except CommandError as error:
@@ -210,7 +211,7 @@ class _Planner:
         return self._plan._replace(bytes_put=self._bytes_put, critical=list(self._critical), barriers=barriers)
 
     def _add(self, command: Command) -> None:
-        match command.name:
+        match command.known_name:
             case "joinServer":
                 self._join_server(command)
             case "killServer":
@@ -232,7 +233,7 @@ class _Planner:
             case "get":
                 self._get(command)
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
 
     def _is_barrier(self, step: Stabilize) -> bool:
         return len(step.components) == 1 and all(

@@ -13,6 +13,7 @@ from support.terminal import (
 
 from console.help import PAGES, TOPICS
 from control import grammar
+from formats.commands import COMMAND_NAMES
 from tools.dev.driver import ROOT, run
 
 
@@ -29,7 +30,7 @@ def test_index(tmp_path: Path, term: str) -> None:
 
 
 def test_pages_and_cross_references() -> None:
-    assert {*PAGES} >= {*grammar.COMMANDS}
+    assert {*PAGES} >= {*COMMAND_NAMES}
     assert {*PAGES} <= {*grammar.ALL_COMMANDS}
     known = {*grammar.ALL_COMMANDS, *TOPICS}
     for page in PAGES.values():
@@ -38,7 +39,7 @@ def test_pages_and_cross_references() -> None:
         assert {*topic.see_also} <= known
 
 
-@pytest.mark.parametrize("name", grammar.COMMANDS)
+@pytest.mark.parametrize("name", COMMAND_NAMES)
 @pytest.mark.long
 def test_examples_run(name: str) -> None:
     lines = PAGES[name].example

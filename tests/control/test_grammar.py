@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from control import grammar
 from control.grammar import COMMANDS, CommandError, parse
+from formats.commands import COMMAND_NAMES
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Command
 from formats.text import first_invisible
@@ -71,7 +72,7 @@ def test_typo_suggestions(word: str, meant: str) -> None:
 
 @pytest.mark.parametrize("word", ["killClient", "stopServer", "deleteConnection", "makeConnection", "healConnection"])
 def test_another_verb_is_not_a_typo(word: str) -> None:
-    assert error_of(word.encode() + b" 1 2") == f"unknown command: {word}"
+    assert grammar.unknown(word.encode(), COMMAND_NAMES) == f"unknown command: {word}"
 
 
 def test_interactive_commands_not_suggested() -> None:

@@ -114,7 +114,7 @@ class GuaranteeChecker:
 
     def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
         """Advance past a valid command, and learn from its answer if that is known."""
-        match command.name:
+        match command.known_name:
             case "get" | "printStore":
                 if answer is not None:
                     for read in self._reads(line, command, answer):
@@ -131,13 +131,13 @@ class GuaranteeChecker:
             case "shapeConnection":  # delay and loss change no guarantee
                 pass
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
         if command.name in ("put", "get"):
             self._dependencies[command.ids[0]] = self._spread.heard_of[command.ids[0]]
 
     def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> Iterator[_Access]:
         for key in [command.key] if command.name == "get" else sorted({*self._writes_to, *answer}):
-            yield _Access(line, command.name, command.ids[0], key, answer.get(key, ERR_KEY))
+            yield _Access(line, command.known_name, command.ids[0], key, answer.get(key, ERR_KEY))
 
     def _servers(self, read: _Access) -> set[int]:
         """Return the servers that may have answered."""

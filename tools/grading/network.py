@@ -20,7 +20,7 @@ class ScriptNetwork:
     def apply(self, command: Command) -> None:
         """Apply a valid command."""
         ids = command.ids
-        match command.name:
+        match command.known_name:
             case "joinServer":
                 for other in self.running:
                     self._link(ids[0], other)
@@ -39,7 +39,7 @@ class ScriptNetwork:
             case "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
                 pass
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
 
     def servers_of(self, node: int) -> set[int]:
         """Return the running servers that a node is connected to."""

@@ -32,7 +32,7 @@ class ScriptRules:
                 return (
                     f"names server {node}, which was killed" if node in self._killed else f"names the unknown id {node}"
                 )
-        match command.name:
+        match command.known_name:
             case "joinServer" | "joinClient":
                 return f"names {ids[0]}, which is already running" if ids[0] in nodes else ""
             case "createConnection":
@@ -52,7 +52,7 @@ class ScriptRules:
             case "shapeConnection":
                 return "is not one of the nine commands"
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
 
     def apply(self, command: Command) -> None:
         """Advance past an allowed command."""

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, assert_never
 
 from checking.outcomes.plan import make_plan
 from control.grammar import CommandError, parse
-from formats.commands import Command
+from formats.commands import Command, UnsupportedCommandError
 from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.allowed import Allowed
 from tools.grading.case import Case, Question
@@ -240,7 +240,7 @@ def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, override
             raise ExpectationError(f"{outputs[0].name} doesn't match the script: {error}") from None
     except OSError as error:
         raise SuiteError(f"{error.filename or path}: {error.strerror}") from error
-    except (SettingError, ExpectationError, NotTextError) as error:
+    except (SettingError, ExpectationError, NotTextError, UnsupportedCommandError) as error:
         raise SuiteError(f"{path}: {error}") from error
 
 
@@ -280,7 +280,7 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
 
 def _is_question(command: Command) -> bool:
     """Check whether a command prints an answer."""
-    match command.name:
+    match command.known_name:
         case "get" | "printStore":
             return True
         case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection" | "stabilize" | "put":
@@ -288,7 +288,7 @@ def _is_question(command: Command) -> bool:
         case "shapeConnection":  # `_parse_script` rejects it.
             return False
         case _:
-            assert_never(command.name)
+            assert_never(command.known_name)
 
 
 def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int, str]]:

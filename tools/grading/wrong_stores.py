@@ -71,7 +71,7 @@ class _Store:
 
     def _execute(self, command: Command) -> Iterator[tuple[bytes, bytes]]:
         self._rules.apply(command)
-        match command.name:
+        match command.known_name:
             case "put":
                 self._put(command.ids[0], command.key, command.value)
             case "get":
@@ -88,7 +88,7 @@ class _Store:
             case "joinServer" | "joinClient" | "breakConnection" | "createConnection" | "shapeConnection":
                 pass
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
 
     def _store(self, server: int) -> dict[bytes, _Version]:
         return self._stores[0 if self._bug is Bug.ONE_DICT else server]

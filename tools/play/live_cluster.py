@@ -202,7 +202,7 @@ def _parse(line: str) -> Json:
         return {"type": "error", "error": str(error)}
     if command is None:
         return {"type": "skipped"}
-    match command.name:  # a command that reads or writes keys also needs its frames in page/timeline.js
+    match command.known_name:  # a command that reads or writes keys also needs its frames in page/timeline.js
         case "put":
             return {"value": command.value.decode()[:MAX_VALUE_LENGTH]}
         case "get" | "printStore" | "stabilize" | "joinServer" | "killServer" | "joinClient":
@@ -210,4 +210,4 @@ def _parse(line: str) -> Json:
         case "breakConnection" | "createConnection" | "shapeConnection":
             return {}
         case _:
-            assert_never(command.name)
+            assert_never(command.known_name)

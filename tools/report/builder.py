@@ -25,7 +25,7 @@ import router
 from control import grammar
 from control.explain import format_key, format_value
 from control.trace_events import TracedCommand, read_batch, read_command, read_problem
-from formats.commands import Command, data_field_names
+from formats.commands import Command
 from formats.delta import unpack_delta
 from formats.messages import NoValue, OperationOutcome, Stored, Value, Write, outcome_from_wire
 from formats.text import shown
@@ -82,14 +82,14 @@ def _format_command(command: Command) -> str:
     if grammar.format_command(command) == command.line:
         return shown(command.line)
     text = f"{command.name} {command.ids[0]} {format_key(command.key)}"
-    return f"{text} {format_value(command.value)}" if "value" in data_field_names(command.name) else text
+    return f"{text} {format_value(command.value)}" if "value" in grammar.data_field_names(command.name) else text
 
 
 def _operation_name(command: Command) -> OperationName:
     """Return the kind of a command that was given a timestamp. Raises ValueError if it takes none."""
-    match command.name:
+    match command.known_name:
         case "put" | "get":
-            return command.name
+            return command.known_name
         case (
             "joinServer"
             | "killServer"
@@ -102,7 +102,7 @@ def _operation_name(command: Command) -> OperationName:
         ):
             raise ValueError(f"{command.name} has a timestamp")
         case _:
-            assert_never(command.name)
+            assert_never(command.known_name)
 
 
 class TimelineBuilder:
@@ -224,6 +224,7 @@ class TimelineBuilder:
         self.timeline.events[self._commands[0]].clock = entry.clock
 
     def _add_command(self, entry: TimelineEvent, traced: TracedCommand) -> int:
+        traced.command.check_known(traced.where)
         entry.where, entry.line, entry.command = traced
         entry.text = _format_command(traced.command)
         return self._add(entry)
@@ -249,7 +250,7 @@ class TimelineBuilder:
                 client=client,
                 name=_operation_name(command),
                 key=self._key(command.key),
-                value=format_value(command.value) if "value" in data_field_names(command.name) else "",
+                value=format_value(command.value) if "value" in grammar.data_field_names(command.name) else "",
                 where=asked.where,
                 line=asked.line,
                 timestamp=timestamp,

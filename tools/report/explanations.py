@@ -191,7 +191,7 @@ def _connections_at_failures(timeline: RunTimeline) -> dict[int, list[int]]:
 
 
 def _apply(command: Command, connected: set[frozenset[int]]) -> None:
-    match command.name:
+    match command.known_name:
         case "joinClient" | "createConnection":
             connected.add(frozenset(command.ids))
         case "breakConnection":
@@ -199,4 +199,4 @@ def _apply(command: Command, connected: set[frozenset[int]]) -> None:
         case "joinServer" | "killServer" | "stabilize" | "printStore" | "put" | "get" | "shapeConnection":
             pass
         case _:
-            assert_never(command.name)
+            assert_never(command.known_name)

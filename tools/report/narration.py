@@ -81,7 +81,7 @@ class _Narrator:
 
     def _describe_command(self, command: Command) -> str:
         ids = command.ids
-        match command.name:
+        match command.known_name:
             case "joinServer":
                 return f"starts server {ids[0]}"
             case "killServer":
@@ -106,7 +106,7 @@ class _Narrator:
             case "get":
                 return f"tells client {ids[0]} to get {format_key(command.key)}"
             case _:
-                assert_never(command.name)
+                assert_never(command.known_name)
 
     def _on_discarded(self, _: int, event: TimelineEvent) -> str:
         return f"{capital(event.text)}. None of its commands took effect, and they run again."

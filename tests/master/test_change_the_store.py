@@ -1,0 +1,106 @@
+"""The experiments of docs/change-the-store.md: each diff applies to a copy, and has the effect that the page says."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.sources import copy_sources, edit
+from support.terminal import Terminal
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = pytest.mark.long
+
+
+class Experiment:
+    """A copy of the project with the diff of one numbered section, and that section's script."""
+
+    def __init__(self, number: int, folder: Path) -> None:
+        page = (ROOT / "docs" / "change-the-store.md").read_text()
+        self.text = page.partition(f"\n## {number}. ")[2].partition("\n## ")[0]
+        diff, self.script = re.findall(r"```\w+\n(.*?)```", self.text, re.DOTALL)
+        self.folder = folder
+        self.files = dict(re.findall(r"--- (\S+)\n((?:(?!---).*\n)+)", diff))
+        copy_sources(folder)
+        (folder / "script.txt").write_text(self.script)
+
+    def apply(self) -> None:
+        for name, hunk in self.files.items():
+            old, new = ("".join(line[1:] for line in hunk.splitlines(True) if line[0] != other) for other in "+-")
+            edit(self.folder / name, old, new)
+
+    def run(self, program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [sys.executable, program, *arguments]
+        return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=LIMIT_SECONDS)
+
+    def replies(self) -> list[dict]:
+        return [*map(json.loads, self.run("master.py", "--json", "script.txt").stdout.splitlines())]
+
+
+def test_remove_the_check(tmp_path: Path) -> None:
+    experiment = Experiment(1, tmp_path)
+    assert experiment.run("master.py", "script.txt").stdout == "colour:ERR_DEP\n"
+    experiment.apply()
+    assert experiment.run("master.py", "--history=history", "script.txt").stdout == "colour:ERR_KEY\n"
+    verdict = experiment.run("scripts/check.py", "history")
+    assert ("Read Your Writes" in verdict.stdout, verdict.returncode) == (True, 1), verdict.stdout
+
+
+def test_keep_only_the_winner(tmp_path: Path) -> None:
+    experiment = Experiment(2, tmp_path)
+
+    def observed() -> tuple[str, list[str]]:
+        *_, get, versions = experiment.replies()
+        return get["value"], [version["value"] for version in versions["versions"]]
+
+    assert observed() == ("tea+egg", ["tea+egg", "tea+jam"])
+    experiment.apply()
+    assert observed() == ("tea+egg", ["tea+egg"])
+
+
+@pytest.fixture(scope="module")
+def kill_client(tmp_path_factory: pytest.TempPathFactory) -> Experiment:
+    experiment = Experiment(3, tmp_path_factory.mktemp("killClient"))
+    experiment.apply()
+    return experiment
+
+
+def test_new_command_changes_only_the_store(kill_client: Experiment) -> None:
+    assert [name.partition("/")[0] for name in kill_client.files] == ["control", "console", "control", "control"]
+    done = kill_client.run("master.py", "script.txt")
+    assert (done.stdout, done.stderr) == ("colour:ERR_KEY\n", "")
+    killed = kill_client.replies()[-3]
+    assert (killed["type"], killed["f"], killed["ids"]) == ("ok", "killClient", [5])
+
+
+def test_new_command_at_the_prompt(kill_client: Experiment, tmp_path: Path) -> None:
+    program = [sys.executable, str(kill_client.folder / "master.py")]
+    with Terminal(tmp_path, "--gossip-interval=0", program=program) as terminal:
+        assert [shown for line in kill_client.script.splitlines() for shown in terminal.do(line)] == ["colour:ERR_KEY"]
+        assert "Read Your Writes" not in " ".join(terminal.do("why"))
+        assert terminal.do("help killClient")[0] == "killClient clientId"
+        assert terminal.do(f"report {tmp_path}/page.html")[0].startswith("error: report: line 5: killClient: ")
+        terminal.type("killC\t\t")
+        terminal.until(lambda: terminal.line.endswith("> killClient 5"), "the completion")
+        terminal.type("\r")
+
+
+def test_tools_refuse_a_new_command(kill_client: Experiment) -> None:
+    assert kill_client.run("master.py", "--history=history", "--trace=trace", "script.txt").returncode == 0
+    (kill_client.folder / "suite").mkdir()
+    (kill_client.folder / "suite" / "test.txt").write_text(kill_client.script)
+    for tool, *arguments, status, line in (
+        ("check", "history", 2, 10),  # after the header, two lines for each command
+        ("report", "trace", 1, 5),
+        ("outcomes", "script.txt", 2, 5),
+        ("grade", "suite", "--master=true", 2, 5),
+        ("test", "true", "--tests=suite", 2, 5),
+    ):
+        done = kill_client.run(f"scripts/{tool}.py", *arguments)
+        assert re.fullmatch(f".*line {line}: .*killClient.* know.*\n", done.stdout + done.stderr), done
+        assert done.returncode == status, tool
