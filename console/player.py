@@ -11,7 +11,7 @@ from typing import Literal, Protocol
 from console import terminal
 from console.status import wrapped
 from console.text_output import line_formatter
-from control.examples import script_path
+from control.examples import DIRECTION, script_path
 from control.script_reader import Script, ScriptStep
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
@@ -100,6 +100,8 @@ class Player:
 
     def _show(self, line: bytes) -> None:
         """Show a line with its number, which `why` accepts. Long comments are word-wrapped."""
+        if line.startswith(DIRECTION.encode()):
+            return
         self._line = line
         if len(line) > MAX_SHOWN_BYTES:
             line = line[:MAX_SHOWN_BYTES] + f"… ({len(line)} bytes)".encode()

@@ -8,6 +8,9 @@ EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(__file_
 
 SCRIPT_ENDING = ".txt"
 
+DIRECTION = "# Play: "
+"""The start of a comment that directs the page of `daadkvs play`, and is not meant for the reader."""
+
 
 def example_names() -> list[str]:
     """List the short names of the example scripts, such as `tour` and `2-sessions`."""

@@ -183,7 +183,7 @@ def test_run_offers_reset(tmp_path: Path, term: str) -> None:
 
 @both_terminals
 def test_step_waits_for_enter(tmp_path: Path, term: str) -> None:
-    script = write_script(tmp_path, "joinServer 0\n# About the client\njoinClient 5 0\nget 5 k\nnonsense\n")
+    script = write_script(tmp_path, "joinServer 0\n# Play: show clocks\njoinClient 5 0\nget 5 k\nnonsense\n")
     with Terminal(tmp_path, term=term) as terminal:
         terminal.until_prompt()
         terminal.type(f"step {script}\r")
@@ -198,7 +198,7 @@ def test_step_waits_for_enter(tmp_path: Path, term: str) -> None:
         terminal.type(ESCAPE)
         terminal.until_prompt(2)
         assert terminal.lines[-2] == PAUSED.format(5)
-        assert not any("unknown command" in line for line in terminal.lines)
+        assert not any("unknown command" in line or "# Play:" in line for line in terminal.lines)
         if term != "dumb":
             assert not any("Enter runs it" in line for line in terminal.lines)
         assert terminal.do("get 5 k") == ["k:ERR_KEY"], "echo is back on"

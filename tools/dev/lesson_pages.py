@@ -19,11 +19,12 @@ from checking.history.verdict import check_with_excerpt, format_verdict
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import heading, line_text, schedule_of
 from checking.simulator import measurements
+from control.examples import DIRECTION
 from daadkvs import Answer, Run
 from formats.text import capital, listed
 from rpc.tracing import read_run
 from tools.dev.driver import ROOT
-from tools.play.lessons import ANSWER, DIRECTION, LET_GOSSIP, REMOVE_DISK, UNLISTED, catalogue, is_command
+from tools.play.lessons import ANSWER, LET_GOSSIP, REMOVE_DISK, UNLISTED, catalogue, is_command
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
 from tools.report.svg import draw
@@ -265,8 +266,8 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
     )
     if "\nshapeConnection" in lesson.script:
         yield _paragraph(
-            "An arrow that ends in a cross is a lost message. With the HTML report set to real time, each arrow spans "
-            "the delay of its link. [This chart](../staleness.svg) shows how long gossip alone takes over such links."
+            "A message on a slow link is drawn steeper, though not to scale, and labelled with the link's delay. One "
+            "that ends in a cross is lost. [This chart](../staleness.svg) shows how long gossip alone takes over such links."
         )
     yield from _clocks(lesson.timeline)
 

@@ -16,12 +16,11 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
-from control.examples import EXAMPLES, example_names
+from control.examples import DIRECTION, EXAMPLES, example_names
 from formats.text import capital
 
 ANSWER = "# Answer: "
 EXERCISE = "# Exercise: "
-DIRECTION = "# Play: "
 LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
 
 REMOVE_DISK = re.compile(r"# now, in another terminal: rm -r DIR/(server-\d+)")
