@@ -67,7 +67,7 @@ export function showVerdict(run, container, select) {
 }
 
 function verdictDetail({ verdict, why, operations }) {
-  return verdict === "valid" ? count(operations, "operation") : why;
+  return verdict === "valid" ? `${count(operations, "command")} checked` : why;
 }
 
 function item({ event, line, text }, select) {
