@@ -136,6 +136,7 @@ class TimelineBuilder:
         self._stale: set[bytes] = set()  # keys that differ between running servers
         self._stale_within: set[bytes] = set()  # keys that differ even within a partition
         self._partitions: list[list[int]] = []
+        self._departures: dict[tuple[int | None, int], int] = {}  # (sender, number of its trace event) -> event
         self._last_answer: dict[tuple[int, int], int] = {}  # (server, neighbour) -> message
         self._replay(with_vector_clocks({name: traces[name] for name in names}))
 
@@ -304,7 +305,8 @@ class TimelineBuilder:
         name = details["name"]
         if self._is_discarding and name == "execute_group":
             name += " (discarded)"
-        self.timeline.messages.append(TimelineMessage(sent, received, sys.intern(name), answer))
+        departed = self._departures.pop((sender, details["number"]), sent)
+        self.timeline.messages.append(TimelineMessage(sent, departed, received, sys.intern(name), answer))
         if answer and name == "pull":
             self._last_answer[entry.process, sender] = len(self.timeline.messages) - 1
         if name in ("execute", "execute_group"):
@@ -336,7 +338,8 @@ class TimelineBuilder:
     def _on_delayed(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         if (peer := self._process.get(details["peer"])) is not None and details["name"] == "pull":
             entry.peers = (self.timeline.id_of(peer),)
-        self._add(entry)
+        sender = peer if details["way"] == "answer" else entry.process
+        self._departures[sender, details["number"]] = self._add(entry)  # the last copy is the one that arrives
 
     def _on_lost(self, entry: TimelineEvent, details: dict[str, Any]) -> None:
         answer = details["way"] == "answer"

@@ -48,6 +48,7 @@ COLUMNS = {
     },
     "messages": {
         "sent": "numbers",
+        "departed": "numbers",
         "received": "numbers",
         "name": "names",
         "answer": "flags",

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 
+from protocol.shaping import NO_SHAPE, Shape
 from tools.report.siblings import list_some
 from tools.report.timeline import FAILURES, MASTER, Conflict, LostMessage, RunTimeline, TimelineEvent, TimelineMessage
 
@@ -15,6 +16,8 @@ ROW = 24
 """The distance between two marked events."""
 ARROW_END = 0.45
 """The height, in rows, of an event that is only the end of an arrow."""
+SLOW_ROWS = 1.5
+"""The extra height, in rows, of an arrow on a slow link."""
 HEAD = 46
 LEFT = 78
 """The x coordinate of the first lane. The axis labels go to its left."""
@@ -119,14 +122,15 @@ class _Drawing:
         self._order = order
         self._arrows = [message for message in timeline.messages if self._is_shown(message)]
         self._losses = [loss for loss in timeline.losses if loss.name in ("execute", "pull")]
-        ends = {end for message in self._arrows for end in (message.sent, message.received)}
+        ends = {end for message in self._arrows for end in (message.departed, message.received)}
         ends |= {loss.event for loss in self._losses}
+        self._delays = _link_delays(timeline, self._arrows)
         self._y = [0.0] * len(timeline.events)
         rows = before = 0.0
         for number in order:
             event = timeline.events[number]
             weight = 1.0 if self._has_mark(event) or event.kind == "stable" else ARROW_END if number in ends else 0.0
-            rows += (weight + before) / 2
+            rows += (weight + before) / 2 + SLOW_ROWS * (number in self._delays)
             before = weight
             self._y[number] = HEAD + ROW / 2 + rows * ROW
             rows += len(self._notes.get(number, ())) * NOTE / ROW
@@ -219,16 +223,20 @@ class _Drawing:
     # -- arrows and marks ------------------------------------------------------------------------------------
 
     def _arrow(self, message: TimelineMessage) -> str:
-        (x1, y1), (x2, y2) = self._position(message.sent), self._position(message.received)
+        (x1, _), y1 = self._position(message.sent), self._y[message.departed]
+        x2, y2 = self._position(message.received)
         colour = GREEN if message.merged else BLUE
         length = max(1.0, ((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5)
         ux, uy = (x2 - x1) / length, (y2 - y1) / length
         tip = f"M{x2:.1f} {y2:.1f}l{-8 * ux - 3.5 * uy:.1f} {-8 * uy + 3.5 * ux:.1f}l{7 * uy:.1f} {-7 * ux:.1f}z"
         dashes = ' stroke-dasharray="4 3"' if message.answer and not message.writes else ""
         width = 2 if message.writes else 1
+        delay = self._delays.get(message.received)
+        label_y = (y1 + y2) / 2 + (-10 if x1 < x2 else 10)  # clear of the line, on its right
         return (
             _line(x1, y1, x2, y2, colour, f'stroke-width="{width}" opacity=".8"{dashes}')
             + f'<path d="{tip}" fill="{colour}"/>'
+            + (_label((x1 + x2) / 2 - 11, label_y, BROWN, _duration(delay * 1e6)) if delay else "")
         )
 
     def _loss(self, loss: LostMessage) -> str:
@@ -294,6 +302,20 @@ class _Drawing:
             yield _label(x, y, colour, escape(_fit_label(self._instead.get(number, event.text))) + clock)
             for row, note in enumerate(self._notes.get(number, ()), 1):
                 yield _label(x, y + row * NOTE, PURPLE, escape(note))
+
+
+def _link_delays(timeline: RunTimeline, messages: Iterable[TimelineMessage]) -> dict[int, float]:
+    """Map the arrival of each message on a link that shapeConnection has slowed to the link's delay, in seconds."""
+    senders = {one.received: timeline.events[one.sent].process for one in messages if one.departed != one.sent}
+    shapes: dict[frozenset[int], Shape] = {}
+    delays = {}
+    for number, event in enumerate(timeline.events):
+        if event.command is not None and event.command.name == "shapeConnection":
+            shapes[frozenset(event.command.ids)] = Shape.parse(event.command.key.decode())
+        elif number in senders:
+            ends = frozenset(timeline.id_of(process) for process in (senders[number], event.process))
+            delays[number] = shapes.get(ends, NO_SHAPE).delay
+    return {number: delay for number, delay in delays.items() if delay}
 
 
 def _sibling_notes(timeline: RunTimeline) -> dict[int, list[str]]:

@@ -120,6 +120,8 @@ class TimelineMessage:
     """A call or reply that was delivered, with the events in which it was sent and received."""
 
     sent: int
+    departed: int
+    """The event at whose time the copy that arrived left. On a shaped link, that comes after any lost copies."""
     received: int
     name: str
     answer: bool

@@ -17,6 +17,7 @@ from rpc.tracing import read_run
 from tools.dev.driver import ROOT, MasterProcess, run
 from tools.report.builder import build_timeline
 from tools.report.clocks import format_clock
+from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
 
 
@@ -265,3 +266,14 @@ def test_similar_keys_stay_distinct(tmp_path: Path) -> None:
         (r"\xff", "value"),
     ]
     assert len({key for _, _, key, _ in timeline.changes}) == 3
+
+
+@pytest.mark.long
+def test_message_departs_after_its_lost_copies(tmp_path: Path) -> None:
+    script = "joinServer 0\njoinClient 5 0\nshapeConnection 5 0 1ms 40%\n" + "put 5 k v\n" * 8
+    timeline, _, _ = traced(script, tmp_path, "--no-pipeline", "--seed=1")
+    assert {loss.answer for loss in timeline.losses} == {False, True}
+    for loss in timeline.losses:
+        delivered = next(message for message in timeline.messages if message.received > loss.event)
+        assert delivered.sent < loss.event < delivered.departed
+    assert draw(timeline).count(">1 ms</text>") == 16

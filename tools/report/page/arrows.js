@@ -12,13 +12,13 @@ export function drawArrows(diagram, layer, top, bottom) {
   const { y } = layout;
   const drawn = new Set();
   const crossing = layout.arrows.filter(
-    ({ sent, received }) => y[received] >= top && y[sent] <= bottom && received <= diagram.limit,
+    ({ departed, received }) => y[received] >= top && y[departed] <= bottom && received <= diagram.limit,
   );
   const dense = crossing.length > DENSE;
   const visible = crossing.filter((message) => {
     if (isFollowed(diagram, message)) return true;
     if (dense && !message.writes.length) return false;
-    const pixels = [...run.endsOf(message), y[message.sent] >> 1, y[message.received] >> 1].join();
+    const pixels = [...run.endsOf(message), y[message.departed] >> 1, y[message.received] >> 1].join();
     if (drawn.has(pixels)) return false;
     drawn.add(pixels);
     return true;
@@ -40,8 +40,8 @@ export function drawArrows(diagram, layer, top, bottom) {
     .join("path")
     .attr("class", (message) => `tip ${markStyle(message)}`)
     .attr("d", "M0,0L-8,-3.2L-8,3.2Z")
-    .attr("transform", ({ sent, received }) => {
-      const [[x1, y1], [x2, y2]] = [layout.place(sent), layout.place(received)];
+    .attr("transform", (message) => {
+      const [[x1, y1], [x2, y2]] = layout.ends(message);
       return `translate(${x2},${y2}) rotate(${(Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI}) translate(-5,0)`;
     });
   layer
@@ -142,8 +142,8 @@ export function drawMissing(diagram, layer) {
   layer.selectAll("text").data(paths).join("text").attr("class", "why").call(writeLabels);
 }
 
-function line(layout, { sent, received }) {
-  return `M${layout.place(sent)}L${layout.place(received)}`;
+function line(layout, message) {
+  return `M${layout.ends(message).join("L")}`;
 }
 
 function isFollowed(diagram, message) {

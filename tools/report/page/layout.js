@@ -92,8 +92,8 @@ export class Layout {
     this.marks = [];
     this.arrows = run.messages.filter((message) => this.isMessageShown(message));
     const weights = new Float64Array(run.events.length);
-    for (const { sent, received } of this.arrows) {
-      weights[sent] = ARROW_END;
+    for (const { departed, received } of this.arrows) {
+      weights[departed] = ARROW_END;
       weights[received] = ARROW_END;
     }
     this.losses = run.losses.filter((loss) => this.isLossShown(loss));
@@ -184,6 +184,11 @@ export class Layout {
 
   place(number) {
     return [this.x.get(this.run.events[number].process), this.y[number]];
+  }
+
+  /** Returns the points at which a message's arrow starts and ends. */
+  ends({ sent, departed, received }) {
+    return [[this.place(sent)[0], this.y[departed]], this.place(received)];
   }
 }
 
