@@ -163,3 +163,29 @@ def test_accessibility(scheme: str, viewport: dict[str, int], play: PlayProcess,
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         page.click("#lessons")
         assert axe(page) == []
+
+
+OVERLAPS = """() => {
+    const all = (selector) => [...document.querySelectorAll(selector)];
+    const boxes = (selector) => all(selector).map((node) => [node.textContent, node.getBoundingClientRect()]);
+    const covers = (box, {x, y}) => box.left < x && x < box.right && box.top < y && y < box.bottom;
+    const points = (path, count) => Array.from({length: count}, (_, step) =>
+        path.getPointAtLength(path.getTotalLength() * step / count).matrixTransform(path.getScreenCTM()));
+    const [lines, bodies] = [".line", ".body"].map((selector) => all(selector).flatMap((path) => points(path, 40)));
+    const hit = (selector, spots) => boxes(selector).filter(([, box]) => spots.some((spot) => covers(box, spot)));
+    return [...hit(".labels text", [...lines, ...bodies]), ...hit(".message :is(rect, text)", bodies)];
+}"""
+
+
+def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in (1, 2, 4, 5)))
+    shown(page, len(play.do(*(f"put {one} k value-{one}" for one in (10, 11, 21, 22, 24, 25)), "stabilize")))
+    assert texts(page, ".server .siblings") == ["5 siblings"] * 6
+    assert page.evaluate("stores.scrollWidth <= stores.clientWidth")
+    page.select_option("#speed", "0.25")
+    page.emulate_media(reduced_motion="no-preference")
+    play.do("get 10 k")
+    page.locator(".message").wait_for()
+    page.click("#pause")
+    assert page.evaluate(OVERLAPS) == []

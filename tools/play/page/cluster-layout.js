@@ -1,38 +1,62 @@
 // Computes where servers and clients go. A partition that is a chain becomes a row; any other becomes a ring.
+//
+// A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
+// extends to the left (-1) or right (1). `labels` has the {width, height} of the label of a `server` and a `client`.
+
+import { crosses, overlap } from "./geometry.js";
 
 export const SERVER_RADIUS = 30;
 export const CLIENT_RADIUS = 19;
 export const LINE_HEIGHT = 20; // of a label
 
-export const CLIENT_DISTANCE = 104; // from its server
-export const SLOW_LINK_LENGTH = 200; // leaves room for the label
+export const LINK_LENGTH = 170; // leaves room for a message
+const SLOW_LINK_LENGTH = 220; // and for the link's label
+const CLIENT_DISTANCE = 124; // from its server in a row
 const PARTITION_GAP = 34;
 const MAX_ROW = 7;
 const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
 const MAX_ROWS = 12;
 const MAX_SCALE = 1.6;
 
-/** Returns {positions, scale} for a stage of this size, where positions maps ids to {x, y, isCrowded}.
- *  `label` is the {width, height} of a node's label. */
-export function layOut(state, { width, height }, label) {
+/** Returns {positions, scale} for a stage of this size, where positions maps ids to nodes. */
+export function layOut(state, { width, height }, labels) {
   const clientsOf = (server) => [...state.clients.keys()].filter((id) => state.clients.get(id)?.[0] === server);
+  const seats = (server) => clientsOf(server).map((id) => ({ id, isSlow: state.shape(id, server) }));
   const dead = [...state.servers.keys()].filter((id) => !state.servers.get(id));
   const partitions = [...state.partitions(), ...dead.map((id) => [id])].sort(([a], [b]) => a - b);
   const blocks = partitions.map((members) => {
     const isSlow = members.some((id) => state.servers.get(id)?.some((other) => state.shape(id, other)));
-    const spacing = Math.max(label.width + 18, isSlow ? SLOW_LINK_LENGTH : members.length > 3 ? 0 : 140);
+    const spacing = Math.max(labels.server.width + 18, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH);
     const chain = asChain(members, state.servers);
-    if (chain) return row(chain, clientsOf, spacing, label);
+    if (chain) return row(chain, clientsOf, spacing, labels);
     return members.length > MAX_LABELLED_RING
       ? crowdedRing(members, clientsOf)
-      : ring(state, members, clientsOf, spacing, label);
+      : ring(onCircle(members, spacing), seats, labels, width < height);
   });
-  for (const id of clientsOf(undefined)) blocks.push([{ id, x: 0, y: -CLIENT_DISTANCE, isClient: true }]);
+  for (const id of clientsOf(undefined))
+    blocks.push([{ id, x: 0, y: -CLIENT_DISTANCE, isClient: true, isAbove: true }]);
   return pack(
-    blocks.map((nodes) => measure(nodes, label)),
+    blocks.map((nodes) => measure(nodes, labels)),
     width,
     height,
   );
+}
+
+export const radiusOf = ({ isClient }) => (isClient ? CLIENT_RADIUS : SERVER_RADIUS);
+
+/** Returns the distance from the centre of a node to its label. A server's label clears its partition. */
+export const labelOffset = (node) => radiusOf(node) + (node.isClient ? 5 : 11);
+
+/** Returns the boxes that a node and its label take up. */
+function boxesOf(node, labels) {
+  const { x, y, isClient, isCrowded, isAbove, side = 0 } = node;
+  const radius = radiusOf(node);
+  const body = { left: x - radius, right: x + radius, top: y - radius, bottom: y + radius };
+  const crowded = { width: 2 * radius, height: isClient ? LINE_HEIGHT : 0 }; // a client still shows its answer
+  const { width, height } = isCrowded ? crowded : labels[isClient ? "client" : "server"];
+  const left = x + ((side - 1) * width) / 2;
+  const top = isAbove ? y - labelOffset(node) - height : y + labelOffset(node);
+  return [body, { left, right: left + width, top, bottom: top + height }];
 }
 
 /** Returns the servers in the order of their chain, or null if they do not form a short one. */
@@ -48,8 +72,8 @@ function asChain(members, links) {
 /** Returns an item's offset from the middle of a list. */
 const centred = (index, list) => index - (list.length - 1) / 2;
 
-export function row(servers, clientsOf, spacing, label) {
-  const clientSpacing = label.width + 24;
+export function row(servers, clientsOf, spacing, labels) {
+  const clientSpacing = labels.client.width + 24;
   let x = 0;
   return servers.flatMap((id, position) => {
     const clients = clientsOf(id);
@@ -60,41 +84,62 @@ export function row(servers, clientsOf, spacing, label) {
       x: x + centred(index, clients) * clientSpacing,
       y: -CLIENT_DISTANCE,
       isClient: true,
+      isAbove: true,
     });
     return [{ id, x, y: 0 }, ...clients.map(place)];
   });
 }
 
-function onCircle(servers, spacing) {
+/** Places servers on a circle, clockwise from the top or at the angle `angleOf(fraction of the circle)`. */
+export function onCircle(servers, spacing, angleOf = (turn) => 2 * Math.PI * turn - Math.PI / 2) {
   const radius = spacing / 2 / Math.sin(Math.PI / servers.length);
   return servers.map((id, index) => {
-    const angle = (2 * Math.PI * index) / servers.length - Math.PI / 2;
+    const angle = angleOf(index / servers.length);
     return { id, angle, x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
   });
 }
 
-/** Places clients to the left and right of the ring, where they do not cover the labels below the servers. */
-function ring(state, servers, clientsOf, spacing, label) {
-  const nodes = onCircle(servers, Math.max(spacing, 112 + label.height));
-  const clientHeight = 2 * CLIENT_RADIUS + label.height + LINE_HEIGHT + 6;
+/** Puts the labels of servers on a circle outside it, and adds their clients. `seats(id)` lists those as {id, isSlow}. */
+export function ring(circle, seats, labels, isNarrow) {
+  const servers = circle.map((server) => {
+    const isAbove = server.y < -1;
+    const isOutermost = circle.every(({ y }) => (isAbove ? server.y - y : y - server.y) < 1);
+    return { ...server, isAbove, side: isOutermost ? 0 : Math.sign(server.x) };
+  });
+  const boxes = servers.flatMap((server) => boxesOf(server, labels));
+  const links = servers.map((server, index) => [server, servers.at(index - 1)]);
   const clients = [];
-  for (const server of [...nodes].sort((a, b) => a.y - b.y)) {
-    for (const [index, id] of clientsOf(server.id).entries()) {
-      const side = Math.abs(server.x) > 1 ? Math.sign(server.x) : (-1) ** index;
-      const length = state.shape(id, server.id) ? SLOW_LINK_LENGTH : label.width + 24;
-      const client = { id, x: server.x + side * length, y: server.y, isClient: true };
-      const clearance = ({ isClient, y }) =>
-        isClient ? clientHeight : y < client.y ? clientHeight + label.height + 10 : 64;
-      const overlaps = (other) =>
-        Math.abs(other.x - client.x) < label.width && Math.abs(other.y - client.y) < clearance(other);
-      while ([...nodes, ...clients].some(overlaps)) {
-        client.x += side * 8;
-        client.y += index ? 8 : 0;
-      }
-      clients.push(client);
+  for (const [index, server] of servers.entries()) {
+    const body = boxes[2 * index];
+    for (const { id, isSlow } of seats(server.id)) {
+      const places = placesAround(server, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH, isNarrow);
+      const isFree = (place) => !boxesOf(place, labels).some((own) => boxes.some((box) => overlap(own, box)));
+      const isClear = (place) =>
+        !boxes.some((box) => box !== body && crosses(server, place, box)) &&
+        !boxesOf(place, labels).some((own) => links.some((link) => crosses(...link, own)));
+      const place = places.find((one) => isFree(one) && isClear(one)) ?? places.find(isFree) ?? places.at(-1);
+      clients.push({ ...place, id });
+      boxes.push(...boxesOf(place, labels));
+      links.push([server, place]);
     }
   }
-  return [...nodes, ...clients];
+  return [...servers, ...clients];
+}
+
+/** Returns the places for a client on the outer side of a server. Those that need less of the stage's scarce dimension
+ *  come first. */
+function placesAround(server, minLength, isNarrow) {
+  const places = [];
+  for (let length = minLength; length < 4 * minLength; length += 30) {
+    for (let angle = 0; angle < 360; angle += 15) {
+      const [dx, dy] = [Math.cos, Math.sin].map((part) => Math.round(length * part((angle * Math.PI) / 180)));
+      const [x, y] = [server.x + dx, server.y + dy];
+      const cost = length + (isNarrow ? 2 * Math.abs(x) : Math.abs(dy) + Math.max(0, Math.abs(y) - Math.abs(server.y)));
+      const isAbove = dy ? dy < 0 : server.isAbove;
+      if (dx * server.x + dy * server.y > -1) places.push({ x, y, isClient: true, isAbove, cost: Math.round(cost) });
+    }
+  }
+  return places.sort((a, b) => a.cost - b.cost || b.x - a.x);
 }
 
 function crowdedRing(servers, clientsOf) {
@@ -106,18 +151,14 @@ function crowdedRing(servers, clientsOf) {
     });
     return [server, ...clients];
   });
-  return nodes.map((node) => ({ ...node, isCrowded: true }));
+  return nodes.map((node) => ({ ...node, isCrowded: true, isAbove: node.isClient }));
 }
 
-/** Returns the nodes with their bounding box. Labels are above clients and below servers. */
-export function measure(nodes, label) {
-  const above = ({ isClient, isCrowded }) =>
-    (isClient ? CLIENT_RADIUS + LINE_HEIGHT + (isCrowded ? 0 : label.height) : SERVER_RADIUS) + 12;
-  const below = ({ isClient }) => (isClient ? CLIENT_RADIUS : SERVER_RADIUS + label.height) + 16;
-  const left = Math.min(...nodes.map(({ x }) => x)) - label.width / 2 - 10;
-  const right = Math.max(...nodes.map(({ x }) => x)) + label.width / 2 + 10;
-  const top = Math.min(...nodes.map((node) => node.y - above(node)));
-  const bottom = Math.max(...nodes.map((node) => node.y + below(node)));
+/** Returns the nodes with the bounding box of them and their labels. */
+export function measure(nodes, labels) {
+  const boxes = nodes.flatMap((node) => boxesOf(node, labels));
+  const [left, top] = ["left", "top"].map((edge) => Math.min(...boxes.map((box) => box[edge])) - 10);
+  const [right, bottom] = ["right", "bottom"].map((edge) => Math.max(...boxes.map((box) => box[edge])) + 10);
   return { nodes, left, top, bottom, width: right - left };
 }
 

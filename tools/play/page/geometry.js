@@ -25,3 +25,16 @@ export function convexHull(points) {
   const sorted = [...points].sort((a, b) => a.x - b.x || a.y - b.y);
   return [...half(sorted), ...half(sorted.reverse())];
 }
+
+/** Returns the corners of a box, {left, right, top, bottom}, in order around it. */
+const cornersOf = ({ left, right, top, bottom }) => [
+  { x: left, y: top },
+  { x: right, y: top },
+  { x: right, y: bottom },
+  { x: left, y: bottom },
+];
+
+export const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+
+/** Returns whether the segment ab crosses the outline of a box. */
+export const crosses = (a, b, box) => cornersOf(box).some((c, index, all) => intersect(a, b, c, all.at(index - 1)));

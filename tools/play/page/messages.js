@@ -3,11 +3,13 @@
 // A message is {from, to, kind, label}, and what it carries: a `key`, `writes` (versions), a version `vector`, and the
 // sender's vector `clock`.
 
+import { radiusOf } from "./cluster-layout.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, svgElement, update } from "./elements.js";
-import { between } from "./geometry.js";
+import { between, distance } from "./geometry.js";
 
 const HALF_HEIGHT = 13;
+const ARROW_LENGTH = 18;
 const MAX_WRITES = 8;
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
@@ -23,16 +25,13 @@ const DESCRIPTIONS = {
   lost: "The link loses this message.",
 };
 
-/** Returns the transform that puts an arrowhead at the edge of a message, pointing from `start` to `end`. */
-function arrowTransform(start, end, halfWidth) {
-  const angle = Math.atan2(end.y - start.y, end.x - start.x);
+/** Returns the distance from the middle of a message to its edge, in a direction. */
+function reach(angle, halfWidth) {
   const straight = halfWidth - HALF_HEIGHT; // the rest is a semicircle
   const [along, across] = [Math.abs(Math.cos(angle)), Math.abs(Math.sin(angle))];
-  const reach =
-    HALF_HEIGHT * along < straight * across
-      ? HALF_HEIGHT / across
-      : straight * along + Math.sqrt(HALF_HEIGHT ** 2 - (straight * across) ** 2);
-  return `rotate(${(angle * 180) / Math.PI}) translate(${reach} 0)`;
+  return HALF_HEIGHT * along < straight * across
+    ? HALF_HEIGHT / across
+    : straight * along + Math.sqrt(HALF_HEIGHT ** 2 - (straight * across) ** 2);
 }
 
 function contents({ kind, key, writes = [], vector, clock }, { timeline, format, showsClocks }) {
@@ -60,15 +59,16 @@ export class Messages {
     Object.assign(this, { picture, onChange });
   }
 
-  /** Draws a message, and returns {move(progress), remove()}. With reduced motion it rests on its link. */
-  launch(message) {
+  /** Draws a message, and returns {move(progress), remove()}. It stays between the two nodes, and with reduced motion
+   *  it rests there. With `hasOncoming`, it keeps to the right of its link. */
+  launch(message, hasOncoming) {
     const { picture } = this;
     if (!picture.view) return { move() {}, remove() {} };
     const { timeline, format, showsClocks } = picture.view;
     const { from, to, kind, label, writes = [], clock } = message;
     const caption = svgElement("text", { class: "label" }, label);
     const stamp = svgElement("text", { class: "stamp" }, showsClocks && clock && format.text(clock));
-    const arrow = svgElement("path", { class: "arrow", d: "M3 -9L18 0L3 9Z" });
+    const arrow = svgElement("path", { class: "arrow", d: `M3 -9L${ARROW_LENGTH} 0L3 9Z` });
     const { fill = null, ink = null } = writes.length ? timeline.write(writes[0]) : {};
     const select = () => {
       this.selected = message;
@@ -88,16 +88,29 @@ export class Messages {
     });
     picture.layers.overlay.appendChild(node).append(caption, stamp);
     const width = Math.max(2 * HALF_HEIGHT, caption.getComputedTextLength() + 20);
+    const stampWidth = stamp.getComputedTextLength();
     const box = { x: -width / 2, y: -HALF_HEIGHT, width, height: 2 * HALF_HEIGHT, rx: HALF_HEIGHT };
     node.prepend(arrow, svgElement("rect", box));
     const move = (progress) => {
       const [start, end] = [from, to].map((id) => picture.positions.get(id));
       node.setAttribute("visibility", start && end ? "visible" : "hidden");
       if (!start || !end) return;
-      const fraction = reducedMotion.matches ? 0.5 : Math.min(0.15 + 0.7 * progress, kind === "lost" ? 0.5 : 1);
-      picture.moveTo(node, between(start, end, fraction), Math.max(0.7, picture.scale));
-      arrow.setAttribute("transform", arrowTransform(start, end, width / 2));
-      stamp.setAttribute("y", end.y < start.y - 1 ? 30 : -20); // away from the arrow
+      const scale = Math.max(0.7, picture.scale);
+      const angle = Math.atan2(end.y - start.y, end.x - start.x);
+      const ahead = reach(angle, width / 2);
+      const radius = (id) => radiusOf(picture.targets.get(id)) + 4;
+      const margin = (id, extent) => (radius(id) * picture.scale + extent * scale) / (distance(start, end) || 1);
+      const [first, last] = [margin(from, ahead), 1 - margin(to, ahead + ARROW_LENGTH)];
+      const part = reducedMotion.matches || first > last ? 0.5 : Math.min(progress, kind === "lost" ? 0.5 : 1);
+      const { x, y } = between(start, end, first + (last - first) * part);
+      const aside = hasOncoming ? scale * (2 + reach(angle + Math.PI / 2, width / 2)) : 0;
+      picture.moveTo(node, { x: x - aside * Math.sin(angle), y: y + aside * Math.cos(angle) }, scale);
+      arrow.setAttribute("transform", `rotate(${(angle * 180) / Math.PI}) translate(${ahead} 0)`);
+      // The clock goes beside the link, on the same side as the message.
+      const isSteep = Math.abs(Math.sin(angle)) > 0.7;
+      const stampX = -Math.sign(Math.sin(angle)) * (width / 2 + 4 + stampWidth / 2);
+      stamp.setAttribute("x", isSteep ? stampX : 0);
+      stamp.setAttribute("y", isSteep ? 5 : Math.cos(angle) > 0 ? 30 : -20);
     };
     const remove = () => {
       node.remove();

@@ -1,6 +1,6 @@
 // Draws the cluster as SVG: partitions, links, servers and clients.
 
-import { CLIENT_RADIUS, LINE_HEIGHT, layOut, SERVER_RADIUS } from "./cluster-layout.js";
+import { CLIENT_RADIUS, LINE_HEIGHT, labelOffset, layOut, SERVER_RADIUS } from "./cluster-layout.js";
 import { count, shorten, svgElement, update } from "./elements.js";
 import { layOutFixed, ringPairs } from "./fixed-layout.js";
 import { between, convexHull, distance, pathThrough } from "./geometry.js";
@@ -10,7 +10,8 @@ const MAX_BROKEN_LINKS = 3; // within a partition, more than this would hide the
 const MIN_LABELLED_SCALE = 0.42;
 const CHARACTER_WIDTH = 7.5; // on average, in a clock
 const MAX_DRAWN_SIBLINGS = 3;
-const CORNER_RADIUS = 28; // of a partition
+const PARTITION_RADIUS = SERVER_RADIUS + 10; // around each server
+const LABEL_WIDTH = 112; // at least
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
@@ -40,6 +41,17 @@ function clientLook({ state, timeline, playback, key, command }, id) {
   const write = timeline.write(seen.version);
   const description = `client ${id}, ${seen.verb} ${write.value}`;
   return { kind: "client", write, value: `${seen.verb} ${shorten(write.value, 12)}`, answer, description };
+}
+
+/** Returns the room for the labels of a server and a client. In a lesson, that stays the same from step to step. */
+function labelSizes({ state, format, key, plan, showsClocks, showsSiblings }) {
+  const hasSiblings = showsSiblings && state.running.some((id) => state.siblings(id, key).length > 1);
+  const texts = [{}, ...state.clocks.values()].map((clock) => format.text(clock));
+  const characters = plan ? 3 * plan.size + 2 : showsClocks ? Math.max(...texts.map(({ length }) => length)) : 0;
+  const width = Math.max(LABEL_WIDTH, CHARACTER_WIDTH * characters);
+  const lines = plan ? [3, 3] : [1 + showsClocks + hasSiblings, 2 + showsClocks];
+  const [server, client] = lines.map((number) => ({ width, height: LINE_HEIGHT * number }));
+  return { server, client };
 }
 
 const pairsOf = (ids) => ids.flatMap((one, position) => ids.slice(position + 1).map((other) => [one, other]));
@@ -96,17 +108,13 @@ export class Picture {
   }
 
   render(view) {
-    const { state, format, key, plan, showsClocks, showsSiblings } = view;
+    const { state, plan } = view;
     const isSameTopology =
       ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]) &&
       !this.view.plan === !plan;
-    const hasSiblings = showsSiblings && state.running.some((id) => state.siblings(id, key).length > 1);
-    const clocks = showsClocks ? [...state.clocks.values()] : [];
-    const clockWidth = CHARACTER_WIDTH * Math.max(...[{}, ...clocks].map((clock) => format.text(clock).length));
     this.view = view;
-    const height = LINE_HEIGHT * (1 + showsClocks + hasSiblings);
-    this.label = { width: Math.max(104, showsClocks ? clockWidth : 0), height };
-    const { positions, scale } = plan ? layOutFixed(state, plan, this.size) : layOut(state, this.size, this.label);
+    const labels = labelSizes(view);
+    const { positions, scale } = plan ? layOutFixed(state, plan, this.size, labels) : layOut(state, this.size, labels);
     Object.assign(this, { targets: positions, scale });
     this.stage.classList.toggle("ring", plan?.size > 2);
     this.renderNodes();
@@ -132,7 +140,7 @@ export class Picture {
     if (!this.svg.querySelector('[tabindex="0"]')) this.layers.nodes.firstChild?.setAttribute("tabindex", 0);
   }
 
-  renderNode({ id, isClient, isCrowded }) {
+  renderNode({ id, isClient, isCrowded, isAbove, side }) {
     const { state, earlier, format, showsClocks, selected, timeline, command } = this.view;
     const {
       kind,
@@ -150,10 +158,11 @@ export class Picture {
       [`answer ${answer}`]: answer,
       ...(isLabelled && { value, siblings, clock: clock && format.pieces(clock, undefined, earlier.clock(id), mark) }),
     }).filter(([, content]) => content);
-    const top = isClient ? 10 - CLIENT_RADIUS - labels.length * LINE_HEIGHT : SERVER_RADIUS + LINE_HEIGHT;
-    const side = 2 * CLIENT_RADIUS;
+    const offset = labelOffset({ isClient });
+    const top = (isAbove ? -offset - labels.length * LINE_HEIGHT : offset) + 15; // the first baseline
+    const size = 2 * CLIENT_RADIUS;
     const body = isClient
-      ? svgElement("rect", { class: "body", x: -CLIENT_RADIUS, y: -CLIENT_RADIUS, width: side, height: side, rx: 8 })
+      ? svgElement("rect", { class: "body", x: -CLIENT_RADIUS, y: -CLIENT_RADIUS, width: size, height: size, rx: 8 })
       : svgElement("circle", { class: "body", r: SERVER_RADIUS });
     const entry = timeline.entries[command];
     const isPrinting = entry?.store && entry.server === id && this.view.playback.isBusy;
@@ -172,7 +181,11 @@ export class Picture {
         .reverse(),
       body,
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
-      labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
+      svgElement(
+        "g",
+        { class: "labels", "text-anchor": ["end", "middle", "start"][1 + (side ?? 0)] },
+        labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
+      ),
     );
   }
 
@@ -239,8 +252,9 @@ export class Picture {
     }
     for (const [index, members] of this.partitions.entries()) {
       const path = this.layers.partitions.children[index];
-      path.setAttribute("d", `${pathThrough(convexHull(members.flatMap((id) => this.corners(id))))}Z`);
-      path.setAttribute("stroke-width", 2 * CORNER_RADIUS * this.scale);
+      const centres = members.map((id) => this.positions.get(id));
+      path.setAttribute("d", `${pathThrough(centres.length > 1 ? convexHull(centres) : centres)}Z`);
+      path.setAttribute("stroke-width", 2 * PARTITION_RADIUS * this.scale);
     }
   }
 
@@ -252,16 +266,6 @@ export class Picture {
   ends({ pairs }) {
     const segments = pairs.map((pair) => pair.map((id) => this.positions.get(id)));
     return segments.sort((a, b) => distance(...a) - distance(...b))[0];
-  }
-
-  /** Returns the corners of a server and its label, inset by the width of the partition's rounded outline. */
-  corners(id) {
-    const { x, y } = this.positions.get(id);
-    const inset = SERVER_RADIUS + 12 - CORNER_RADIUS;
-    const { isCrowded } = this.targets.get(id);
-    const side = isCrowded ? inset : this.label.width / 2 + 10 - CORNER_RADIUS;
-    const rows = [-inset, inset + (isCrowded ? 0 : this.label.height + 2)];
-    return rows.flatMap((dy) => [-side, side].map((dx) => ({ x: x + dx * this.scale, y: y + dy * this.scale })));
   }
 
   focus(id) {

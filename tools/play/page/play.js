@@ -34,7 +34,7 @@ let pending = Promise.resolve(); // requests are sent one at a time, to keep the
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
 const messages = new Messages(picture, (isSelected) => (isSelected ? showMessage() : scheduleRender()));
-const playback = new Playback(timeline, (message) => messages.launch(message), scheduleRender);
+const playback = new Playback(timeline, messages.launch.bind(messages), scheduleRender);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({ text: () => timeline.text, isUnsaved: () => status.unsaved, save });
 const inspector = new Inspector(run, () => {
@@ -281,6 +281,7 @@ new Gestures(picture, run, select);
 bindControls(timeline, playback, dialogs, { run, save, step, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
 addEventListener("keydown", ({ key }) => key === "Escape" && playback.rewound !== null && playback.skip());
+addEventListener("resize", scheduleRender);
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 
 try {

@@ -32,7 +32,7 @@ export class Playback {
   #steps = 0; // frames to play in spite of the pause
   #jumps = 0; // a jump cancels the frame in progress
 
-  /** `launch(message)` draws a message and returns {move(progress), remove()}. `render()` redraws the page. */
+  /** `launch` draws a message and returns {move(progress), remove()}. `render()` redraws the page. */
   constructor(timeline, launch, render) {
     Object.assign(this, { timeline, launch, render });
   }
@@ -148,7 +148,8 @@ export class Playback {
         this.render();
       }
       const flights = leg.map(async (message) => {
-        const sprite = this.launch(message);
+        const hasOncoming = leg.some(({ from, to }) => from === message.to && to === message.from);
+        const sprite = this.launch(message, hasOncoming);
         await this.#elapse(travelTime(frame.state, message), isCancelled, sprite.move);
         sprite.remove();
       });

@@ -3,13 +3,15 @@
 import { swatch } from "./colours.js";
 import { button, byId, element, shorten, update } from "./elements.js";
 
-const MAX_SPELLED_OUT = 6; // with more servers, a value is only a coloured dot
+// A table that is too wide shows siblings only as coloured dots, then below the winner, and then the winner as a dot too.
+const STYLES = ["", "brief", "brief stacked", "brief compact"];
 
 export function renderStores({ state, timeline, keys, key: selected, showsSiblings }) {
   const servers = state.running;
-  const sibling = (version) => element("span", { class: "sibling" }, swatch(timeline.write(version)));
-  const cell = ([winner, ...others]) =>
-    element("td", {}, winner ? swatch(timeline.write(winner)) : "–", showsSiblings && others.map(sibling));
+  const cell = (versions) => {
+    const [winner = "–", ...others] = versions.map((version) => swatch(timeline.write(version)));
+    return element("td", {}, winner, showsSiblings && others.length && element("span", { class: "sibling" }, others));
+  };
   const row = (key) =>
     element(
       "tr",
@@ -20,7 +22,12 @@ export function renderStores({ state, timeline, keys, key: selected, showsSiblin
   const headings = servers.map((id) => element("th", { scope: "col" }, id));
   const head = element("tr", {}, element("td", { class: "faint" }, "server"), headings);
   const rows = keys.filter((key) => servers.some((id) => state.held(id, key))).map(row);
-  update(byId("stores"), element("table", { class: servers.length > MAX_SPELLED_OUT ? "compact" : null }, head, rows));
+  const box = byId("stores");
+  update(box, element("table", {}, head, rows));
+  for (const style of STYLES) {
+    box.className = style;
+    if (box.scrollWidth <= box.clientWidth) break;
+  }
 }
 
 export function renderKeys({ keys, key: selected }, onSelect) {
