@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import centre, expect, open_lesson, rows, run_step, shown, texts
+from support.play_page import centre, enter, expect, open_lesson, rows, run_step, shown, texts
 from support.playing import PlayProcess
 
 
@@ -26,7 +26,7 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
         "Server 1 merges [1, 1, 0] into its clock: [0, 1, 0] → [1, 1, 0]",
         "Server 0 merges [0, 1, 0] into its clock: [1, 0, 0] → [1, 1, 0]",
     ]
-    expect(page, ".exchange", "Its version vector [1, 0, 0]")
+    assert "version vector" not in page.inner_text("body")
     red = int(rows(page, ".conflict")[1].split()[-1])
     assert rows(page, ".conflict")[1:] == [f"red 1 0 0 line {red}", f"green 0 1 0 line {red + 1}"]
     assert texts(page, ".conflict mark") == ["1", "0", "0", "1"] * 2
@@ -54,6 +54,7 @@ def test_version_vector_lags_behind_the_clock(page: Any, play: PlayProcess) -> N
     assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round"])
     run_step(page)
     assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]
+    expect(page, ".exchange", "Its version vector [2, 1, 3]")
 
 
 def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
@@ -84,8 +85,31 @@ def test_server_passes_on_what_its_clients_knew(page: Any, play: PlayProcess) ->
     page.click("#clocks")
     shown(page, len(play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 k b", "put 10 k c")))
     assert rows(page, "#writes")[1:] == ["a 0 0 0 1 0 –", "b 1 0 0 1 0 –", "c 2 0 0 1 0 –"]
-    assert texts(page, ".result") == ["b happened before c, so it is replaced."]
+    assert texts(page, ".ordered") == ["b happened before c, so it is replaced."]
     expect(page, ".put", "merges [0, 0, 0, 1, 0] into its clock and adds 1 to S0: [0, 0, 0, 0, 0] → [1, 0, 0, 1, 0]")
+
+
+def test_put_says_what_its_client_has_not_seen(page: Any, play: PlayProcess) -> None:
+    """Server 0 has only heard of a, through client 11. Client 10 has read b, and has written c."""
+    play.do("put 11 k a", "breakConnection 11 3", "joinClient 11 0", "put 11 other b", "get 10 other")
+    shown(page, len(play.do("put 10 other d", "put 10 k c", "put 10 k e")))
+    assert [text.partition(".")[0] for text in texts(page, ".unseen")] == ["Client 10 has neither read nor written a"]
+
+
+def test_versions_is_answered_outside_the_script(page: Any, play: PlayProcess) -> None:
+    entries = play.do("put 10 k a", "put 11 k b", "put 10 j c", "stabilize")
+    shown(page, len(entries))
+    enter(page, "versions 00 k")
+    expect(page, "#versions", "Server 0 has the clock [2, 0, 0, 1, 0].")
+    assert rows(page, "#versions")[1:] == ["b 0 0 0 1 0 line 10, wins", "a 1 0 0 0 0 line 9, sibling"]
+    enter(page, "VERSIONS 10")
+    expect(page, "#versions", "Client 10")
+    assert texts(page, "#versions :is(em, .swatch)") == ["j", "c", "k", "a"]
+    enter(page, "versions 7")
+    expect(page, "#versions .error", "no server or client 7")
+    enter(page, "versions")
+    expect(page, "#refusal", "versions id [key]")
+    assert play.until_done() == entries
 
 
 def test_server_ticks_before_the_reply_reaches_the_client(page: Any, play: PlayProcess) -> None:

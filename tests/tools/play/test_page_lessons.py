@@ -145,12 +145,20 @@ def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) 
         run_step(page)
     assert texts(page, ".server .value") == ["tea+egg"] * 2
     assert not re.search("sibling|concurrent|conflict", page.inner_text("body"), re.IGNORECASE)
-    run_step(page)
-    assert texts(page, ".server .siblings") == ["sibling: tea+jam"] * 2
+    press(page, "PageDown", "Next")
+    press(page, "PageDown", "Run")
+    assert texts(page, ".server .labels") == ["tea+egg [1, 2]"] * 2
+    assert not re.search("sibling|concurrent|conflict|has won", page.inner_text("body"), re.IGNORECASE)
+    press(page, "PageDown", "Next")
+    assert texts(page, ".server .siblings") == ["sibling: tea+jam [2, 1]"] * 2
     assert rows(page, "#writes")[-2:] == ["tea+jam 2 1 tea+egg", "tea+egg 1 2 tea+jam"]
     run_step(page)
-    assert (texts(page, ".server .value"), texts(page, ".siblings")) == (["tea+jam+egg"] * 2, [])
-    assert len(texts(page, ".put .ordered")) == 2
+    assert texts(page, ".server .labels") == ["tea+jam+egg [3, 2]"] * 2
+    assert (len(texts(page, ".put .ordered")), texts(page, ".unseen")) == (2, [])
+    for _ in range(2):
+        run_step(page)
+    assert texts(page, ".server .labels") == ["rice+fig [5, 2]", "rice+ham [5, 3]"]
+    expect(page, ".unseen", "Client 11 has neither read nor written rice+fig.")
 
 
 def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:

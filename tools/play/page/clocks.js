@@ -38,11 +38,11 @@ export class ClockFormat {
     this.isSparse = this.columns.length > MAX_COLUMNS;
   }
 
-  get legend() {
+  legend(owner) {
     const columns = this.isSparse ? "{server: counter}" : `[${this.columns.map(heading).join(", ")}]`;
     const restarts = this.columns.some((replica) => !replica.endsWith(".0")) ? "; ′ marks a restart" : "";
     const omitted = this.isComplete ? "" : "; other entries are 0";
-    return this.columns.length ? `Each node’s vector clock: ${columns}${omitted}${restarts}` : "";
+    return this.columns.length ? `Each ${owner}’s vector clock: ${columns}${omitted}${restarts}` : "";
   }
 
   /** Returns the text of a clock in pieces. `mark` is applied to each entry that differs from the clock `earlier`. */

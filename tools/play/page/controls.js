@@ -23,7 +23,7 @@ export function download(text) {
   setTimeout(() => URL.revokeObjectURL(href), 1000);
 }
 
-/** Attaches the handlers. `actions` has the functions run, save, step, toggleGossip and toggleClocks. */
+/** Attaches the handlers. `actions` has the functions run, save, showVersions, step, toggleGossip and toggleClocks. */
 export function bindControls(timeline, playback, dialogs, actions) {
   const { run } = actions;
   const handlers = {
@@ -47,20 +47,23 @@ export function bindControls(timeline, playback, dialogs, actions) {
     event.preventDefault();
     const field = byId("command");
     const line = field.value.trim();
-    const [name, topic] = line.split(/\s+/);
+    const [name, ...words] = line.split(/\s+/);
     field.value = ""; // at once, because the user may already be typing the next command
-    if (name.toLowerCase() === "help") dialogs.showHelp(topic);
-    else if (line && !(await run([line])) && !field.value) field.value = line;
+    if (name.toLowerCase() === "help") dialogs.showHelp(words[0]);
+    else if (line) {
+      const isAccepted = name.toLowerCase() === "versions" ? actions.showVersions(words) : await run([line]);
+      if (!isAccepted && !field.value) field.value = line;
+    }
   };
 }
 
-export function renderControls({ timeline, playback, state, status, format, showsClocks, command }) {
+export function renderControls({ timeline, playback, state, status, format, showsClocks, showsWriteClocks, command }) {
   byId("gossip").setAttribute("aria-checked", Boolean(status.gossip));
   byId("clocks").setAttribute("aria-checked", showsClocks);
   byId("add-client").disabled = !state.running.length;
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
-  update(byId("columns"), showsClocks && format.legend);
+  update(byId("columns"), showsClocks && format.legend(showsWriteClocks ? "write" : "node"));
   const text = command >= 0 && `line ${command + 1}: ${shorten(timeline.entries[command].text, 60)}`;
   const isGossip = playback.active?.isGossip || playback.active?.notes.some(({ elapsed }) => elapsed !== undefined);
   update(byId("playing"), isGossip ? "gossip" : text);

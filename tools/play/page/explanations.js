@@ -25,9 +25,10 @@ function comparison({ format }, upper, lower) {
   return format.table([row(upper, lower), row(lower, upper)], "timestamp");
 }
 
-/** Says how a node's clock changes from `own` to `merged` when it receives `clock`, if it does change. */
-function merging({ format, showsClocks }, node, { own, clock, merged }, tick = "") {
-  if (!showsClocks || isSameClock(own, merged)) return null;
+/** Says how a node's clock changes from `own` to `merged` when it receives `clock`, if it does change. A step about
+ *  the clocks of writes needs that only for a put, which has a `tick`. */
+function merging({ format, showsClocks, showsWriteClocks }, node, { own, clock, merged }, tick = "") {
+  if (!showsClocks || (showsWriteClocks && !tick) || isSameClock(own, merged)) return null;
   const change = element("span", { class: "change" }, format.element(own), " → ", format.element(merged, own));
   return element(
     "p",
@@ -64,7 +65,21 @@ function meeting(view, { held, incoming }) {
   return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
 }
 
-function put(view, { client, server, held, incoming, own, clock }) {
+/** Says that a put replaces values that its client has neither read nor written. */
+function blindWrite({ timeline }, { client, unseen }) {
+  const names = unseen.slice(0, MAX_WRITES).flatMap((version) => [", ", name(timeline.write(version))]);
+  const [them, more] = [unseen.length > 1 ? "them" : "it", unseen.length > MAX_WRITES && " and others"];
+  return result(
+    "unseen",
+    `Client ${client} has `,
+    strong("neither read nor written"),
+    [" ", ...names.slice(1), more],
+    `. The put replaces ${them} anyway, because the server had heard of ${them}.`,
+  );
+}
+
+function put(view, note) {
+  const { client, server, held, incoming, unseen, own, clock } = note;
   const write = view.timeline.write(incoming);
   const tick = ` and adds 1 to ${ownHeading(server, write.clock)}`;
   const first = [`Server ${server} had no value for ${shorten(write.key)}, and now stores `, swatch(write), "."];
@@ -72,6 +87,7 @@ function put(view, { client, server, held, incoming, own, clock }) {
     title: `Client ${client} writes at server ${server}`,
     body: [
       held.length ? held.slice(0, MAX_WRITES).map((one) => meeting(view, { held: one, incoming })) : sentence(first),
+      unseen.length && blindWrite(view, note),
       merging(view, `Server ${server}`, { own, clock, merged: write.clock }, tick),
       view.showsClocks && element("p", { class: "merging" }, "The write gets this clock, and so does the client."),
     ],
@@ -140,7 +156,7 @@ function writeList({ timeline }, versions, describe) {
 }
 
 function exchange(view, note) {
-  const { format, showsClocks } = view;
+  const { format, showsClocks, showsVectors } = view;
   const { from, to, vector, writes, meetings, bypassed } = note;
   const request = [
     "Its version vector ",
@@ -149,7 +165,7 @@ function exchange(view, note) {
   ];
   const verdicts = meetings.slice(0, MAX_WRITES).map((one) => meeting(view, one));
   const missing = [
-    sentence(showsClocks ? request : "It receives what it was missing:"),
+    sentence(showsVectors ? request : "It receives what it was missing:"),
     writeList(view, writes, (write) => showsClocks && format.element(write.clock)),
   ];
   return {

@@ -7,7 +7,11 @@ import { WAITING } from "./timeline.js";
 
 const ANSWER = "Answer: ";
 const DIRECTION = "# Play: "; // see ../lessons.py
-const SHOW = /: show (key (?<key>\S+)|the version vector of server (?<puller>\d+)|(?<detail>clocks|only timestamps))$/;
+
+export const [TIMESTAMPS, WRITE_CLOCKS] = ["only timestamps", "the clocks of writes"]; // details, besides "clocks"
+const SHOW = new RegExp(
+  `: show (key (?<key>\\S+)|the version vector of server (?<puller>\\d+)|(?<detail>clocks|${TIMESTAMPS}|${WRITE_CLOCKS}))$`,
+);
 
 const paragraphsOf = (text) => text.trim().split(/\s*\n\s*/);
 const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\n"}`.trimStart();
@@ -93,7 +97,8 @@ export class Lesson {
     this.actions = actions;
   }
 
-  /** Finds the step that is on the screen and returns it, unless the script has no commands. */
+  /** Finds the step that is on the screen and returns it, unless the script has no commands. `isOpen` says that its
+   *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
   locate({ status, timeline, playback, line }) {
     const steps = parseSteps(timeline.entries, status.title);
     let index = Math.max(
@@ -103,7 +108,9 @@ export class Lesson {
     const isLeft = steps[index + 1] && playback.finished >= steps[index].end && this.dismissed >= index;
     if (isLeft && playback.rewound === null) index++;
     Object.assign(this, { steps, index, entries: timeline.entries });
-    return steps[index];
+    const step = steps[index];
+    const isOpen = index > 0 && !this.hasRun(step.start);
+    return step && { ...step, isOpen, taught: steps[index - isOpen].detail };
   }
 
   /** Returns the caption (see caption.js) for the step that `locate` has found, or null if there is none. */

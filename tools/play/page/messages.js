@@ -34,7 +34,7 @@ function reach(angle, halfWidth) {
     : straight * along + Math.sqrt(HALF_HEIGHT ** 2 - (straight * across) ** 2);
 }
 
-function contents({ kind, key, writes = [], vector, clock }, { timeline, format, showsClocks }) {
+function contents({ kind, key, writes = [], vector, clock }, { timeline, format, showsClocks, showsVectors }) {
   const row = (name, ...value) => element("li", {}, element("span", { class: "faint" }, `${name}: `), ...value);
   const write = (version) => {
     const one = timeline.write(version);
@@ -46,7 +46,7 @@ function contents({ kind, key, writes = [], vector, clock }, { timeline, format,
     writes.slice(0, MAX_WRITES).map(write),
     writes.length > MAX_WRITES && element("li", {}, `and ${writes.length - MAX_WRITES} more`),
     kind === "updates" && !writes.length && row("Writes", "none"),
-    showsClocks && vector && row("Version vector", format.element(vector)),
+    showsVectors && vector && row("Version vector", format.element(vector)),
     showsClocks && kind !== "lost" && row("Sender’s clock", clock ? format.element(clock) : "not sent"),
   ];
 }
@@ -64,8 +64,10 @@ export class Messages {
   launch(message, hasOncoming) {
     const { picture } = this;
     if (!picture.view) return { move() {}, remove() {} };
-    const { timeline, format, showsClocks } = picture.view;
-    const { from, to, kind, label, writes = [], clock } = message;
+    const { timeline, format, showsClocks, showsWriteClocks } = picture.view;
+    const { from, to, kind, label, writes = [] } = message;
+    const carried = writes.length === 1 && kind !== "put" && timeline.write(writes[0]).clock; // a put has none yet
+    const clock = showsWriteClocks ? carried : message.clock;
     const caption = svgElement("text", { class: "label" }, label);
     const stamp = svgElement("text", { class: "stamp" }, showsClocks && clock && format.text(clock));
     const arrow = svgElement("path", { class: "arrow", d: `M3 -9L${ARROW_LENGTH} 0L3 9Z` });

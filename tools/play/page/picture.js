@@ -18,7 +18,7 @@ const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
 
 /** Returns the {kind, write, losers, value, siblings, description} of a server. */
-function serverLook({ state, timeline, key, showsSiblings }, id) {
+function serverLook({ state, timeline, format, key, showsSiblings, showsWriteClocks }, id) {
   if (!state.servers.get(id)) return { kind: "server dead", value: "killed", description: `server ${id}, killed` };
   const version = state.held(id, key);
   if (!version) return { kind: "server empty", description: `server ${id}, no value` };
@@ -26,9 +26,13 @@ function serverLook({ state, timeline, key, showsSiblings }, id) {
   const description = [`server ${id}, ${key}: ${write.value}`, ...losers.map(({ value }) => `sibling ${value}`)].join(
     ", ",
   );
+  const name = ({ value, clock }, limit) => [
+    shorten(value, limit),
+    showsWriteClocks && svgElement("tspan", { class: "clock" }, ` ${format.text(clock)}`),
+  ];
   const siblings =
-    losers.length > 1 ? count(losers.length, "sibling") : losers[0] && `sibling: ${shorten(losers[0].value, 8)}`;
-  return { kind: "server", write, losers, value: shorten(write.value, 12), siblings, description };
+    losers.length > 1 ? count(losers.length, "sibling") : losers[0] && ["sibling: ", ...name(losers[0], 8)];
+  return { kind: "server", write, losers, value: name(write, 12), siblings, description };
 }
 
 function clientLook({ state, timeline, playback, key, command }, id) {
@@ -141,7 +145,7 @@ export class Picture {
   }
 
   renderNode({ id, isClient, isCrowded, isAbove, side }) {
-    const { state, earlier, format, showsClocks, selected, timeline, command } = this.view;
+    const { state, earlier, format, showsClocks, showsWriteClocks, selected, timeline, command } = this.view;
     const {
       kind,
       write,
@@ -151,7 +155,8 @@ export class Picture {
       answer,
       description,
     } = (isClient ? clientLook : serverLook)(this.view, id);
-    const clock = showsClocks && (isClient ? state.clients : state.servers).get(id) && state.clock(id);
+    const isRunning = (isClient ? state.clients : state.servers).get(id);
+    const clock = showsClocks && !showsWriteClocks && isRunning && state.clock(id);
     const mark = (entry) => svgElement("tspan", { class: "advanced" }, entry);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
     const labels = Object.entries({

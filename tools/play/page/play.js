@@ -9,6 +9,7 @@ import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
 import { Inspector } from "./inspector.js";
+import { TIMESTAMPS, WRITE_CLOCKS } from "./lesson.js";
 import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
@@ -17,6 +18,7 @@ import { RefusedError, request, subscribe } from "./requests.js";
 import { ScriptList } from "./script.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { RUNNING, START, Timeline, WAITING } from "./timeline.js";
+import { VERSIONS, Versions } from "./versions.js";
 import { renderWrites } from "./writes.js";
 
 const SLOW_MS = 500; // a command that takes longer is reported as running
@@ -41,6 +43,7 @@ const inspector = new Inspector(run, () => {
   picture.focus(inspector.id);
   select(null);
 });
+const versions = new Versions(scheduleRender);
 const caption = new Caption({
   advance,
   goBack: (lines) => send("go-back", { lines }),
@@ -62,6 +65,11 @@ async function send(path, body) {
       (error) => error.message,
     );
   const failure = await pending;
+  return showFailure(failure);
+}
+
+/** Shows a failure next to the command field, and returns whether there is none. */
+function showFailure(failure) {
   Object.assign(byId("refusal"), { textContent: failure, hidden: !failure });
   return !failure;
 }
@@ -84,6 +92,7 @@ async function run(lines) {
 async function advance() {
   if (status.isAdvancing) return;
   status.isAdvancing = true;
+  versions.query = null;
   if (!(await send("go-on"))) status.isAdvancing = false;
 }
 
@@ -121,6 +130,10 @@ function toggleClocks() {
   scheduleRender();
 }
 
+function showVersions(words) {
+  return showFailure(versions.ask(words));
+}
+
 function select(id) {
   inspector.select(id, currentView());
   scheduleRender();
@@ -156,10 +169,10 @@ function currentView() {
   const { line } = playback.active ?? playback.frame;
   const isLesson = status.lesson && !status.exercise;
   const step = isLesson ? caption.lesson.locate({ status, timeline, playback, line }) : null;
-  if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail === "clocks";
+  if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail !== TIMESTAMPS;
   directedDetail = step?.detail;
   const { showsClocks } = playback;
-  const showsSiblings = showsClocks || step?.detail !== "only timestamps";
+  const showsSiblings = step?.detail === TIMESTAMPS ? showsClocks : step?.taught !== TIMESTAMPS;
   const plan = isLesson ? planLayout(timeline.entries, state) : null;
   const entries = timeline.entries.slice(0, line + 1);
   const keys = [...new Set([...timeline.keys(line), step?.key ?? step?.firstKey ?? []].flat())];
@@ -181,6 +194,9 @@ function currentView() {
     format,
     showsClocks,
     showsSiblings,
+    showsWriteClocks: showsClocks && step?.detail === WRITE_CLOCKS,
+    showsVectors: showsClocks && (!step || step.puller !== undefined),
+    showsVerdicts: !step?.isOpen,
     selected,
     plan,
   };
@@ -210,6 +226,7 @@ function render() {
   picture.render(view);
   messages.render(view);
   inspector.render(view);
+  versions.render(view);
   renderControls(view);
   renderWrites(view);
   renderExplanations(view, lessonStep?.first ?? 0);
@@ -245,7 +262,8 @@ function showConnectionProblem(text) {
 
 // -- updates from the server ----------------------------------------------------------------------------------
 
-function onHello({ report, lessons, commands }) {
+function onHello({ report, lessons, commands: scriptCommands }) {
+  const commands = [...scriptCommands, VERSIONS];
   byId("report").href = report;
   Object.assign(dialogs, { lessons, commands });
   update(
@@ -257,7 +275,7 @@ function onHello({ report, lessons, commands }) {
 function onUpdate(latest) {
   if (latest.opened !== status.opened) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
-    selectedKey = directedDetail = flash = inspector.id = null;
+    selectedKey = directedDetail = flash = inspector.id = versions.query = null;
     caption.reset();
     playback.isPaused = false;
   }
@@ -278,7 +296,7 @@ function onConnection(isConnected) {
 }
 
 new Gestures(picture, run, select);
-bindControls(timeline, playback, dialogs, { run, save, step, toggleGossip, toggleClocks });
+bindControls(timeline, playback, dialogs, { run, save, showVersions, step, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
 addEventListener("keydown", ({ key }) => key === "Escape" && playback.rewound !== null && playback.skip());
 addEventListener("resize", scheduleRender);

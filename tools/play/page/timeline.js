@@ -89,6 +89,18 @@ export class Timeline {
     return { state, meetings };
   }
 
+  /** Returns the versions that a put makes obsolete on any server, although its client has not read or written them. */
+  unseen(before, version) {
+    const { key, ids, server } = this.entries[version - 1];
+    const held = [...new Set([...before.stores.keys()].flatMap((id) => before.siblings(id, key)))];
+    const isBefore = (one, other) => this.relation(one, other) === "before";
+    const isCurrent = (one) =>
+      before.siblings(server, key).includes(one) || !held.some((other) => isBefore(one, other));
+    const isSeen = (one) =>
+      this.entries.slice(one - 1, version).some((entry) => entry.version === one && entry.ids[0] === ids[0]);
+    return held.filter((one) => isBefore(one, version) && isCurrent(one) && !isSeen(one));
+  }
+
   /** Returns the keys that have been used up to a line. */
   keys(line) {
     return [...new Set(this.entries.slice(0, line + 1).flatMap(({ key }) => key ?? []))];
@@ -171,7 +183,8 @@ function putFrames({ ids: [client], key, value, server, version }, { before, aft
     ...send(client, server, { kind: "put", label: shorten(value), writes: [version], clock }),
     ...send(server, client, { kind: "ok", label: "ok", clock: stamp, isClockOnly: !after.shape(client, server) }),
   ];
-  const notes = [{ kind: "put", client, server, held: before.siblings(server, key), incoming: version, own, clock }];
+  const [held, unseen] = [before.siblings(server, key), timeline.unseen(before, version)];
+  const notes = [{ kind: "put", client, server, held, unseen, incoming: version, own, clock }];
   const stored = after.withSiblings(server, [[key, [version]]]).withClocks({ [server]: stamp });
   const midway = stored.copy({ sessions: before.sessions });
   return [{ legs, notes, midway, state: stored.withClocks({ [client]: clocks[client] ?? clock }) }];

@@ -1,5 +1,5 @@
 // The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins. In a lesson
-// that shows only timestamps, it lists those.
+// that shows only timestamps, it lists those. While a question is open, it lists only clocks and timestamps.
 
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
@@ -24,7 +24,7 @@ function summarize(writes) {
 const timestamped = (write) =>
   element("p", { class: "timestamped" }, swatch(write), element("span", {}, `timestamp: line ${write.version}`));
 
-export function renderWrites({ timeline, playback, state, format, key, showsClocks, showsSiblings }) {
+export function renderWrites({ timeline, playback, state, format, key, showsClocks, showsSiblings, showsVerdicts }) {
   const versions = (timeline.writes.get(key) ?? []).filter((version) => version <= playback.frame.line + 1);
   const held = new Set(state.running.flatMap((id) => state.siblings(id, key)));
   const all = versions.filter((version) => timeline.clocks.has(version)).map((version) => timeline.write(version));
@@ -34,11 +34,11 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
   const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
   const heading = element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope));
   if (!showsClocks) return update(byId("writes"), heading, listed.map(timestamped));
+  const plain = listed.map((write) => ({ label: swatch(write), clock: write.clock, remark: `line ${write.version}` }));
+  if (!showsVerdicts) return update(byId("writes"), heading, format.table(plain, "timestamp"));
   const areConcurrent = (a, b) => timeline.relation(Math.min(a, b), Math.max(a, b)) === "concurrent";
-  const rows = listed.map((write) => {
-    const remark = summarize(listed.filter((other) => areConcurrent(other.version, write.version)));
-    return { label: swatch(write), clock: write.clock, remark };
-  });
+  const rivals = ({ version }) => all.filter((other) => areConcurrent(other.version, version));
+  const rows = plain.map((row, index) => ({ ...row, remark: summarize(rivals(listed[index])) }));
   const { value, version } = all.at(-1);
   const agrees = (id) => state.held(id, key) === version && state.siblings(id, key).length === held.size;
   const hasWon = all.length > 1 && held.size > 0 && state.running.every(agrees);
