@@ -215,7 +215,7 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
                 yield _paragraph(text.removeprefix("# "))
             commands = []
         elif kind == "direction" and any(line == LET_GOSSIP for _, line in block):
-            yield "(In [play](../play.md), gossip runs here and each hop is timed. In a script, `stabilize` stands in.)"
+            yield "([Play](../play.md) waits for gossip here, and times each hop. A script can't, so it uses `stabilize`.)"
     yield from _answer(lesson, commands)
 
 

@@ -20,6 +20,12 @@ A *change* is an object with the fields that are not empty:
                  gossip, `elapsed` has the milliseconds since that began
     told         the exchanges that carried writes, as [from, to, keys]
     events       the texts of deaths and warnings
+
+While gossip runs, there are also times, in milliseconds (see gossip_timers.py). Each message has the `time` at which it
+arrived or was lost, and an exchange says when the receiver's timer is then `due`. For puts and link changes:
+
+    timers       {server: when its restarted gossip timer runs out}
+    time         when those timers were restarted
 """
 
 from __future__ import annotations
@@ -28,17 +34,22 @@ import time
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Sequence
+from functools import reduce
 from itertools import groupby
 from operator import itemgetter
 from typing import Any, assert_never
 
 from control import grammar
 from daadkvs import Run
+from tools.play.gossip_timers import GossipTimers
 
 MAX_VALUE_LENGTH = 100
 """The page gets only this many characters of a value."""
 
 GOSSIP_POLL_SECONDS = 0.1
+
+MAX_ROUND_POLLS = 5
+"""How often to look for more exchanges of one round of gossip."""
 
 MAX_GOSSIP_SECONDS = 60.0
 """How long a lesson waits for gossip, which a user's slow links could delay for much longer."""
@@ -49,8 +60,18 @@ Json = dict[str, Any]
 class LiveCluster:
     """A run, and what has been reported about it. The methods raise DaadkvsError once the run has ended."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: Run, gossip_interval: float = 0, is_paused: bool = False) -> None:
+        """Follow a new run that has this gossip interval. If *is_paused*, gossip runs only in `let_gossip`."""
         self._run = run
+        self._timers = GossipTimers(gossip_interval)
+        if is_paused:
+            run.pause_gossip()
+        elif gossip_interval:
+            self._timers.resume(0)
+        self._writers: set[int] = set()
+        """The servers that have accepted a put since the last change."""
+        self._command_time: int | None = None
+        """The middle of the latest command, if there has been one since the last change."""
         self._snapshot_number = 0
         self._reported_events = 0
         self._reported_status: dict[str, dict[Any, Any]] = {}
@@ -62,7 +83,7 @@ class LiveCluster:
         self._stores: dict[int, dict[str, list[int]]] = defaultdict(dict)
         """The siblings of each key on each server."""
         self._gossip_start: int | None = None
-        """While `let_gossip` runs, the time of the run at which it began, in nanoseconds."""
+        """While `let_gossip` runs, the time of the run at which it began."""
 
     def execute(self, first: int, lines: Sequence[str]) -> list[Json]:
         """Execute *lines*, which are numbered from *first*, and return the result of each."""
@@ -77,15 +98,24 @@ class LiveCluster:
 
     def let_gossip(self) -> list[Json]:
         """Resume the paused gossip until the stores of each partition agree, pause it again, and return the changes."""
-        changes = []
-        self._gossip_start = self._run.resume_gossip()["time"]
+        self._gossip_start = start = _milliseconds(self._run.resume_gossip()["time"])
+        resumed = {"timers": self._timers.resume(start), "time": start}
+        change: Json = {}
         deadline = time.monotonic() + MAX_GOSSIP_SECONDS
         while not self._has_converged() and time.monotonic() < deadline:
             time.sleep(GOSSIP_POLL_SECONDS)
-            changes.append(self.observe())
-        self._run.pause_gossip()
+            change = _merge_changes(change, self.observe())
+        self._timers.pause(_milliseconds(self._run.pause_gossip()["time"]))
         self._gossip_start = None
-        return [change for change in changes if change]
+        return [resumed, change]
+
+    def observe_round(self) -> Json:
+        """Like `observe`, but let a round of gossip finish, so that the page gets its exchanges together."""
+        changes = [self.observe()]
+        while "messages" in changes[-1] and len(changes) < MAX_ROUND_POLLS:
+            time.sleep(GOSSIP_POLL_SECONDS)
+            changes.append(self.observe())
+        return reduce(_merge_changes, changes)
 
     def _has_converged(self) -> bool:
         links = self._reported_status.get("servers", {})
@@ -95,12 +125,14 @@ class LiveCluster:
         result: Json = {
             name: answer[name] for name in ("type", "f", "ids", "key", "server", "why", "error") if name in answer
         }
+        self._command_time = _milliseconds(answer["time"] - answer["took"] // 2)
         match answer:
             case {"f": "joinServer", "type": "ok", "ids": [server_id]}:
                 self._starts[server_id].append(line)
             case {"f": "put", "timestamp": timestamp}:
                 self._versions[timestamp] = line
                 self._timestamps.append(timestamp)
+                self._writers.update([answer["server"]] if "server" in answer else ())
             case {"value": text} | {"answer": text}:
                 result["answer"] = text[:MAX_VALUE_LENGTH]
             case {"store": store}:
@@ -118,8 +150,10 @@ class LiveCluster:
         messages = sorted(exchanges + snapshot.get("lost", []), key=lambda message: message["time"])
         siblings = snapshot.get("siblings", [])
         writes = [write for source in stores + siblings + exchanges for write in source["versions"]]
+        status = self._status_change(snapshot["status"]) if "status" in snapshot else {}
         change: Json = {
-            **(self._status_change(snapshot["status"]) if "status" in snapshot else {}),
+            **status,
+            **self._restart_timers(status.get("servers", {}), _milliseconds(snapshot["time"])),
             "stores": {store["id"]: {one["key"]: self._version(one) for one in store["versions"]} for store in stores},
             "siblings": {store["id"]: self._siblings(store) for store in siblings},
             "seen": {session["id"]: self._seen(session) for session in snapshot.get("sessions", ())},
@@ -138,6 +172,13 @@ class LiveCluster:
         for (server, key), versions in held_versions(change).items():
             self._stores[server][key] = versions
         return change
+
+    def _restart_timers(self, changed_links: Json, now: int) -> Json:
+        """Return the fields `timers` and `time`, for the servers that have new links or have accepted a put."""
+        now = self._command_time or now
+        timers = self._timers.restart({*map(int, changed_links), *self._writers}, now)
+        self._writers, self._command_time = set(), None
+        return {"timers": timers, "time": now} if timers and self._timers.are_running else {}
 
     def _status_change(self, status: Json) -> Json:
         before = self._reported_status
@@ -162,13 +203,17 @@ class LiveCluster:
         }
 
     def _message(self, message: Json) -> Json:
-        ends = {"from": message["from"], "to": message["to"]}
+        now, receiver = _milliseconds(message["time"]), message["to"]
+        ends = {"from": message["from"], "to": receiver, **({"time": now} if self._timers.are_running else {})}
         if "vector" not in message:
             return {**ends, "lost": True}
         clocks = {name: self._clock(message[name]) for name in ("vector", "clock", "merged")}
         exchange = {**ends, **clocks, "writes": [*map(self._version, message["versions"])]}
+        due = self._timers.restart([receiver], now)[receiver]
+        if self._timers.are_running:
+            exchange["due"] = due
         if self._gossip_start is not None:
-            exchange["elapsed"] = (message["time"] - self._gossip_start) // 1_000_000
+            exchange["elapsed"] = now - self._gossip_start
         return exchange
 
     def _version(self, write: Json) -> int:
@@ -192,6 +237,25 @@ def held_versions(change: Json) -> dict[tuple[int, str], list[int]]:
     stores, siblings = change.get("stores", {}), change.get("siblings", {})
     winners = {(server, key): [version] for server, store in stores.items() for key, version in store.items()}
     return winners | {(server, key): many for server, store in siblings.items() for key, many in store.items()}
+
+
+def _merge_changes(earlier: Json, later: Json) -> Json:
+    """Return one change with the effect of two."""
+    merged = _overlay(earlier, later)
+    merged |= {name: earlier.get(name, []) + items for name, items in later.items() if isinstance(items, list)}
+    for (server, key), versions in held_versions(later).items():
+        if len(versions) == 1:
+            merged.get("siblings", {}).get(server, {}).pop(key, None)
+    return merged
+
+
+def _overlay(earlier: Json, later: Json) -> Json:
+    both = [name for name, value in later.items() if isinstance(value, dict) and name in earlier]
+    return earlier | later | {name: _overlay(earlier[name], later[name]) for name in both}
+
+
+def _milliseconds(nanoseconds: int) -> int:
+    return nanoseconds // 1_000_000
 
 
 def _parse(line: str) -> Json:

@@ -102,6 +102,7 @@ class LiveScript:
                 "opened": self._opened,
                 "unsaved": self._is_unsaved,
                 "gossip": self._gossips,
+                "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
                 "entries": {index: {**entry} for index, entry in enumerate(self._entries) if entry["revision"] > seen},
             }
@@ -217,6 +218,9 @@ class LiveScript:
         for index, entry in enumerate(self._entries):
             if entry["state"] < RUNNING:
                 entry.update(state=QUEUED if index < released else WAITING, revision=self._revision)
+                entry.pop("by_gossip", None)
+                if self._is_by_gossip(index):
+                    entry["by_gossip"] = True
 
     def _restart(self, replayed: int) -> None:
         self._generation += 1
@@ -254,11 +258,10 @@ class LiveScript:
             generation, failure = self._generation, ""
             try:
                 is_paused = self._has_gossip_steps and not self._gossips
-                self._run = run = Run(gossip_interval=self._gossip_interval if self._gossips or is_paused else 0)
+                interval = self._gossip_interval if self._gossips or is_paused else 0
+                self._run = run = Run(gossip_interval=interval)
                 try:
-                    if is_paused:
-                        run.pause_gossip()
-                    self._execute(LiveCluster(run), generation)
+                    self._execute(LiveCluster(run, interval, is_paused), generation)
                 finally:
                     threading.Thread(target=run.close).start()  # the next cluster need not wait
             except DaadkvsError as error:
@@ -282,10 +285,10 @@ class LiveScript:
                 entry = self._entries[done] if done < self._released else None
                 lesson, executed = self._lesson, self._entries[:done]
                 if entry:
-                    self._update(entry, {"state": RUNNING, **({"by_gossip": True} if self._is_by_gossip(done) else {})})
+                    self._update(entry, {"state": RUNNING})
             # Gossip that came before a line must not be attributed to it.
             should_observe = self._gossips if entry else self.is_watched
-            if done and should_observe and (change := cluster.observe()):
+            if done and should_observe and (change := cluster.observe_round()):
                 self._record(generation, done - 1, {}, relations.annotate(change))
             if entry:
                 changes = cluster.let_gossip() if "by_gossip" in entry else []

@@ -136,7 +136,13 @@ def test_gossip_step_shows_its_hops_every_time(page: Any, play: PlayProcess) -> 
         assert texts(page, ".server .value") == ["red"] * 3
         press(page, "PageUp", "Run")
         assert (texts(page, ".hop"), texts(page, ".server .value")) == ([], ["red"])
-        press(page, "PageDown", "Next")
+        assert texts(page, "#facts code")[0] == texts(page, "#lines code")[-2] == "wait for gossip"
+        assert page.is_hidden("#gossiping")
+        page.keyboard.press("PageDown")
+        page.locator("#gossiping").wait_for()
+        page.locator("#go-on:text('Next')").wait_for()
+        shown(page)
+    assert play.until_done()[27]["text"] == "stabilize"
 
 
 def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) -> None:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from math import dist
+from pathlib import Path
 from typing import Any
 
-from support.play_page import centre, enter, expect, middle, run_step, shown, texts
-from support.playing import PlayProcess
+from support.play_page import centre, enter, expect, middle, run_step, shown, texts, visited
+from support.playing import PlayProcess, played
 
 from tools.dev.driver import wait_until
+from tools.play.lessons import LET_GOSSIP
 
 
 def record_messages(page: Any) -> None:
@@ -137,6 +139,32 @@ def test_gossip_switch(page: Any) -> None:
     page.click("#gossip[aria-checked=true]")
     expect(page, "#sentence", "on 1 of 5 servers")
     expect(page, "#lines .header", "--gossip-interval 0")
+
+
+TIMERS = "[...document.querySelectorAll('.server')].map((node) => Number(node.style.getPropertyValue('--timer')))"
+
+
+def test_timer_counts_down(tmp_path: Path, chromium: Any) -> None:
+    with played(tmp_path, "--gossip-interval=600") as play:
+        play.until_done()
+        with visited(chromium, play.address) as page:
+            expect(page, "#legend", "gossip timer")
+            play.do("put 11 k red")
+            page.wait_for_function(f"() => {{ const left = {TIMERS}[3]; return left > 0.5 && left < 0.999 }}")
+
+
+def test_overlapping_exchanges_are_drawn_together(page: Any, play: PlayProcess) -> None:
+    """The links are slow, so that the two exchanges overlap on a busy machine too."""
+    setup = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1", "shapeConnection 0 1 400ms"]
+    lines = [*setup, "put 5 k a", "put 6 k b", "", LET_GOSSIP, "stabilize", "# Answer: b"]
+    page.evaluate("""() => {
+        window.most = 0;
+        const count = () => most = Math.max(most, stage.querySelectorAll(".message.updates").length);
+        new MutationObserver(count).observe(stage, { childList: true, subtree: true });
+    }""")
+    play.post("write", text="\n".join(lines))
+    shown(page, len(lines))
+    assert page.evaluate("most") == 2
 
 
 def test_gossip_during_a_command_is_not_attributed_to_it(page: Any, play: PlayProcess) -> None:

@@ -1,6 +1,7 @@
 // The toolbar, the playback bar and the command field.
 
 import { byId, element, shorten, update } from "./elements.js";
+import { labelOf } from "./script.js";
 
 const FIRST_CLIENT = 10;
 
@@ -64,7 +65,7 @@ export function renderControls({ timeline, playback, state, status, format, show
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
   update(byId("columns"), showsClocks && format.legend(showsWriteClocks ? "write" : "node"));
-  const text = command >= 0 && `line ${command + 1}: ${shorten(timeline.entries[command].text, 60)}`;
-  const isGossip = playback.active?.isGossip || playback.active?.notes.some(({ elapsed }) => elapsed !== undefined);
-  update(byId("playing"), isGossip ? "gossip" : text);
+  byId("gossiping").hidden = !playback.isWaitingForGossip;
+  const text = command >= 0 && `line ${command + 1}: ${shorten(labelOf(timeline.entries[command]), 60)}`;
+  update(byId("playing"), status.gossip && playback.active?.isGossip ? "gossip" : text);
 }

@@ -157,7 +157,7 @@ function writeList({ timeline }, versions, describe) {
 
 function exchange(view, note) {
   const { format, showsClocks, showsVectors } = view;
-  const { from, to, vector, writes, meetings, bypassed } = note;
+  const { from, to, vector, writes, meetings, bypassed, starter } = note;
   const request = [
     "Its version vector ",
     format.element(vector),
@@ -171,6 +171,8 @@ function exchange(view, note) {
   return {
     title: `Server ${to} ${showsClocks ? "pulls" : "copies"} from server ${from}`,
     body: [
+      starter === to && element("p", { class: "cause" }, "Its gossip timer ran out."),
+      starter === from && element("p", { class: "cause" }, `Server ${from}’s timer ran out, and ${to} pulled back.`),
       showsClocks && verdicts, // first, because the card is then too long to be seen whole
       writes.length ? missing : sentence("The answer has no write, only a clock."),
       !showsClocks && verdicts,

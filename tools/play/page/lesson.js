@@ -2,7 +2,7 @@
 // A question or an answer of several paragraphs is shown one paragraph at a time.
 
 import { element, seconds, shorten } from "./elements.js";
-import { commentText, isComment, isHeader, outputOf } from "./script.js";
+import { commentText, isComment, isHeader, labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
 const ANSWER = "Answer: ";
@@ -158,7 +158,7 @@ export class Lesson {
     if (!isFinished(step)) {
       const waiting = this.commands(step).filter(({ state }) => state === WAITING);
       if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
-      const coming = waiting.map(({ text }) => element("code", {}, shorten(text, 40)));
+      const coming = waiting.map((entry) => element("code", {}, shorten(labelOf(entry), 40)));
       const facts = [...content.facts.slice(-1), ...coming];
       return { ...content, facts, label: "Run", forward: () => this.run(index) };
     }

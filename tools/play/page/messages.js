@@ -21,17 +21,18 @@ const DESCRIPTIONS = {
   value: "The reply to a get. The client checks that this is not older than what it wrote or read.",
   none: "The reply to a get: the server has no value for this key.",
   pull: "A pull: send the writes that this server is missing.",
+  prompt: "A pull, because the sender’s gossip timer ran out. It shows the receiver that it is missing a write.",
   updates: "The answer to a pull.",
   lost: "The link loses this message.",
 };
 
-/** Returns the distance from the middle of a message to its edge, in a direction. */
-function reach(angle, halfWidth) {
-  const straight = halfWidth - HALF_HEIGHT; // the rest is a semicircle
+/** Returns the distance from the middle of a message to its outline, in a direction. `margin` widens the outline. */
+function reach(angle, halfWidth, margin = 0) {
+  const [straight, radius] = [halfWidth - HALF_HEIGHT, HALF_HEIGHT + margin]; // its ends are semicircles
   const [along, across] = [Math.abs(Math.cos(angle)), Math.abs(Math.sin(angle))];
-  return HALF_HEIGHT * along < straight * across
-    ? HALF_HEIGHT / across
-    : straight * along + Math.sqrt(HALF_HEIGHT ** 2 - (straight * across) ** 2);
+  return radius * along < straight * across
+    ? radius / across
+    : straight * along + Math.sqrt(radius ** 2 - (straight * across) ** 2);
 }
 
 function contents({ kind, key, writes = [], vector, clock }, { timeline, format, showsClocks, showsVectors }) {
@@ -100,9 +101,10 @@ export class Messages {
       const scale = Math.max(0.7, picture.scale);
       const angle = Math.atan2(end.y - start.y, end.x - start.x);
       const ahead = reach(angle, width / 2);
-      const radius = (id) => radiusOf(picture.targets.get(id)) + 4;
-      const margin = (id, extent) => (radius(id) * picture.scale + extent * scale) / (distance(start, end) || 1);
-      const [first, last] = [margin(from, ahead), 1 - margin(to, ahead + ARROW_LENGTH)];
+      const radius = (id) => ((radiusOf(picture.targets.get(id)) + 4) * picture.scale) / scale;
+      const length = distance(start, end) / scale || 1;
+      const first = reach(angle, width / 2, radius(from)) / length;
+      const last = 1 - Math.max(reach(angle, width / 2, radius(to)), ahead + ARROW_LENGTH + radius(to)) / length;
       const part = reducedMotion.matches || first > last ? 0.5 : Math.min(progress, kind === "lost" ? 0.5 : 1);
       const { x, y } = between(start, end, first + (last - first) * part);
       const aside = hasOncoming ? scale * (2 + reach(angle + Math.PI / 2, width / 2)) : 0;

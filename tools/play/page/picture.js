@@ -11,6 +11,7 @@ const MIN_LABELLED_SCALE = 0.42;
 const CHARACTER_WIDTH = 7.5; // on average, in a clock
 const MAX_DRAWN_SIBLINGS = 3;
 const PARTITION_RADIUS = SERVER_RADIUS + 10; // around each server
+const TIMER_RADIUS = SERVER_RADIUS + 5;
 const LABEL_WIDTH = 112; // at least
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
@@ -122,6 +123,7 @@ export class Picture {
     Object.assign(this, { targets: positions, scale });
     this.stage.classList.toggle("ring", plan?.size > 2);
     this.renderNodes();
+    this.renderTimers();
     if (!isSameTopology) this.renderLines();
     this.settle();
   }
@@ -145,7 +147,8 @@ export class Picture {
   }
 
   renderNode({ id, isClient, isCrowded, isAbove, side }) {
-    const { state, earlier, format, showsClocks, showsWriteClocks, selected, timeline, command } = this.view;
+    const { state, earlier, format, showsClocks, showsWriteClocks, showsTimers, selected, timeline, command } =
+      this.view;
     const {
       kind,
       write,
@@ -185,6 +188,7 @@ export class Picture {
         )
         .reverse(),
       body,
+      showsTimers && isRunning && !isClient && svgElement("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1 }),
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
       svgElement(
         "g",
@@ -192,6 +196,16 @@ export class Picture {
         labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
       ),
     );
+  }
+
+  /** Draws the time that each gossip timer has left, as an arc around its server. */
+  renderTimers() {
+    if (!this.view?.showsTimers) return;
+    const { playback, status } = this.view;
+    for (const [id, node] of this.nodes) {
+      const left = (playback.state.timers.get(id) ?? 0) - playback.time;
+      node.style.setProperty("--timer", Math.max(0, left / status.interval));
+    }
   }
 
   renderLines() {

@@ -36,7 +36,11 @@ let pending = Promise.resolve(); // requests are sent one at a time, to keep the
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
 const messages = new Messages(picture, (isSelected) => (isSelected ? showMessage() : scheduleRender()));
-const playback = new Playback(timeline, messages.launch.bind(messages), scheduleRender);
+const playback = new Playback(timeline, {
+  launch: messages.launch.bind(messages),
+  render: scheduleRender,
+  tick: () => picture.renderTimers(),
+});
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({ text: () => timeline.text, isUnsaved: () => status.unsaved, save });
 const inspector = new Inspector(run, () => {
@@ -194,6 +198,7 @@ function currentView() {
     format,
     showsClocks,
     showsSiblings,
+    showsTimers: status.gossip || playback.isWaitingForGossip,
     showsWriteClocks: showsClocks && step?.detail === WRITE_CLOCKS,
     showsVectors: showsClocks && (!step || step.puller !== undefined),
     showsVerdicts: !step?.isOpen,

@@ -1,6 +1,8 @@
 // Plays the frames of the timeline, with pause, single step and speed. The cluster itself never waits for this.
+//
+// Gossip timers count down in real time between the frames, and stand still while messages travel.
 
-import { START } from "./timeline.js";
+import { RUNNING, START } from "./timeline.js";
 
 const TRAVEL_MS = 650; // of a message on an ordinary link
 const MAX_DELAY_MS = 3000; // of a slow link's delay, at most this much is added
@@ -10,10 +12,7 @@ const MAX_BACKLOG = 40; // outside lessons, more lines than this at once are not
 
 /** Returns how long a message is shown. Slow links are exaggerated, since 50 ms would go unnoticed. */
 function travelTime(state, { from, to }) {
-  const shape = state.shape(from, to);
-  if (!shape) return TRAVEL_MS;
-  const unit = { us: 0.001, ms: 1, s: 1000 }[shape.delay.match(/[a-z]+$/)];
-  return 2 * TRAVEL_MS + Math.min(MAX_DELAY_MS, Number.parseFloat(shape.delay) * unit);
+  return state.shape(from, to) ? 2 * TRAVEL_MS + Math.min(MAX_DELAY_MS, state.delay(from, to)) : TRAVEL_MS;
 }
 
 export class Playback {
@@ -28,13 +27,16 @@ export class Playback {
   isBusy = false;
   replayed = null; // the number of lines that a new cluster is still replaying
   #generation = 0;
+  #gossips = false; // whether the switch is on
+  #countdown = {}; // the `time` that the timers have reached `since` the time of a state
   #isLoading = false; // whether a long script is running
   #steps = 0; // frames to play in spite of the pause
   #jumps = 0; // a jump cancels the frame in progress
 
-  /** `launch` draws a message and returns {move(progress), remove()}. `render()` redraws the page. */
-  constructor(timeline, launch, render) {
-    Object.assign(this, { timeline, launch, render });
+  /** `launch` draws a message and returns {move(progress), remove()}. `render()` redraws the page, and
+   *  `tick()` only the gossip timers. */
+  constructor(timeline, { launch, render, tick }) {
+    Object.assign(this, { timeline, launch, render, tick });
   }
 
   get index() {
@@ -49,6 +51,18 @@ export class Playback {
     return this.midway ?? this.frame.state;
   }
 
+  /** The cluster's time, as far as the gossip timers on the screen have run. */
+  get time() {
+    return this.#countdown.since === this.state.time ? this.#countdown.time : this.state.time;
+  }
+
+  /** Whether the screen shows a lesson's line that waits for gossip. */
+  get isWaitingForGossip() {
+    const { entries, frames, done } = this.timeline;
+    if (this.rewound === null && this.isAtEnd) return entries[done]?.state === RUNNING && "by_gossip" in entries[done];
+    return frames[this.index + 1]?.line === this.frame.line && "by_gossip" in entries[this.frame.line];
+  }
+
   /** The index of the last line whose output may be shown. */
   get finished() {
     return this.frame.line - (this.frame.isFinal ? 0 : 1);
@@ -59,11 +73,14 @@ export class Playback {
   }
 
   /** Continues after an update. Lines that ran before the page was opened, or are replayed, are not animated. */
-  follow({ age, kept, lesson, count }) {
+  follow({ age, kept, lesson, count, gossip }) {
     const { frames, done } = this.timeline;
     this.isLesson = lesson;
-    if (!this.#generation) this.#jump(frames.length - 1);
-    else if (age !== this.#generation) {
+    this.#gossips = gossip;
+    if (!this.#generation) {
+      this.#jump(frames.length - 1);
+      this.#countdown = { since: this.state.time, time: Infinity };
+    } else if (age !== this.#generation) {
       this.#jump(-1);
       this.replayed = kept;
     } else if (this.replayed !== null) this.replayed = kept;
@@ -86,7 +103,10 @@ export class Playback {
 
   /** Plays one frame and pauses. From an earlier line, this plays the script again from there. */
   step() {
-    if (this.rewound !== null) this.#jump(this.rewound);
+    if (this.rewound !== null) {
+      this.#jump(this.rewound);
+      this.#countdown = {};
+    }
     this.isPaused = true;
     this.#steps = 1;
     this.#play();
@@ -120,7 +140,12 @@ export class Playback {
     this.render();
     if (this.isBusy) return;
     this.isBusy = true;
-    while (!this.isAtEnd && this.replayed === null && this.rewound === null) {
+    while (this.replayed === null && this.rewound === null) {
+      if (this.isAtEnd) {
+        if (!this.#gossips || this.isPaused || this.time >= this.#lastDue) break;
+        await this.#countDown(Infinity, () => !this.isAtEnd || this.isPaused || this.rewound !== null);
+        continue;
+      }
       const frame = this.timeline.frames[this.position + 1];
       const isComment = this.timeline.entries[frame.line].type === "skipped";
       if (!this.#visibleLegs(frame).length && (isComment || !frame.isFinal || frame.isGossip)) this.position++;
@@ -140,6 +165,8 @@ export class Playback {
     const legs = this.#visibleLegs(frame);
     const jumps = this.#jumps;
     const isCancelled = () => jumps !== this.#jumps;
+    if (frame.start) await this.#countDown(frame.start, isCancelled);
+    if (isCancelled()) return;
     this.active = frame;
     this.render();
     for (const leg of legs) {
@@ -162,6 +189,22 @@ export class Playback {
     const rest = legs.length ? READING_MS : this.isLesson ? COMMAND_MS : 0;
     this.render();
     await this.#elapse(rest, () => isCancelled() || this.isPaused);
+  }
+
+  get #lastDue() {
+    return Math.max(...this.state.timers.values());
+  }
+
+  /** Lets the gossip timers run until a time, or until all have run out. */
+  async #countDown(until, isInterrupted) {
+    const [since, from, to] = [this.state.time, this.time, Math.min(until, this.#lastDue)];
+    const isOver = () => this.state.time !== since || isInterrupted();
+    const advance = (time) => {
+      this.#countdown = { since, time };
+      this.tick();
+    };
+    await this.#elapse(to - from, isOver, (progress) => advance(from + (to - from) * progress));
+    if (!isOver()) advance(Math.max(from, to));
   }
 
   /** Waits for some animation time, which follows the speed and stands still during a pause. */

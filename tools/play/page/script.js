@@ -10,6 +10,9 @@ export const isComment = (text) => /^\s*#/.test(text);
 export const isHeader = (text) => text.startsWith("# Made with daadkvs play");
 export const commentText = (text) => text.replace(/^\s*#\s?/, "");
 
+/** Returns the name of a line on the page. */
+export const labelOf = ({ text, by_gossip: isByGossip }) => (isByGossip ? "wait for gossip" : text);
+
 /** Returns what a line printed, its error, and any deaths noticed meanwhile, as a list of {text, kind}. */
 export function outputOf({ key, answer, version, store, error, changes }) {
   const errors = [error ?? [], changes.flatMap(({ events = [] }) => events)].flat();
@@ -106,7 +109,7 @@ export class ScriptList {
     }
     const label = [
       element("span", { class: "number" }, `${first + 1}`),
-      element("code", {}, first < last ? foldedText(entries) : shorten(text, MAX_LINE_LENGTH)),
+      element("code", {}, first < last ? foldedText(entries) : shorten(labelOf(entries[0]), MAX_LINE_LENGTH)),
     ];
     const attributes = { tabindex: isCurrent ? 0 : -1, "aria-current": isCurrent ? "step" : null, "data-index": first };
     return element(
@@ -139,7 +142,7 @@ export class ScriptList {
     const entry = this.view.timeline.entries[line];
     const output = outputOf(entry).map(({ text }) => text);
     const reason = entry.why ? refusalSummary(this.view.timeline, line) : "";
-    update(byId("announcement"), `Line ${line + 1}, ${entry.text}: ${output.join(", ") || "done"}. ${reason}`);
+    update(byId("announcement"), `Line ${line + 1}, ${labelOf(entry)}: ${output.join(", ") || "done"}. ${reason}`);
   }
 
   onKey(event) {

@@ -21,12 +21,14 @@ export class ClusterState {
   sessions = new Map(); // client → key → {version, verb, guarantee}
   clocks = new Map(); // id → the node's own vector clock
   writers = new Set(); // the replicas that have accepted a write
+  timers = new Map(); // server → when its gossip timer runs out, or last did
+  time = 0; // when a timer was last restarted
 
   copy(fields = {}) {
     return Object.assign(new ClusterState(), this, fields);
   }
 
-  /** Returns the state after a change, except for the stores and the nodes' clocks, which change hop by hop.
+  /** Returns the state after a change, except for the stores and the nodes' clocks and timers, which change hop by hop.
    *  `written` is the version that the change's own line would write. */
   withStatus({ servers, clients, shapes, seen, clocks }, written) {
     const next = this.copy({ sessions: new Map(this.sessions) });
@@ -56,6 +58,11 @@ export class ClusterState {
   /** Returns the state with new clocks for some nodes, given as {id: clock}. */
   withClocks(clocks) {
     return this.copy({ clocks: new Map([...this.clocks, ...Object.entries(clocks)]) });
+  }
+
+  /** Returns the state after some gossip timers, given as {server: due}, were restarted at this time. */
+  withTimers({ timers, time }) {
+    return timers ? this.copy({ timers: new Map([...this.timers, ...Object.entries(timers)]), time }) : this;
   }
 
   clock(id) {
@@ -94,6 +101,12 @@ export class ClusterState {
     const loss = text.endsWith("%") ? words.pop() : undefined;
     const [delay, jitter] = words;
     return { delay, jitter, loss };
+  }
+
+  /** Returns the delay of a link in milliseconds. */
+  delay(...ends) {
+    const { delay = "0ms" } = this.shape(...ends) ?? {};
+    return Number.parseFloat(delay) * { us: 0.001, ms: 1, s: 1000 }[delay.match(/[a-z]+$/)];
   }
 
   /** Returns the lists of running servers that can reach each other. */

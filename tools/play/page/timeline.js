@@ -7,6 +7,7 @@
 //   notes      what explanations.js says about it
 //   isFinal    whether the line's command has finished, so that its output may be shown
 //   isGossip   whether it happened on its own, during or after the command
+//   start      for gossip, the time at which its messages left
 //
 // A message or a note that `isClockOnly` is shown only with the clocks.
 
@@ -19,7 +20,8 @@ export const [WAITING, QUEUED, RUNNING, DONE] = [0, 1, 2, 3]; // the states of a
 
 export const START = { line: -1, legs: [], state: new ClusterState(), notes: [], isFinal: true };
 
-const MAX_SEQUENTIAL = 8; // with more messages, independent ones are shown at the same time
+const MAX_SEQUENTIAL = 8; // with more messages of stabilize, independent ones are shown at the same time
+const TOLERANCE_MS = 150; // times of gossip that differ by less count as equal
 
 export class Timeline {
   entries = [];
@@ -123,9 +125,11 @@ export class Timeline {
     if (!isGossip && !isStabilize) {
       if (!frames.length) frames.push({ legs: [], notes: [], state });
       frames.at(-1).isFinal = true;
-    }
-    for (const round of rounds(messages.filter((message) => !isClients(message)))) {
-      const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state);
+      frames.at(-1).state = frames.at(-1).state.withTimers(change);
+    } else state = state.withTimers(change);
+    const exchanges = messages.filter((message) => !isClients(message));
+    for (const round of isStabilize ? stabilizeRounds(exchanges) : gossipRounds(exchanges, state)) {
+      const frame = this.exchangeFrame(round, frames.at(-1)?.state ?? state, !isStabilize);
       if (frame.legs.length) frames.push({ ...frame, isGossip: !isStabilize, isFinal: !isStabilize });
     }
     if (!frames.length) frames.push({ legs: [], notes: [], state });
@@ -142,10 +146,11 @@ export class Timeline {
   }
 
   /** Returns the frame in which servers send their version vectors and receive the writes that they are missing. */
-  exchangeFrame(messages, before) {
-    const [requests, replies, notes] = [[], [], []];
+  exchangeFrame(messages, before, isGossip) {
+    const [prompts, requests, replies, notes] = [[], [], [], []];
     let state = before;
-    for (const { from, to, lost, vector, writes, clock, merged, elapsed } of messages) {
+    for (const message of messages) {
+      const { from, to, lost, vector, writes, clock, merged, elapsed, time, due } = message;
       if (lost) {
         requests.push(lostMessage({ from, to }));
         continue;
@@ -159,13 +164,29 @@ export class Timeline {
       const origins = received.map(({ server }) => server).filter((server) => server !== from);
       const bypassed =
         !state.shape(from, to) && origins.find((id) => state.servers.get(to)?.includes(id) && state.shape(id, to));
+      const starter = isGossip && starterOf(message, before);
+      if (starter === from) prompts.push({ from, to, kind: "prompt", label: "pull", isClockOnly });
       requests.push({ from: to, to: from, kind: "pull", label: "pull", vector, isClockOnly });
       replies.push({ from, to, kind: "updates", label, writes, clock, isClockOnly });
       const clocks = { own: state.clock(to), clock, merged };
-      notes.push({ kind: "exchange", from, to, vector, writes, meetings, bypassed, elapsed, isClockOnly, ...clocks });
-      state = after.withClocks({ [to]: merged });
+      notes.push({
+        kind: "exchange",
+        from,
+        to,
+        vector,
+        writes,
+        meetings,
+        bypassed,
+        starter,
+        elapsed,
+        isClockOnly,
+        ...clocks,
+      });
+      state = after.withClocks({ [to]: merged }).withTimers({ timers: due && { [to]: due }, time });
     }
-    return { legs: [requests, replies].filter((leg) => leg.length), notes, state };
+    const startOf = (message) => before.timers.get(starterOf(message, before)) ?? pullTime(message, before);
+    const start = isGossip && Math.max(...messages.map(startOf));
+    return { legs: [prompts, requests, replies].filter((leg) => leg.length), notes, state, start };
   }
 }
 
@@ -214,8 +235,37 @@ function getFrames({ ids: [client], key, server, version }, { before, after, clo
 
 const OPERATIONS = { put: putFrames, get: getFrames };
 
-/** Splits messages into rounds, so that a server passes a write on only after it has received it. */
-function rounds(messages) {
+/** Returns when the pull of an exchange left, or when a message was lost. */
+const pullTime = ({ from, to, time, lost }, state) => time - (lost ? 0 : 2 * state.delay(from, to));
+
+/** Returns the server whose timer started an exchange of gossip. If that is the sender, the receiver has pulled in
+ *  return. A retry has none. */
+function starterOf(message, state) {
+  const { from, to } = message;
+  const [left, delay] = [pullTime(message, state), state.delay(from, to)];
+  const tolerance = TOLERANCE_MS + delay / 2; // for jitter
+  const ranOutAt = (id, time) => Math.abs(state.timers.get(id) - time) < tolerance;
+  return ranOutAt(to, left) ? to : ranOutAt(from, left - delay) && from;
+}
+
+/** Splits gossip into rounds of exchanges that overlap in time, unless one passes on a write that the other brought. */
+function gossipRounds(messages, state) {
+  const result = [];
+  for (const [index, message] of messages.entries()) {
+    const { from, to, writes = [] } = message;
+    const lastWith = (test) => result.findLastIndex((round) => round.some(test));
+    const overlaps = pullTime(message, state) < messages[index - 1]?.time + TOLERANCE_MS;
+    const round = Math.max(
+      overlaps ? lastWith((other) => other.isFirst || other.to === to) : result.length,
+      lastWith((other) => other.to === from && other.writes?.some((one) => writes.includes(one))) + 1,
+    );
+    result[round] = [...(result[round] ?? []), { ...message, isFirst: !overlaps }];
+  }
+  return result;
+}
+
+/** Splits the messages of stabilize into rounds, so that a server passes a write on only after it has received it. */
+function stabilizeRounds(messages) {
   if (messages.length <= MAX_SEQUENTIAL) return messages.map((message) => [message]);
   const result = [];
   const lastReceived = new Map(); // server → round
