@@ -107,6 +107,7 @@ class PlayApi:
         return {
             "title": self.title,
             "clocks": name in lessons.WITH_CLOCKS,
+            "disks": name in lessons.WITH_DISKS,
             "lesson": lessons.is_lesson(lines),
             "exercise": exercise and self._progress(exercise),
         }

@@ -35,6 +35,9 @@ UNLISTED = ("6-lost-disk", "8-rumours", "tour")
 WITH_CLOCKS = ("shopping-cart", "3-concurrent-writes", "5-chain")
 """These lessons and their exercises open with the vector clocks visible, unless a direction hides them."""
 
+WITH_DISKS = ("4-revival",)
+"""These lessons and their exercises show each server's disk."""
+
 WITH_GOSSIP = ("9-outcomes",)
 """The answers of these lessons hold with gossip too. The others assume that it is off."""
 

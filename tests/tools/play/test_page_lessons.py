@@ -167,6 +167,17 @@ def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) 
     expect(page, ".unseen", "Client 11 has neither read nor written rice+fig.")
 
 
+def test_disk_outlives_its_server(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "4-revival")
+    run_step(page)
+    assert texts(page, ".dead .record") == ["city: Athens"]
+    assert texts(page, '[data-id="0"] .record') == ["city: Athens", "city: Sparta"]
+    expect(page, ".kill", "watchdog")
+    for _ in range(2):
+        run_step(page)
+    expect(page, ".recovery", "city: Athens")
+
+
 def test_step_shows_the_key_that_it_names(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "1-partition")
     for _ in range(3):

@@ -1,4 +1,4 @@
-// The cards in the panel that explain puts, gets and exchanges, newest first. They mention clocks only if those are on.
+// The cards in the panel that explain what happens, newest first. They mention clocks only if those are on.
 
 import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
@@ -201,7 +201,23 @@ function summary(view, { exchanges }) {
   };
 }
 
-const CARDS = { put, read, miss, refusal, exchange, summary };
+const kill = (_, { server }) => ({
+  title: `Server ${server} is killed`,
+  body: sentence("Its watchdog sends SIGKILL and waits until the process is gone. Its memory is lost; its disk stays."),
+});
+
+function recovery(view, { server, writes }) {
+  const found = writes.length ? ", and holds again:" : ", and finds no write.";
+  return {
+    title: `Server ${server} recovers`,
+    body: [
+      sentence(`Its watchdog starts a new process, which replays the log on its disk${found}`),
+      writeList(view, writes, ({ version }) => `(line ${version})`),
+    ],
+  };
+}
+
+const CARDS = { put, read, miss, refusal, exchange, summary, kill, recovery };
 
 /** Returns the notes of some frames, each with its `line` and `isGossip`, and with similar exchanges combined. */
 function collectNotes(frames, showsClocks) {

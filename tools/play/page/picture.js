@@ -1,6 +1,7 @@
 // Draws the cluster as SVG: partitions, links, servers and clients.
 
 import { CLIENT_RADIUS, LINE_HEIGHT, labelOffset, layOut, SERVER_RADIUS } from "./cluster-layout.js";
+import { DISK, drawDisk } from "./disk.js";
 import { count, shorten, svgElement, update } from "./elements.js";
 import { layOutFixed, ringPairs } from "./fixed-layout.js";
 import { between, convexHull, distance, pathThrough } from "./geometry.js";
@@ -49,14 +50,15 @@ function clientLook({ state, timeline, playback, key, command }, id) {
 }
 
 /** Returns the room for the labels of a server and a client. In a lesson, that stays the same from step to step. */
-function labelSizes({ state, format, key, plan, showsClocks, showsSiblings }) {
+function labelSizes({ state, status, format, key, plan, showsClocks, showsSiblings }) {
   const hasSiblings = showsSiblings && state.running.some((id) => state.siblings(id, key).length > 1);
   const texts = [{}, ...state.clocks.values()].map((clock) => format.text(clock));
   const characters = plan ? 3 * plan.size + 2 : showsClocks ? Math.max(...texts.map(({ length }) => length)) : 0;
   const width = Math.max(LABEL_WIDTH, CHARACTER_WIDTH * characters);
   const lines = plan ? [3, 3] : [1 + showsClocks + hasSiblings, 2 + showsClocks];
   const [server, client] = lines.map((number) => ({ width, height: LINE_HEIGHT * number }));
-  return { server, client };
+  if (!status.disks) return { server, client };
+  return { server: { width: Math.max(width, DISK.width), height: server.height + DISK.height }, client };
 }
 
 const pairsOf = (ids) => ids.flatMap((one, position) => ids.slice(position + 1).map((other) => [one, other]));
@@ -168,6 +170,8 @@ export class Picture {
     }).filter(([, content]) => content);
     const offset = labelOffset({ isClient });
     const top = (isAbove ? -offset - labels.length * LINE_HEIGHT : offset) + 15; // the first baseline
+    const beyondLabels = offset + Math.max(1, labels.length) * LINE_HEIGHT + 4;
+    const diskPlace = { x: ((side ?? 0) * DISK.width) / 2, y: isAbove ? -beyondLabels - DISK.height : beyondLabels };
     const size = 2 * CLIENT_RADIUS;
     const body = isClient
       ? svgElement("rect", { class: "body", x: -CLIENT_RADIUS, y: -CLIENT_RADIUS, width: size, height: size, rx: 8 })
@@ -187,6 +191,7 @@ export class Picture {
           svgElement("circle", { class: "loser", r: SERVER_RADIUS - 4, cx: 17 + 10 * index, "--fill": fill }),
         )
         .reverse(),
+      this.view.status.disks && isLabelled && !isClient && drawDisk(this.view, id, diskPlace),
       body,
       showsTimers && isRunning && !isClient && svgElement("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1 }),
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),

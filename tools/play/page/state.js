@@ -21,6 +21,7 @@ export class ClusterState {
   sessions = new Map(); // client → key → {version, verb, guarantee}
   clocks = new Map(); // id → the node's own vector clock
   writers = new Set(); // the replicas that have accepted a write
+  logs = new Map(); // server → the last write that it logged, as {version, previous}
   timers = new Map(); // server → when its gossip timer runs out, or last did
   time = 0; // when a timer was last restarted
 
@@ -53,6 +54,21 @@ export class ClusterState {
   withSiblings(server, pairs, isWhole = false) {
     const store = new Map([...((!isWhole && this.stores.get(server)) || []), ...pairs]);
     return this.copy({ stores: new Map(this.stores).set(server, store) });
+  }
+
+  /** Returns the state after a server has appended some versions to its log. */
+  withLogged(server, versions) {
+    const last = versions.reduce((previous, version) => ({ version, previous }), this.logs.get(server));
+    return this.copy({ logs: new Map(this.logs).set(server, last) });
+  }
+
+  /** Returns the last `limit` versions that a server has logged, oldest first. */
+  log(server, limit) {
+    const versions = [];
+    for (let last = this.logs.get(server); last && versions.length < limit; last = last.previous) {
+      versions.unshift(last.version);
+    }
+    return versions;
   }
 
   /** Returns the state with new clocks for some nodes, given as {id: clock}. */

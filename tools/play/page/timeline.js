@@ -79,7 +79,7 @@ export class Timeline {
    *  of a key. The cluster reports only where a command ends, so this derives the hops on the way. */
   receive(before, server, versions) {
     const meetings = [];
-    let state = before;
+    let state = before.withLogged(server, versions);
     for (const incoming of versions) {
       const { key } = this.write(incoming);
       if (state.siblings(server, key).includes(incoming)) continue;
@@ -119,7 +119,7 @@ export class Timeline {
     let state = before.withStatus(change, line + 1);
     const operation = !isGossip && entry.type === "ok" && OPERATIONS[entry.f];
     const send = sender(messages.filter(isClients));
-    const frames = operation ? operation(entry, { before, after: state, clocks, send, timeline: this }) : [];
+    const frames = operation ? operation(entry, { before, after: state, change, clocks, send, timeline: this }) : [];
     // Only stabilize starts exchanges. Those that happen while another command runs are gossip, and are shown after it.
     const isStabilize = !isGossip && entry.f === "stabilize";
     if (!isGossip && !isStabilize) {
@@ -206,7 +206,10 @@ function putFrames({ ids: [client], key, value, server, version }, { before, aft
   ];
   const [held, unseen] = [before.siblings(server, key), timeline.unseen(before, version)];
   const notes = [{ kind: "put", client, server, held, unseen, incoming: version, own, clock }];
-  const stored = after.withSiblings(server, [[key, [version]]]).withClocks({ [server]: stamp });
+  const stored = after
+    .withLogged(server, [version])
+    .withSiblings(server, [[key, [version]]])
+    .withClocks({ [server]: stamp });
   const midway = stored.copy({ sessions: before.sessions });
   return [{ legs, notes, midway, state: stored.withClocks({ [client]: clocks[client] ?? clock }) }];
 }
@@ -233,7 +236,15 @@ function getFrames({ ids: [client], key, server, version }, { before, after, clo
   });
 }
 
-const OPERATIONS = { put: putFrames, get: getFrames };
+const killFrames = ({ ids: [server] }, { after }) => [{ legs: [], notes: [{ kind: "kill", server }], state: after }];
+
+/** Returns a frame if the server has run before. It lists the values that the new process reports. */
+function joinFrames({ ids: [server] }, { before, after, change }) {
+  const notes = [{ kind: "recovery", server, writes: Object.values(change.stores?.[server] ?? {}) }];
+  return before.servers.has(server) ? [{ legs: [], notes, state: after }] : [];
+}
+
+const OPERATIONS = { put: putFrames, get: getFrames, killServer: killFrames, joinServer: joinFrames };
 
 /** Returns when the pull of an exchange left, or when a message was lost. */
 const pullTime = ({ from, to, time, lost }, state) => time - (lost ? 0 : 2 * state.delay(from, to));
