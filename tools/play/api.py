@@ -106,6 +106,7 @@ class PlayApi:
         name = exercise.lesson if exercise else lesson.name if lesson else None
         return {
             "title": self.title,
+            "name": name,
             "clocks": name in lessons.WITH_CLOCKS,
             "disks": name in lessons.WITH_DISKS,
             "lesson": lessons.is_lesson(lines),

@@ -57,17 +57,21 @@ def test_first_lesson_defines_terms_before_using_them(page: Any) -> None:
     expect(page, "#go-on", "Next")
     assert texts(page, ".picture .id") == ["0", "10"]
     defined = []
-    while page.inner_text("#go-on") != "More":
+    while page.inner_text("#go-on") != "Next lesson":
         press(page, "PageDown", "Next|More" if page.inner_text("#go-on") == "Run" else "Next|Run|More")
         for term in dict.fromkeys(jargon.findall(page.inner_text("body"))):
             if term not in defined:
                 assert re.search(f"{term}, which means|called a {term}", page.inner_text("#sentence"))
                 defined.append(term)
     assert defined == ["ERR_KEY", "pull", "stale", "ERR_DEP"]
-    page.click("#go-on")
+    page.keyboard.press("PageDown")
+    expect(page, "#topic", "Partition and heal")
+    page.click("#lessons")
     titles = texts(page, "dialog li > :first-child")
-    assert titles[0] == "First steps"
+    assert (titles[0], texts(page, "dialog [aria-current]")) == ("First steps", ["Partition and heal"])
     assert not any("tour" in title for title in titles)
+    page.click("dialog :text('Free play')")
+    expect(page, "#sentence", "New here?")
 
 
 def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
@@ -107,14 +111,15 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
     open_lesson(page, play, name)
     slides = []
     places = set()
-    while (label := page.inner_text("#go-on")) != "More":
+    while (label := page.inner_text("#go-on")) not in ("Next lesson", "More"):
         slides.append((label, slide()))
         press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run|More")
         places |= {tuple(place) for place in page.evaluate(SERVER_PLACES)}
     assert places
     for (server, *place), (other, *other_place) in combinations(places, 2):
         assert server != other or dist(place, other_place) < 30  # a long caption shrinks the diagram a little
-    page.keyboard.press("PageDown")  # a dialog would trap the remote
+    if label == "More":
+        page.keyboard.press("PageDown")  # a dialog would trap the remote
     for label, expected in reversed(slides):
         press(page, "PageUp", label)
         assert slide() == expected

@@ -14,7 +14,7 @@ export class Dialogs {
   lessons = []; // [name, title, number of exercises]
   commands = []; // [usage, summary]
 
-  /** `script` has the functions text, isUnsaved and save. */
+  /** `script` has the functions text, isUnsaved and save, and `lesson`, which returns the current lesson's name. */
   constructor(script) {
     this.script = script;
   }
@@ -56,10 +56,20 @@ export class Dialogs {
         button(`Exercise ${number + 1}`, () => this.replaceScript("exercise", { name, number }), {
           "aria-label": `Exercise ${number + 1} of ${title}`,
         });
-      const lesson = button(title, () => this.replaceScript("lesson", { name }));
+      const isCurrent = name === this.script.lesson();
+      const lesson = button(title, () => this.replaceScript("lesson", { name }), { "aria-current": isCurrent || null });
       return element("li", {}, lesson, Array.from({ length: count }, exercise));
     };
-    this.show("Lessons", element("ul", {}, this.lessons.map(row)));
+    this.show("Lessons", element("ul", {}, this.lessons.map(row)), [
+      button("Free play", () => this.replaceScript("new"), { class: "outlined" }),
+    ]);
+  }
+
+  /** Returns a function that opens the lesson after the current one, or null if there is none. */
+  nextLesson() {
+    const index = this.lessons.findIndex(([name]) => name === this.script.lesson());
+    const [name] = (index >= 0 && this.lessons[index + 1]) || [];
+    return name ? () => this.replaceScript("lesson", { name }) : null;
   }
 
   showOpen() {

@@ -1,7 +1,7 @@
 // Presents a lesson. Each step is shown twice: as a question before its commands run, and with its answer afterwards.
 // A question or an answer of several paragraphs is shown one paragraph at a time.
 
-import { element, seconds, shorten } from "./elements.js";
+import { button, element, seconds, shorten } from "./elements.js";
 import { commentText, isComment, isHeader, labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
@@ -92,7 +92,7 @@ export class Lesson {
   pages = []; // for each step, the paragraph of its question that the user has reached
   answerPages = []; // the same for its answer
 
-  /** `actions` has the functions advance, goBack, redraw, selectKey and showLessons. */
+  /** `actions` has the functions advance, goBack, nextLesson, redraw, selectKey and showLessons. */
   constructor(actions) {
     this.actions = actions;
   }
@@ -165,8 +165,16 @@ export class Lesson {
     if (answerPage < answers.length - 1) {
       return { ...content, label: "Next", forward: () => this.turnTo(this.answerPages, answerPage + 1) };
     }
-    if (!steps[index + 1]) return { ...content, label: "More", action: this.actions.showLessons };
-    return { ...content, label: "Next", forward: () => this.ask(index + 1) };
+    if (steps[index + 1]) return { ...content, label: "Next", forward: () => this.ask(index + 1) };
+    const { nextLesson, showLessons } = this.actions;
+    const forward = nextLesson();
+    if (!forward) return { ...content, label: "More", action: showLessons };
+    return {
+      ...content,
+      facts: [button("Lessons and exercises", showLessons), ...content.facts],
+      label: "Next lesson",
+      forward,
+    };
   }
 
   commands({ first, last }) {

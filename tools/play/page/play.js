@@ -42,7 +42,12 @@ const playback = new Playback(timeline, {
   tick: () => picture.renderTimers(),
 });
 const script = new ScriptList((line) => playback.rewind(line));
-const dialogs = new Dialogs({ text: () => timeline.text, isUnsaved: () => status.unsaved, save });
+const dialogs = new Dialogs({
+  text: () => timeline.text,
+  isUnsaved: () => status.unsaved,
+  lesson: () => status.name,
+  save,
+});
 const inspector = new Inspector(run, () => {
   picture.focus(inspector.id);
   select(null);
@@ -51,6 +56,7 @@ const versions = new Versions(scheduleRender);
 const caption = new Caption({
   advance,
   goBack: (lines) => send("go-back", { lines }),
+  nextLesson: () => dialogs.nextLesson(),
   redraw: scheduleRender,
   selectKey,
   showFirstLesson: () => dialogs.replaceScript("lesson", { name: dialogs.lessons[0][0] }),
