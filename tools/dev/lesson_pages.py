@@ -215,7 +215,10 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
                 yield _paragraph(text.removeprefix("# "))
             commands = []
         elif kind == "direction" and any(line == LET_GOSSIP for _, line in block):
-            yield "([Play](../play.md) waits for gossip here, and times each hop. A script can't, so it uses `stabilize`.)"
+            yield (
+                "([Play](../play.md) waits for gossip here, and times each hop. A script can't, "
+                "so it uses `stabilize`.)"
+            )
     yield from _answer(lesson, commands)
 
 
@@ -267,7 +270,8 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
     if "\nshapeConnection" in lesson.script:
         yield _paragraph(
             "A message on a slow link is drawn steeper, though not to scale, and labelled with the link's delay. One "
-            "that ends in a cross is lost. [This chart](../staleness.svg) shows how long gossip alone takes over such links."
+            "that ends in a cross is lost. [This chart](../staleness.svg) shows how long gossip alone takes over "
+            "such links."
         )
     yield from _clocks(lesson.timeline)
 

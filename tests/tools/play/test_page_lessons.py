@@ -170,6 +170,8 @@ def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) 
         run_step(page)
     assert texts(page, ".server .labels") == ["rice+fig [5, 2]", "rice+ham [5, 3]"]
     expect(page, ".unseen", "Client 11 has neither read nor written rice+fig.")
+    shown(page, len(play.do("stabilize")))
+    expect(page, "#writes", "rice+ham has replaced all the others")
 
 
 def test_disk_outlives_its_server(page: Any, play: PlayProcess) -> None:

@@ -3,7 +3,7 @@
 // A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
 // extends to the left (-1) or right (1). `labels` has the {width, height} of the label of a `server` and a `client`.
 
-import { crosses, overlap } from "./geometry.js";
+import { crosses, distance, overlap } from "./geometry.js";
 
 export const SERVER_RADIUS = 30;
 export const CLIENT_RADIUS = 19;
@@ -115,6 +115,7 @@ export function ring(circle, seats, labels, isNarrow) {
       const places = placesAround(server, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH, isNarrow);
       const isFree = (place) => !boxesOf(place, labels).some((own) => boxes.some((box) => overlap(own, box)));
       const isClear = (place) =>
+        clients.every((other) => distance(other, place) > 4 * CLIENT_RADIUS) &&
         !boxes.some((box) => box !== body && crosses(server, place, box)) &&
         !boxesOf(place, labels).some((own) => links.some((link) => crosses(...link, own)));
       const place = places.find((one) => isFree(one) && isClear(one)) ?? places.find(isFree) ?? places.at(-1);

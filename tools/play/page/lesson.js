@@ -109,7 +109,7 @@ export class Lesson {
     if (isLeft && playback.rewound === null) index++;
     Object.assign(this, { steps, index, entries: timeline.entries });
     const step = steps[index];
-    const isOpen = index > 0 && !this.hasRun(step.start);
+    const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
     return step && { ...step, isOpen, taught: steps[index - isOpen].detail };
   }
 

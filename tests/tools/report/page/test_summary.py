@@ -20,7 +20,10 @@ from tools.dev.driver import run
 @pytest.mark.long
 def test_valid_verdict(page: Any) -> None:
     text_shown = page.locator("#verdict").inner_text()
-    assert text_shown.split("\n\n") == ["✓ valid 24 commands checked", "The script prints the same, however gossip runs."]
+    assert text_shown.split("\n\n") == [
+        "✓ valid 24 commands checked",
+        "The script prints the same, however gossip runs.",
+    ]
 
 
 @pytest.mark.long
