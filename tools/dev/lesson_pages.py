@@ -207,12 +207,14 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
             commands = list(block)
             yield _listing(commands)
         elif kind == "comment":
-            text = "\n".join(line for _, line in block).replace("\n# ", " ")
-            if text.startswith(ANSWER):
-                yield from _answer(lesson, commands, _paragraph(capital(text.removeprefix(ANSWER))))
+            text = "\n".join(line for _, line in block).removeprefix("#\n")
+            first, *rest = (part.replace("\n# ", " ") for part in text.split("\n#\n"))
+            paragraphs = [_paragraph(part.removeprefix("# ")) for part in (capital(first.removeprefix(ANSWER)), *rest)]
+            if first.startswith(ANSWER):
+                yield from _answer(lesson, commands, *paragraphs)
             else:
                 yield from _answer(lesson, commands)
-                yield _paragraph(text.removeprefix("# "))
+                yield from paragraphs
             commands = []
         elif kind == "direction" and any(line == LET_GOSSIP for _, line in block):
             yield (
@@ -223,7 +225,7 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
 
 
 def _kind(line: str) -> str:
-    if line in ("", "#"):
+    if not line:
         return "blank"
     if line.startswith(DIRECTION):
         return "direction"
