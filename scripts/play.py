@@ -24,6 +24,7 @@ from pathlib import Path
 from console.command_line import seconds
 from console.help import SUMMARIES
 from control.examples import script_path
+from formats.commands import UnsupportedCommandError
 from formats.text import NotTextError, read_file
 from scripts.shared import make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
@@ -51,7 +52,7 @@ def _serve(api: PlayApi, options: argparse.Namespace) -> int:
             api.open(read_file(path, MAX_REQUEST_BYTES), path.name)
     except OSError as error:
         return _fail(f"{options.script}: {error.strerror}")
-    except NotTextError as error:
+    except (NotTextError, UnsupportedCommandError) as error:
         return _fail(f"{options.script}: {error}")
     try:
         server = WebServer(api, options.port)

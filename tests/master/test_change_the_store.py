@@ -98,9 +98,11 @@ def test_tools_refuse_a_new_command(kill_client: Experiment) -> None:
         ("check", "history", 2, 10),  # after the header, two lines for each command
         ("report", "trace", 1, 5),
         ("outcomes", "script.txt", 2, 5),
+        ("play", "script.txt", "--no-browser", 2, 5),
         ("grade", "suite", "--master=true", 2, 5),
         ("test", "true", "--tests=suite", 2, 5),
     ):
         done = kill_client.run(f"scripts/{tool}.py", *arguments)
-        assert re.fullmatch(f".*line {line}: .*killClient.* know.*\n", done.stdout + done.stderr), done
+        printed = (done.stdout + done.stderr).removesuffix("(line numbers refer to history)\n")
+        assert re.fullmatch(f".*line {line}: .*killClient.* know.*\n", printed), done
         assert done.returncode == status, tool

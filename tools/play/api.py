@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from control import grammar
 from control.advice import suggest_fix
+from formats.commands import is_command_name
 from formats.text import clean
 from tools.play import goals, lessons
 from tools.play.live_cluster import Json
@@ -49,8 +51,8 @@ class PlayApi:
         return lesson.title if lesson else self._file_name or UNTITLED
 
     def open(self, data: bytes, file_name: str = "") -> None:
-        """Load the contents of a script file. Raises NotTextError."""
-        self.script.open(_split(clean(data).decode("utf-8", "replace")))
+        """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError."""
+        self.script.open(_script_lines(clean(data).decode("utf-8", "replace")))
         self._file_name = file_name
 
     def contents(self) -> Json:
@@ -58,7 +60,9 @@ class PlayApi:
         listed = [lesson for lesson in lessons.catalogue().values() if lesson.name not in lessons.UNLISTED]
         return {
             "lessons": [(lesson.name, lesson.title, len(lesson.exercises)) for lesson in listed],
-            "commands": [(grammar.usage(name), self._summaries[name]) for name in grammar.COMMANDS],
+            "commands": [
+                (grammar.usage(name), self._summaries[name]) for name in grammar.COMMANDS if is_command_name(name)
+            ],
         }
 
     def handle(self, path: str, request: Any) -> Json | None:
@@ -75,7 +79,7 @@ class PlayApi:
                 lines = [_validate(line) for line in request["lines"]]
                 self.script.insert(lines, None if after is None else max(0, int(after)))
             case "/write":
-                self.script.edit(_split(str(request["text"])))
+                self.script.edit(_script_lines(str(request["text"])))
             case "/go-on":
                 self.script.advance()
             case "/go-back":
@@ -123,11 +127,22 @@ def _split(text: str) -> list[str]:
     return text.encode("utf-8", "replace").decode().replace("\r\n", "\n").removesuffix("\n").split("\n")
 
 
+def _script_lines(text: str) -> list[str]:
+    """Split a script into lines. Raises UnsupportedCommandError; a typo is shown at its line instead."""
+    lines = _split(text)
+    for number, line in enumerate(lines, 1):
+        with suppress(grammar.CommandError):
+            if (command := grammar.parse(line.encode())) is not None:
+                command.check_known(f"line {number}")
+    return lines
+
+
 def _validate(text: str) -> str:
     """Return a typed line without surrounding whitespace. Raises InputError, which keeps typos out of the script."""
     (line,) = _split(text.strip(" \t\r\n"))
     try:
-        grammar.parse(line.encode())
+        if (command := grammar.parse(line.encode())) is not None:
+            command.check_known(where="")
     except grammar.CommandError as error:
         advice = suggest_fix(line.encode())
         raise InputError(f"{error}; {advice}" if advice else f"{error}") from error

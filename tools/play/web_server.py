@@ -30,6 +30,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from daadkvs import DaadkvsError
+from formats.commands import UnsupportedCommandError
 from formats.text import NotTextError, capital
 from tools.play.api import InputError, PlayApi
 from tools.play.live_cluster import Json
@@ -193,7 +194,7 @@ class _Handler(BaseHTTPRequestHandler):
             raise RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
         try:
             return _json(self._dispatch(self.rfile.read(int(size))))
-        except (InputError, NotTextError) as error:  # a user's mistake is not an HTTP error
+        except (InputError, NotTextError, UnsupportedCommandError) as error:  # a user's mistake is not an HTTP error
             return _refusal(error)
         except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError) as error:
             raise RequestError(HTTPStatus.BAD_REQUEST, f"malformed request: {error}") from error
