@@ -21,25 +21,31 @@ Check = Callable[[Any], bool]
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
-_REJECTED = "The input is malformed."
+_REJECTED = "The input was rejected."
+
+
+def rejection(error: Exception) -> Exception:
+    """Mark an error as the fault of a caller or its input, and not as a bug. Return it."""
+    error.add_note(_REJECTED)
+    return error
 
 
 def decoder(decode: Callable[_P, _T]) -> Callable[_P, _T]:
-    """Mark a function whose ValueError or TypeError means malformed input, and not a bug."""
+    """Make every ValueError or TypeError of a function a `rejection`."""
 
     @wraps(decode)
     def marked(*args: _P.args, **kwargs: _P.kwargs) -> _T:
         try:
             return decode(*args, **kwargs)
         except (ValueError, TypeError) as error:
-            error.add_note(_REJECTED)
+            rejection(error)
             raise
 
     return marked
 
 
 def is_rejection(error: BaseException) -> bool:
-    """Return whether a `decoder` has raised this error."""
+    """Return whether an error is a `rejection`."""
     return _REJECTED in getattr(error, "__notes__", ())
 
 

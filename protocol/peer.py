@@ -259,7 +259,7 @@ class Peer:
         """Apply a prepared batch. Raises ValueError if it is not prepared."""
         decision = self.batches.close(batch_id)
         if decision is None:
-            raise ValueError(f"batch {batch_id} is not prepared")
+            raise validation.rejection(ValueError(f"batch {batch_id} is not prepared"))
         self._apply(decision, now)
         self.batches.prepared = None
 

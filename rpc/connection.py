@@ -75,6 +75,8 @@ class UnresponsiveError(CallError):
 class ResourceLimitError(UnreachableError):
     """The call didn't run for lack of a thread, process or descriptor. It may succeed later."""
 
+    errno = errno.EAGAIN  # so that it counts as a shortage, and not as a bug (rpc/debugging.py)
+
 
 class RemoteError(CallError):
     """The peer raised an unexpected exception or sent a malformed answer."""

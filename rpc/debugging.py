@@ -27,6 +27,8 @@ from rpc import tagged_output
 
 SHORTAGES = (errno.ENOMEM, errno.EAGAIN, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT)
 
+SPARE_BYTES = 1 << 20
+
 _run_directory: str | None = None  # None outside a run, and on other machines
 _terminal: str | None = None
 _reported: set[tuple[str, int | None]] = set()  # files and lines
@@ -62,6 +64,7 @@ def report_bug(error: BaseException | None) -> None:
     if error is None or not _is_bug(error):
         return
     with suppress(OSError, MemoryError):
+        bytes(SPARE_BYTES)  # a lack of memory can also surface as another error, such as RuntimeError
         import traceback  # most runs never need it
 
         frames = traceback.extract_tb(error.__traceback__)

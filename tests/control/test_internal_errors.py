@@ -1,4 +1,4 @@
-"""An exception inside any process becomes one clear error."""
+"""An exception inside any process becomes one clear error, beside its traceback."""
 
 from __future__ import annotations
 
@@ -54,7 +54,9 @@ def run_replaced(replacement: str, script: str, *options: str, pipeline: bool = 
         check=False,
         cwd=ROOT,
     )
-    return Result(done.stdout, done.stderr.decode("utf-8", "surrogateescape"), done.returncode)
+    lines = done.stderr.decode("utf-8", "surrogateescape").splitlines(keepends=True)
+    assert any(line.endswith(f"] {ON_PURPOSE}\n") for line in lines) == ("fail" in replacement)
+    return Result(done.stdout, "".join(line for line in lines if not line.startswith("[")), done.returncode)
 
 
 FAILED = "server 0 failed, and was killed: "
@@ -118,7 +120,7 @@ def test_failure_is_one_clear_error(replacement: str, script: str, errors: list[
     result = run_replaced(replacement, script)
     assert [error.split(": ", 2)[2] for error in result.errors] == errors
     assert all(error.startswith("error: line ") for error in result.errors)
-    assert result.status == (1 if errors else 0)
+    assert result.status == 1
 
 
 BATCH = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 k v\nput 6 k w\nget 5 k\nget 6 k\n"

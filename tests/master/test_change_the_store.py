@@ -27,6 +27,7 @@ class Experiment:
         self.folder = folder
         self.files = dict(re.findall(r"--- (\S+)\n((?:(?!---).*\n)+)", diff))
         copy_sources(folder)
+        (folder / "examples").symlink_to(ROOT / "examples")
         (folder / "script.txt").write_text(self.script)
 
     def apply(self) -> None:
@@ -100,7 +101,7 @@ def test_tools_refuse_a_new_command(kill_client: Experiment) -> None:
         ("outcomes", "script.txt", 2, 5),
         ("play", "script.txt", "--no-browser", 2, 5),
         ("grade", "suite", "--master=true", 2, 5),
-        ("test", "true", "--tests=suite", 2, 5),
+        ("test", "script.txt", "--master=true", 2, 5),
     ):
         done = kill_client.run(f"scripts/{tool}.py", *arguments)
         printed = (done.stdout + done.stderr).removesuffix("(line numbers refer to history)\n")
