@@ -104,8 +104,9 @@ def merge(mine: Siblings, theirs: Sequence[Write], order: CausalOrder) -> Siblin
 
     A write that both sides hold is kept once. Writes of the same side are concurrent, and need no comparison.
     """
-    theirs = order.not_covered(theirs, by=mine)
-    mine = order.not_covered(mine, by=theirs)
+    if mine:
+        theirs = order.not_covered(theirs, by=mine)
+        mine = order.not_covered(mine, by=theirs)
     return sorted([*mine, *theirs], key=rank, reverse=True)
 
 
@@ -156,9 +157,9 @@ class Model:
     def commit(self, decision: Decision) -> None:
         """Let each put of the latest decision replace the siblings of its key: it happened after all of them."""
         if decision.writes:
-            for key, write in {write.key: write for write in decision.writes}.items():
-                self._index.update(added=[write], removed=self._store.get(key, ()))
-                self._store[key] = [write]
+            last_puts = {write.key: write for write in decision.writes}
+            self._index.update(added=last_puts.values(), removed=self.siblings(last_puts))
+            self._store |= {key: [write] for key, write in last_puts.items()}
             self.context.vector[self.replica] = decision.writes[-1].counter
             self.clock = decision.clock
 
@@ -328,6 +329,8 @@ class Change(NamedTuple):
     @staticmethod
     def between(key: bytes, before: Siblings, after: Siblings) -> Change:
         """Return the change from one set of siblings to another."""
+        if not before:
+            return Change(key, before, after, after, ())
         old, new = set(before), set(after)
         return Change(key, before, after, new - old, old - new)
 
@@ -370,10 +373,10 @@ class DotIndex:
         """Add writes that are not in the index, and remove some that are."""
         for write in added:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE
-            if name not in self._blocks:
-                self._blocks[name] = {}
+            if (block := self._blocks.get(name)) is None:
+                block = self._blocks[name] = {}
                 insort(self._in_order, name)
-            self._blocks[name][write.counter] = write
+            block[write.counter] = write
             self.size += write.size
         for write in removed:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE

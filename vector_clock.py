@@ -325,6 +325,7 @@ _V = TypeVar("_V", bound=Versioned)
 
 replica_of = attrgetter("server", "incarnation")
 counter_of = attrgetter("counter")
+past_of = attrgetter("past")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")
 """The sort key of last-writer-wins: the timestamp, and then the dot."""
 
@@ -354,16 +355,20 @@ class CausalOrder:
         self._clocks: dict[bytes, dict[tuple[int, int], int]] = {}  # by `past`
         self._merged: dict[frozenset[bytes], _MergedClock] = {}
 
-    def not_covered(self, writes: Sequence[_V], by: Sequence[Versioned]) -> Sequence[_V]:
+    def not_covered(self, writes: Sequence[_V], by: Sequence[Versioned]) -> list[_V]:
         """Return those *writes* that are none of the concurrent writes *by*, and happened before none of them."""
-        if not writes or not by:
-            return writes
-        own = {(other.server, other.incarnation): other.counter for other in by}  # a `past` may lag in this entry
-        writes = [write for write in writes if write.counter > own.get((write.server, write.incarnation), 0)]
-        if not writes:
-            return writes
-        clock = self._merged_clock(frozenset([other.past for other in by]))
-        return [write for write in writes if write.counter > clock[write.server, write.incarnation]]
+        own = {}  # a `past` may lag in the entry of its own replica
+        for other in by:
+            own[other.server, other.incarnation] = other.counter
+        kept, clock = [], None
+        for write in writes:
+            replica = write.server, write.incarnation
+            if write.counter > own.get(replica, 0):
+                if clock is None:
+                    clock = self._merged_clock(frozenset(map(past_of, by)))
+                if write.counter > clock[replica]:
+                    kept.append(write)
+        return kept
 
     def _merged_clock(self, pasts: frozenset[bytes]) -> _MergedClock:
         if pasts not in self._merged:
@@ -379,7 +384,7 @@ class _MergedClock(dict[tuple[int, int], int]):
         self._clocks = clocks
 
     def __missing__(self, replica: tuple[int, int]) -> int:
-        counter = self[replica] = max([clock.get(replica, 0) for clock in self._clocks])
+        counter = self[replica] = max([clock.get(replica, 0) for clock in self._clocks], default=0)
         return counter
 
 

@@ -30,8 +30,8 @@ MUTANTS = [
     Mutant(
         "only the clock of the winner makes writes obsolete",
         "vector_clock.py",
-        "other.past for other in by]",
-        "max(by, key=rank).past]",
+        "map(past_of, by)",
+        "map(past_of, sorted(by, key=rank)[-1:])",
         violates("know of the same writes, but hold"),
     ),
     Mutant(
@@ -119,8 +119,8 @@ MUTANTS = [
     Mutant(
         "a merge ignores the dots of the other side",
         "vector_clock.py",
-        "own.get((write.server, write.incarnation), 0)]",
-        "0]",
+        "own.get(replica, 0):",
+        "0:",
         fails(
             "test_vector_clock.py::test_causal_order_agrees_with_happened_before",
             "assert order.not_covered(writes, by=others) == expected",

@@ -6,8 +6,8 @@ from functools import partial
 
 from tools.dev.measure import Row, TimedMaster, alternate, cluster, cpu_seconds, puts, run_script, timed_master
 
-REPLICATED_WRITES = 125_000
-"""About how many copies of writes each stabilize of `siblings` makes, whatever the number of servers."""
+SIBLING_PUTS = 4000
+"""How many puts each stabilize of `siblings` replicates, whatever the number of servers."""
 
 
 def clocks() -> list[Row]:
@@ -39,7 +39,7 @@ def siblings() -> list[Row]:
 
 def _replicate(servers: int, conflicts: bool) -> float:
     """Return the CPU seconds per copy of a write in one stabilize."""
-    keys = REPLICATED_WRITES // (servers * (servers - 1))
+    keys = SIBLING_PUTS // servers
     with timed_master("--gossip-interval=0") as master:
         _start_with_different_clocks(master, servers)
         prefixes = {100 + server: "k" if conflicts else f"{server}/" for server in range(servers)}
