@@ -57,6 +57,7 @@ class _Client(transport.Service):
         self._lost: dict[int, str] = {}
         """Failed servers, with the cause. They are reported until the master confirms, in case it missed a reply."""
         self._timeout = 10.0
+        self._last_reply_had_siblings = False
 
     # -- connections ---------------------------------------------------------------------------------------
 
@@ -102,12 +103,15 @@ class _Client(transport.Service):
 
     # -- puts and gets -------------------------------------------------------------------------------------
 
-    def exposed_execute(self, key: bytes, value: bytes | None, timestamp: int) -> tuple[tuple[Any, ...], Losses]:
-        """Execute a put, or a get if *value* is None. Return the outcome in wire form, and the failed servers."""
+    def exposed_execute(self, key: bytes, value: bytes | None, timestamp: int) -> tuple[tuple[Any, ...], Losses, bool]:
+        """Execute a put, or a get if *value* is None.
+
+        Return the outcome in wire form, the failed servers, and whether a value that was read has siblings.
+        """
         outcome = outcome_to_wire(self._session.execute(key, value, timestamp, self._ask))
         if tracing.on:
             self._trace([key], [value], [timestamp], [outcome])
-        return outcome, tuple(self._lost.items())
+        return outcome, tuple(self._lost.items()), self._last_reply_had_siblings
 
     def exposed_execute_group(
         self, batch_id: int, members: int, keys: bytes, payload: bytes
@@ -172,7 +176,9 @@ class _Client(transport.Service):
             raise ServerLostError(may_have_executed=not isinstance(failure, transport.UnreachableError)) from failure
         if isinstance(answered, str):
             raise RefusedError(answered)
-        return Reply.unpack(answered)
+        reply = Reply.unpack(answered)
+        self._last_reply_had_siblings = reply.has_siblings
+        return reply
 
     def _call(self, server: int, name: str, *args: Any) -> Any:
         """Call a server's method. Raises CallError, or CallCancelledError if the master sends another call first."""

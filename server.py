@@ -223,6 +223,8 @@ class Server(transport.Service):
                 return str(error)
             self._after_append()
             reply = decision.replies[operation.session]
+            if operation.value is None and len(self._peer.model.siblings([operation.key])) > 1:
+                reply = reply._replace(has_siblings=True)
             if tracing.on:
                 parts = [tracing.operations(operations, reply)]
                 tracing.event("executed", parts=parts, clock=decision.clock.read().vector.to_wire())

@@ -157,8 +157,8 @@ class TrackedOutput(TextOutput):
 class PromptOutput(TrackedOutput):
     """The output of the prompt, which keeps an explanation of each get for `why`.
 
-    The servers are queried as soon as an answer has been printed, because they may change before the user asks. This
-    takes up to half a second if a server is unresponsive.
+    An ERR_DEP or a conflict is explained as soon as the answer has been printed, because the servers may change before
+    the user asks. This takes up to half a second if a server is unresponsive.
     """
 
     def __init__(self, tracker: SessionTracker, until_interrupted: Callable[[Iterable[str]], Iterable[str]]) -> None:

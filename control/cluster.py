@@ -92,6 +92,8 @@ class Cluster:
         self._members = Membership()
         self._supervisor = Supervisor(self._members, settings.timeout, settings.is_timeout_explicit, report)
         self._is_closed = False
+        self.last_read_had_siblings = False
+        """After `execute` has returned a `Value`: whether its key was in conflict on the server that answered."""
         self._gossip: Literal["running", "held", "paused"] = "running"
         if any(settings.shape):
             self._ensure_shapes()
@@ -282,13 +284,14 @@ class Cluster:
         if self._members.shapes is not None:
             limit += self._members.shapes.extra_time(client_id, client.connections)
         try:
-            outcome, losses = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
+            reply = client.remote.call("execute", command.key, value, timestamp, timeout=limit)
         except transport.CallError as failure:
             self._supervisor.kill_and_report({client_id: failure})
             text = f"client {client_id} is not running"
             if value is not None:
                 raise UncertainPutError(f"{text}; uncertain: the value may still appear later", timestamp) from failure
             raise CommandError(text, Cause("not_running", client_id)) from failure
+        outcome, losses, self.last_read_had_siblings = reply
         if losses:
             self._supervisor.kill_and_report(self._supervisor.diagnose(dict(losses)))
         match outcome_from_wire(outcome):

@@ -213,6 +213,8 @@ def _quote(data: bytes, limit: int = SHOWN_BYTES) -> str:
 class ClusterView(Protocol):
     """The part of `control.cluster.Cluster` that `SessionTracker` uses."""
 
+    last_read_had_siblings: bool
+
     def overview(self) -> Overview:
         """Return the master's view of the servers, clients and links."""
 
@@ -316,7 +318,9 @@ class SessionTracker:
         return None if answer.server in reached else put.servers[0]
 
     def conflicts(self, key: bytes, answer: Value) -> list[str]:
-        """Describe the siblings of the answer to a get that has just returned. Queries its server."""
+        """Describe the siblings of the answer to a get that has just returned. Queries its server if there are any."""
+        if not self._cluster().last_read_had_siblings:
+            return []
         found = self._cluster().changes_since({answer.server: EMPTY_CONTEXT}, MAX_VALUE_BYTES, key).get(answer.server)
         siblings = shown_once(found.siblings) if found else []
         if len(siblings) < 2 or siblings[0].version.timestamp != answer.timestamp:

@@ -96,17 +96,20 @@ class Reply(NamedTuple):
     """For each operation, the version that it has written or read, if any."""
     clock: NodeClock
     """The server's clock just after the last operation."""
+    has_siblings: bool = False
+    """Whether a get that ran alone found its key in conflict."""
 
     def pack(self) -> bytes:
         """Serialize the reply."""
-        packed: bytes = msgpack.packb((self.values, _versions_to_wire(self.versions), self.clock.to_wire()))
+        versions = _versions_to_wire(self.versions)
+        packed: bytes = msgpack.packb((self.values, versions, self.clock.to_wire(), self.has_siblings))
         return packed
 
     @classmethod
     def unpack(cls, packed: bytes) -> Reply:
         """Deserialize the result of `pack`."""
-        values, versions, clock = msgpack.unpackb(packed)
-        return cls(values, _versions_from_wire(*versions), NodeClock.from_wire(clock))
+        values, versions, clock, has_siblings = msgpack.unpackb(packed)
+        return cls(values, _versions_from_wire(*versions), NodeClock.from_wire(clock), has_siblings)
 
 
 def _versions_to_wire(versions: Iterable[Version | None]) -> tuple[list[Any], list[bytes]]:

@@ -389,7 +389,7 @@ def test_spawner_rejects_bad_arguments(tmp_path: Path, arguments: tuple[Any, ...
 def test_client_survives_bad_addresses(address: str) -> None:
     with served(client._Client(5, 0)) as caller:
         caller.call("connect", 0, address, 1.0)
-        assert caller.call("execute", b"k", None, 5) == (("unusable",), ((0, "died"),))
+        assert caller.call("execute", b"k", None, 5) == (("unusable",), ((0, "died"),), False)
 
 
 @pytest.mark.parametrize(
@@ -403,7 +403,7 @@ def test_client_rejects_bad_arguments(arguments: tuple[Any, ...]) -> None:
     with served(client._Client(5, 0)) as caller:
         with pytest.raises(transport.RemoteError, match="wrong arguments"):
             caller.call("execute", *arguments)
-        assert caller.call("execute", b"k", None, 5) == (("unusable",), ())
+        assert caller.call("execute", b"k", None, 5) == (("unusable",), (), False)
 
 
 @pytest.mark.long
@@ -419,4 +419,4 @@ def test_client_rejects_bad_keys(host: Host, keys: bytes) -> None:
         gets, losses = caller.call("execute_group", 1, 1, *PUT[:2])
         assert (msgpack.unpackb(gets), losses) == ([], ())
         host.call("release_group", 1)
-        assert caller.call("execute", b"new", None, 6) == (("value", b"value", 3, 5), ())
+        assert caller.call("execute", b"new", None, 6) == (("value", b"value", 3, 5), (), False)

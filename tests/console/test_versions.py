@@ -9,6 +9,7 @@ import pytest
 from support.programs import objects_of
 from support.terminal import CTRL_C, Terminal, freeze
 
+from rpc import tracing
 from tools.dev.driver import run
 
 CONFLICT = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 cart milk\nput 6 cart eggs\nstabilize\n"
@@ -54,12 +55,14 @@ def test_restarts_are_marked(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_why_describes_the_siblings_at_the_time_of_the_get(tmp_path: Path) -> None:
     lines = CONFLICT.replace("stabilize", "get 6 cart\nstabilize\nget 6 cart").splitlines()
-    with Terminal(tmp_path, "--gossip-interval=0") as terminal:
+    with Terminal(tmp_path, "--gossip-interval=0", f"--trace={tmp_path}/trace") as terminal:
         for line in lines:
             terminal.do(line)
         assert "conflict" not in "".join(terminal.do("why 7"))
         terminal.do("put 6 cart both")
         assert "- The key is in conflict: server 1 also holds milk (by client 5 in line 5)." in terminal.do("why 9")
+    calls = [event.details["name"] for event in tracing.read(tmp_path / "trace/master.trace") if event.name == "call"]
+    assert calls.count("news") == 1  # a get without a conflict costs no query
 
 
 @pytest.mark.long

@@ -107,7 +107,7 @@ class Host:
 
     def put(self, key: bytes, value: bytes, timestamp: int) -> None:
         reply = self.call("execute", pack_operation(Operation(key, value, timestamp)))
-        (read,), (version,), clock = Reply.unpack(reply)
+        (read,), (version,), clock, _ = Reply.unpack(reply)
         assert (read, version.timestamp, clock.latest) == (None, timestamp, timestamp)
 
     def contents(self) -> tuple[bytes, bytes]:
