@@ -244,7 +244,7 @@ class Run:
         """The master's process id."""
         self.events: list[Event] = []
         """All deaths and warnings so far."""
-        self._collect(messages)
+        self._startup_messages = messages  # warnings, which belong to the first answer
 
     def close(self) -> None:
         """Stop all processes and remove the temporary files. A command in flight is aborted."""
@@ -342,6 +342,7 @@ class Run:
         """Return the answers among the master's messages, and add the events to `events`."""
         answers: list[Answer] = []
         events: list[Event] = []
+        messages, self._startup_messages = [*self._startup_messages, *messages], []
         for message in messages:
             if _is_event(message):
                 events.append(Event(message["type"], message["error"], tuple(message.get("ids", ()))))

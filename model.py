@@ -216,7 +216,7 @@ class Model:
         order = CausalOrder()
         for key, theirs in _by_key(writes).items():
             mine = self._store.get(key, ())
-            yield Change.between(key, mine, merge(mine, theirs, order))
+            yield Change.of(key, mine, theirs, merge(mine, theirs, order))
 
     def apply(
         self,
@@ -310,7 +310,7 @@ class Model:
         if isinstance(delta, Format1Delta):  # its releases kept only the winner
             for key, theirs in _by_key(delta.writes).items():
                 mine = self._store.get(key, ())
-                yield Change.between(key, mine, [max([*mine, *theirs], key=rank)])
+                yield Change.of(key, mine, theirs, [max([*mine, *theirs], key=rank)])
         elif delta.clock is None:  # the server's own puts, in order
             yield from self.plan_merge({write.key: write for write in delta.writes}.values())
         else:
@@ -327,10 +327,10 @@ class Change(NamedTuple):
     removed: Iterable[Write]
 
     @staticmethod
-    def between(key: bytes, before: Siblings, after: Siblings) -> Change:
-        """Return the change from one set of siblings to another."""
-        if not before:
-            return Change(key, before, after, after, ())
+    def of(key: bytes, before: Siblings, arrived: Sequence[Write], after: Siblings) -> Change:
+        """Return the change from one set of siblings to another, with which some writes were merged."""
+        if len(after) == len(before) + len(arrived):  # nothing is obsolete
+            return Change(key, before, after, arrived, ())
         old, new = set(before), set(after)
         return Change(key, before, after, new - old, old - new)
 

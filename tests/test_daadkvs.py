@@ -355,3 +355,10 @@ def test_matches_plain_output(daadkvs_run: Run) -> None:
         for key, value in (answer.store or {}).items():
             printed += f"{key!s}:{value!s}\n"
     assert printed == plain
+
+
+def test_startup_warning_comes_with_the_first_answer(tmp_path: Path) -> None:
+    (tmp_path / "clock").write_text("corrupt")
+    with daadkvs.Run(data_dir=tmp_path) as run:
+        events = run.join_server(0).events
+        assert ([event.type for event in events], run.events) == (["warning"], [*events])
