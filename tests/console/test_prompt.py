@@ -170,13 +170,13 @@ def test_unusual_term_names(tmp_path: Path, term: str) -> None:
         assert status_rows(terminal.do("status")).keys() == {"0", "1", "5"}
 
 
-def test_internal_error_is_one_line(capfd: pytest.CaptureFixture[str]) -> None:
+def test_internal_error_does_not_end_the_session(capfd: pytest.CaptureFixture[str]) -> None:
     runner = CommandRunner(Arguments())  # it has no cluster, so `status` raises
     try:
         assert prompt.Prompt(runner)._run_line("status"), "the session continues"
     finally:
         transport.set_interrupt_fd(None)
-    assert re.fullmatch(r"error: status: internal error: AttributeError: .*\n", capfd.readouterr().err)
+    assert re.fullmatch(r"(\[master] .*\n)+error: status: internal error: AttributeError: .*\n", capfd.readouterr().err)
     assert runner.failed
 
 

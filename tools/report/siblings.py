@@ -13,7 +13,7 @@ from formats.messages import Write, shown_once
 from formats.text import listed
 from model import merge
 from tools.report.timeline import Conflict, RunTimeline
-from vector_clock import CausalOrder, counter_of, rank, replica_of
+from vector_clock import CausalOrder, rank
 
 FIRST_RELEASE_WITH_SIBLINGS = (0, 5)
 
@@ -54,13 +54,12 @@ class Stores:
             self.merge(server, key, writes)
 
     def merge(self, server: int, key: bytes, writes: Sequence[int]) -> None:
-        """Add writes that arrive together, and drop the obsolete ones. They are siblings, or one server's puts."""
+        """Add a put, or another server's siblings, and drop the obsolete writes."""
         held = self._all(server, key)
         numbers = {self._writes[number]: number for number in (*writes, *held)}
         if keeps_siblings(self._timeline.version):
-            arrived = sorted((self._writes[number] for number in writes), key=counter_of)
-            latest = {replica_of(write): write for write in arrived}
-            kept = merge([self._writes[number] for number in held], [*latest.values()], CausalOrder())
+            mine, theirs = ([self._writes[number] for number in side] for side in (held, writes))
+            kept = merge(mine, theirs, CausalOrder())
         else:
             kept = [max(numbers, key=rank)]
         self._held.setdefault(server, {})[key] = tuple(numbers[write] for write in kept)

@@ -117,7 +117,8 @@ def test_every_field_is_required_and_has_a_type(field, tmp_path: Path) -> None:
         for changed in (without, *(entry | {field: value} for value in wrong)):
             verdict = verdict_of(to_jsonl(HEADER, [*lines[:position], changed, *lines[position + 1 :]]), tmp_path)
             assert verdict.verdict == "unknown", changed
-            assert verdict.why.startswith(f"line {position + 2}: malformed entry"), changed
+            problem = "unknown command" if changed.get("f") == "x" else "malformed entry"
+            assert verdict.why.startswith(f"line {position + 2}: {problem}"), changed
 
 
 def test_invalid_surrogate(tmp_path: Path) -> None:

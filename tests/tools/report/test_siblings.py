@@ -130,7 +130,8 @@ def write(timestamp: int, server: int, *seen: int) -> Write:
 def test_order_of_arrival_does_not_matter(version: str, writes: list[Write], shown: tuple[int, ...]) -> None:
     for order in permutations(range(len(writes))):
         stores = Stores(RunTimeline(version), writes)
-        stores.merge(0, b"k", order)
+        stores.merge(0, b"k", [number for number in order if number])  # these are concurrent
+        stores.merge(0, b"k", [0])
         for number in order:
             stores.merge(1, b"k", [number])
         assert stores.siblings(0, b"k") == stores.siblings(1, b"k") == shown
