@@ -380,9 +380,8 @@ class DotIndex:
             self.size += write.size
         for write in removed:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE
-            block = self._blocks[name]
-            del block[write.counter]
-            if not block:
+            block = self._blocks.get(name, {})
+            if block.pop(write.counter, None) and not block:
                 del self._blocks[name], self._in_order[bisect_left(self._in_order, name)]
             self.size -= write.size
 

@@ -360,6 +360,15 @@ def test_put_during_a_merge_is_kept() -> None:
     assert pull(replica(2), a) == [mine, *theirs]
 
 
+def test_reused_dot_does_not_break_the_index() -> None:
+    """Early releases could reuse a dot after a data directory had been restored."""
+    m, dot = replica(0), Dot(Replica(1, 1), 1)
+    for key in (b"a", b"b"):
+        m.apply([write_of(key, b"old", 1, dot)], None, NodeClock(VectorClock([dot]), 1))
+    new = [m.write(key, b"new", 2) for key in (b"a", b"b")]
+    assert pull(replica(2), m) == new
+
+
 def test_live_bytes_count_siblings() -> None:
     m = replica(0)
     for timestamp, length in enumerate((10, 500, 0, 3), 1):

@@ -9,6 +9,7 @@ import os
 import resource
 import select
 import signal
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -18,10 +19,12 @@ import pytest
 from support.errors import died
 from support.lone_server import MIB, Host, connect, hosted, used
 
-from protocol.peer import WireAnswer
+from protocol.peer import Peer, WireAnswer
 from rpc import tracing, transport
 from rpc.connection import Channel, Connection
+from rpc.exchanges import Exchanges
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
+from vector_clock import Replica
 
 FOREVER = 3600
 
@@ -182,6 +185,17 @@ def test_paused_gossip_starts_on_resuming_unless_all_is_shared(is_shared: bool, 
             assert not is_contacted(0.5)
             host.put(b"k", b"w", 2)
         assert is_contacted(LIMIT_SECONDS)
+
+
+def test_release_keeps_the_timer_and_resuming_restarts_it() -> None:
+    peer, lock = Peer(Replica(0, 1), 1.0), threading.Lock()
+    exchanges = Exchanges(peer, lock, FOREVER, OSError, lambda: None, lambda: None)
+    peer.gossip.schedule(-10.0)
+    with lock:
+        for end_pause, is_overdue in ((exchanges.release_gossip, True), (exchanges.resume_gossip, False)):
+            exchanges.pause_gossip()
+            end_pause()
+            assert (peer.gossip.due < 0) == is_overdue
 
 
 class Relay(transport.Service):
