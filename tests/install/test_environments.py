@@ -110,6 +110,7 @@ AS_OLD = """
 import runpy, sys
 del sys.orig_argv, sys.argv[0]
 sys.version_info = (3, 9, 6)
+__name__ = "runpy"  # this stands in for the interpreter, and is not a host
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
 """Runs a program while reporting the version of Xcode's Python."""

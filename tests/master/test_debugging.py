@@ -23,7 +23,7 @@ SCRIPT = JOINS + "put 5 k v\nget 5 k\n"
 
 PLACES = {
     "put": ("model.py", "        version = decision.clock.stamp("),
-    "merge": ("model.py", "    theirs = order.not_covered("),
+    "merge": ("model.py", "    if mine:"),
     "answer": ("model.py", "        chunk = take_chunk(missing"),
     "snapshot": ("model.py", "    remaining = chain.from_iterable("),
     "recovery": ("model.py", "        last_puts: dict[tuple"),

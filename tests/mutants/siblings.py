@@ -37,9 +37,9 @@ MUTANTS = [
     Mutant(
         "a clock counts one put too many",
         "vector_clock.py",
-        "write.counter > clock[",
-        "write.counter - 1 > clock[",
-        violates("but was sent a loser of"),
+        "[clock.get(replica, 0) for",
+        "[clock.get(replica, -1) + 1 for",
+        violates("has the siblings"),
     ),
     Mutant(
         "one dot of a put that failed over is dropped",
