@@ -18,15 +18,13 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any
 
-import msgpack
-
 from console.versions import clock_to_json, version_to_json
 from control.cluster import Cluster
 from control.membership import Overview
 from formats.delta import unpack_delta
-from formats.messages import EMPTY_CONTEXT, BriefWrite, Command, CommandOutcome, Stored, shown_once
+from formats.messages import EMPTY_CONTEXT, BriefWrite, Command, CommandOutcome, Stored, shown_once, unpack_context
 from rpc import tracing
-from vector_clock import Context, VectorClock
+from vector_clock import VectorClock
 
 MAX_VALUE_BYTES = 100
 """Longer values are truncated."""
@@ -146,7 +144,7 @@ def _stores(cluster: Cluster, overview: Overview, baseline: _Baseline) -> Json:
         baseline.clocks[server_id] = clock
         baseline.dirty_servers.remove(server_id)
         by_key = [list(group) for _, group in groupby(writes, lambda write: write.key)]
-        reported = Context.from_wire(msgpack.unpackb(known[server_id]))
+        reported = unpack_context(known[server_id])
         winners = [winner for winner, *_ in by_key if not reported.covers(winner.version.dot)]
         winners.sort(key=lambda winner: winner.version.dot)
         if winners or server_id in new:

@@ -55,13 +55,14 @@ from formats.messages import (
     Value,
     outcome_from_wire,
     unpack_brief,
+    unpack_context,
 )
 from formats.wal import StorageError
 from protocol.batch import Batch, Committed, Discarded, Route
 from protocol.shaping import Shape, Shapes
 from rpc import debugging, tracing, transport
 from rpc.deadline import Deadline
-from vector_clock import Context, Replica, VectorClock
+from vector_clock import Replica, VectorClock
 
 
 class Cluster:
@@ -486,7 +487,7 @@ class Cluster:
         packed, reachable = self._supervisor.ask_skipping_slow(("context", b""), ("reachable",))
         links = self._members.links
         return self.overview()._replace(
-            contexts={server_id: Context.from_wire(msgpack.unpackb(context)) for server_id, context in packed.items()},
+            contexts={server_id: unpack_context(context) for server_id, context in packed.items()},
             # A server may not have heard of its newer neighbours yet, but it can reach them.
             reachable={
                 server_id: frozenset(others).union(links.get(server_id, ())) for server_id, others in reachable.items()
