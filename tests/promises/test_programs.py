@@ -58,6 +58,12 @@ These cover what 0.5.0 added, and were recorded with commit 11997ae:
 | siblings.py        | docs/json.md: Versions, Snapshots, Pausing gossip; docs/python.md: Resolving a conflict         |
 | complete_script.sh | docs/reference.md: Gossip in scripts, Output files                                              |
 
+This covers what 0.6.0 added, and was recorded with commit fb9a8d8:
+
+| program         | what it was written by                                                                             |
+|-----------------|----------------------------------------------------------------------------------------------------|
+| changed_code.sh | docs/change-the-store.md: See what the code does; docs/reference.md: Gossip in scripts             |
+
 The rest of docs/cluster.md needs a cluster, and tests/control/remote/test_recipe.py carries out its commands.
 docs/architecture.md and docs/protocol.md describe the inside, on which no program can rely.
 """

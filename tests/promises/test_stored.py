@@ -2,7 +2,8 @@
 
 stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store format 2, traces
 with vector clocks and discarded batches, and histories with causes. 11997ae is release 0.5.0: stores with siblings,
-and traces in which clients reject answers. 06606c9 is an earlier commit with its formats. The tests work on copies.
+and traces in which clients reject answers. 06606c9 is an earlier commit with its formats. fb9a8d8 is release 0.6.0,
+the last whose traces name the calls `execute` and `execute_group`. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -75,7 +76,8 @@ def release(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def test_there_is_data_of_each_release() -> None:
-    assert {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "11997ae"} <= {release.name for release in RELEASES}
+    commits = {"cfd5edc", "d0c0509", "4b365c3", "4a4d5ae", "914c0bb", "11997ae", "fb9a8d8"}
+    assert commits <= {release.name for release in RELEASES}
 
 
 @pytest.mark.long
@@ -210,7 +212,7 @@ def test_put_before_stabilize_replaces_a_dropped_loser_everywhere(met: Path) -> 
         assert siblings(run, "cart", 5) == 5 * ["both"]
 
 
-@pytest.mark.parametrize("commit", ["06606c9", "11997ae"])
+@pytest.mark.parametrize("commit", ["06606c9", "11997ae", "fb9a8d8"])
 def test_stored_siblings_are_recovered(tmp_path: Path, commit: str) -> None:
     """The same script as in `met`, run by a release that keeps siblings. Server 2 has them in a snapshot."""
     with opened(shutil.copytree(HERE / "stored" / commit / "met", tmp_path / "met"), 5) as run:
