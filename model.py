@@ -197,10 +197,9 @@ class Model:
                 decision.replies[session] = Reply(values[session], versions[session], decision.clock.read())
         return decision
 
-    def winners(self, key: bytes | None = None) -> list[Write]:
-        """Return the winners sorted by key; or only the winner of *key*, if any."""
-        keys = sorted(self._store) if key is None else [key] if key in self._store else []
-        return [self._store[key][0] for key in keys]
+    def winners(self) -> list[Write]:
+        """Return the winners, sorted by key."""
+        return [self._store[key][0] for key in sorted(self._store)]
 
     def siblings(self, keys: Iterable[bytes] | None = None) -> list[Write]:
         """Return the siblings of each of these keys in turn, or of all keys. Each key's winner comes first."""

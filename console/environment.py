@@ -41,12 +41,13 @@ IS_CHECKOUT = os.path.exists(os.path.join(_ROOT, "daadkvs.py"))
 """False in an installation, where this code is in daadkvs/app/ (see pyproject.toml)."""
 
 
-def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
+def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = False) -> None:
     """Restart the program, if necessary, so that it has *packages* and ignores Python's environment variables.
 
     A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred, since a
     system Python may have other versions. Exits with an error if the packages can't be found. *name* is the caller's
     `__name__`. A module that was merely imported is never restarted, and neither is a program that `is_hosted`.
+    *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
     """
     install_directory = os.path.dirname(os.path.dirname(_ROOT))
     if not IS_CHECKOUT and install_directory not in map(os.path.realpath, sys.path):
@@ -65,8 +66,11 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES) -> None:
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
         del os.environ[variable]
     sys.excepthook = _report_startup_error
+    import gc
     import signal
 
+    if pause_gc:
+        gc.disable()
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a Ctrl-C must not show a traceback
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # deliver a Ctrl-C that arrived during start-up

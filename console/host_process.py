@@ -7,20 +7,18 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 
 from console.signals import SIGNALS
 
 
-@contextmanager
-def restored_afterwards() -> Iterator[None]:
-    """Undo the master's changes to signal handlers, hooks, stdout, the umask and the garbage collector."""
+def run_and_restore(main: Callable[[], int]) -> int:
+    """Run *main*, and undo its changes to signal handlers, hooks, stdout, the umask and the garbage collector."""
     handlers = {signum: signal.getsignal(signum) for signum in (*SIGNALS, signal.SIGCHLD)}
     hooks = sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
     blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
     try:
-        yield
+        return main()
     finally:
         for signum, handler in handlers.items():
             signal.signal(signum, handler or signal.SIG_DFL)

@@ -211,14 +211,14 @@ class Shapes:
 
     def client_call(self, client: int, server: int) -> tuple[Any, ...]:
         """Return the RPC that sends a client the shape of its link to a server."""
-        return ("shape", server, *self.of_client(client, server), self._seed)
+        return ("shape_connection", server, *self.of_client(client, server), self._seed)
 
     def server_call(self, server: int) -> tuple[Any, ...] | None:
         """Return the RPC that sends a server the individual shapes of its links, or None if it has none."""
         found = [
             (other, *shape) for ends, shape in self._server_links.items() if server in ends for other in ends - {server}
         ]
-        return ("shape", tuple(found)) if found else None
+        return ("shape_connection", tuple(found)) if found else None
 
     def extra_time(self, client: int, servers: Iterable[int]) -> float:
         """Return the most time that shaping can add when a client tries all these servers, in seconds."""

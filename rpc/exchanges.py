@@ -112,12 +112,12 @@ class Exchanges:
         lock: threading.Lock,
         timeout: float,
         log_error: type[Exception],
-        wait_for_release: Callable[[], None],
+        wait_for_batch: Callable[[], None],
         after_append: Callable[[], None],
     ) -> None:
         """Prepare to run exchanges for *peer*, which *lock* guards. Neighbours have *timeout* seconds to answer.
 
-        *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_release*
+        *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_batch*
         blocks while a batch has exchanges paused, and *after_append* is called when the log may have grown.
         """
         self.merge_steps = 0
@@ -126,7 +126,7 @@ class Exchanges:
         self._lock = lock
         self._merging = threading.Lock()  # taken before `_lock`
         self._log_error = log_error
-        self._wait_for_release = wait_for_release
+        self._wait_for_batch = wait_for_batch
         self._after_append = after_append
         self._for_master = ConnectionPool(timeout, self._send)
         self._pulls = CallScheduler()
@@ -167,7 +167,7 @@ class Exchanges:
         retransmit = not is_gossip  # gossip retries the whole exchange instead
         while not exchange.done:
             with self._lock:
-                self._wait_for_release()
+                self._wait_for_batch()
                 request = exchange.request()
             packed = yield from pool.call(exchange.neighbour, exchange.link, retransmit, "pull", msgpack.packb(request))
             try:
@@ -177,7 +177,7 @@ class Exchanges:
             with self._merging:
                 plan = [] if answer is None else self._plan_merge(answer)
                 with self._lock:
-                    self._wait_for_release()
+                    self._wait_for_batch()
                     if exchange in self._cancelled:
                         raise NotLinkedError
                     if is_gossip:

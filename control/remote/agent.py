@@ -92,7 +92,7 @@ class AgentService(ForkService):
         """Return whether a server's folder has any files."""
         return holds_store(folder_of(self._stores, server_id))
 
-    def exposed_cut_group(self, server_id: int, batch: int, persistent: bool) -> str | None:
+    def exposed_cut_batch(self, server_id: int, batch: int, persistent: bool) -> str | None:
         """Remove a batch from a dead server's log. Return the error text if that fails."""
         try:
             cut_batch(folder_of(self._stores, server_id), batch, persistent)

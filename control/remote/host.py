@@ -183,7 +183,7 @@ class RemoteHost:
         return str(self._agent.call("renew_fingerprint", server_id))
 
     def cut_batch(self, server_id: int, batch: int, persistent: bool) -> None:
-        error = self._agent.call("cut_group", server_id, batch, persistent)
+        error = self._agent.call("cut_batch", server_id, batch, persistent)
         if error is not None:
             raise StorageError(error)
 

@@ -171,7 +171,7 @@ def test_unusual_term_names(tmp_path: Path, term: str) -> None:
 
 
 def test_internal_error_does_not_end_the_session(capfd: pytest.CaptureFixture[str]) -> None:
-    runner = CommandRunner(Arguments())  # it has no cluster, so `status` raises
+    runner = CommandRunner(Arguments(), "0")  # it has no cluster, so `status` raises
     try:
         assert prompt.Prompt(runner)._run_line("status"), "the session continues"
     finally:

@@ -32,7 +32,7 @@ OF_PUTS: list[tuple[OperationOutcome, list[object]]] = [
     (UncertainPut(7), ["uncertain", 7]),
 ]
 OF_GETS: list[tuple[OperationOutcome, list[object]]] = [
-    (Value(b"v", 3, 7), ["value", b"v", 3, 7]),
+    (Value(b"v", 3, 7, has_siblings=True), ["value", b"v", 3, 7, True]),
     (NoValue(3), ["ERR_KEY", 3]),
 ]
 OF_BOTH: list[tuple[OperationOutcome, list[object]]] = [

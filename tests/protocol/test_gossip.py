@@ -59,7 +59,7 @@ class Cluster(InstantCluster):
         key, reached = b"%d" % len(self.script), {source: 0}
         for elapsed in range(1, intervals + 1):
             self.run(1)
-            reached = {server: elapsed for server, peer in self.peers.items() if peer.model.winners(key)} | reached
+            reached = {server: elapsed for server, peer in self.peers.items() if peer.model.get(key)} | reached
         return reached
 
 
