@@ -34,8 +34,8 @@ end, it asks once more from the start, with its updated context. B keeps no stat
 safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of a pull
 depends on how much A is missing and not on the size of the store (`DotIndex`).
 
-A partial answer includes a losing sibling only if A has its winner. Otherwise A could show a value that B does not.
-The next pass brings the losers, so a partial answer may be empty.
+A losing sibling never travels before its winner, or A could show a value that B does not. It goes along with the
+winner, so that A merges each key once, or in the next pass if it doesn't fit. A partial answer may thus be empty.
 
 The write-ahead log is a sequence of the same deltas. Recovery applies them as if a peer had sent them. Only puts and
 deltas change the replica's vector clock, and both are logged, so a restart restores it exactly.
@@ -45,14 +45,14 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from copy import copy
-from itertools import chain, groupby
+from itertools import chain
 from typing import NamedTuple
 
 from formats import output
 from formats.delta import Delta, Format1Delta, pack_delta, take_chunk
-from formats.messages import Operation, Reply, Write, in_chunks
+from formats.messages import Operation, Reply, Write, in_chunks, total_size
 from vector_clock import (
     CausalOrder,
     Context,
@@ -64,13 +64,15 @@ from vector_clock import (
     WireContext,
     WireDot,
     clock_of,
-    counter_of,
     rank,
-    replica_of,
+    wire_dot_of,
 )
 
 CHUNK_BYTES = 1 << 20
 """The approximate size of one answer to a pull. An answer ends with the write that reaches this size."""
+
+MAX_SIBLINGS_READ = 100_000
+"""A partial answer ends once it has searched this many siblings for missing losers, since gets and puts wait."""
 
 SNAPSHOT_CHUNK_BYTES = 32 << 10
 """The approximate size of a delta in a snapshot. Packing larger ones would delay concurrent appends."""
@@ -99,10 +101,11 @@ Siblings = Sequence[Write]
 """Concurrent writes to one key, the winner first. They are replaced as a whole, and never changed in place."""
 
 
-def merge(mine: Siblings, theirs: Sequence[Write], order: CausalOrder) -> Siblings:
+def merge(mine: Siblings, theirs: Sequence[Write], order: CausalOrder) -> list[Write]:
     """Merge my siblings of a key with another replica's, keeping those that happened before none of the other side.
 
     A write that both sides hold is kept once. Writes of the same side are concurrent, and need no comparison.
+    A new key that arrives with a single write bypasses this function (`Model.plan_merge`).
     """
     if mine:
         theirs = order.not_covered(theirs, by=mine)
@@ -121,6 +124,15 @@ class Decision(NamedTuple):
     """The replica's clock after all operations."""
 
 
+class MergePlan(NamedTuple):
+    """The effect of a delta: the siblings of its keys before and after, and the writes that come and go."""
+
+    before: dict[bytes, Siblings]
+    after: dict[bytes, list[Write]]
+    added: list[Write]
+    removed: list[Write]
+
+
 class Model:
     """One replica. Its methods never block, and only `plan_merge` may run beside another one."""
 
@@ -128,6 +140,7 @@ class Model:
         self.replica = replica
         self.context = Context()
         self.clock = ReplicaClock(replica)
+        self.merges = 0  # how many keys have been merged, which shows a probe that the server is working
         self._store: dict[bytes, Siblings] = {}  # by key
         self._index = DotIndex()
 
@@ -207,42 +220,51 @@ class Model:
 
     # -- writes from other replicas ------------------------------------------------------------------------
 
-    def plan_merge(self, writes: Iterable[Write]) -> Iterator[Change]:
-        """Merge another replica's siblings with this one's, one key at a time, without changing this replica.
+    def plan_merge(self, writes: Iterable[Write], rule: Callable[..., list[Write]] | None = None) -> MergePlan:
+        """Merge another replica's siblings with this one's, by `merge` or another *rule*, without changing the store.
 
         This is most of the work of `apply`. A server does it beforehand, so that gets and puts need not wait for it.
         """
         order = CausalOrder()
-        for key, theirs in _by_key(writes).items():
-            mine = self._store.get(key, ())
-            yield Change.of(key, mine, theirs, merge(mine, theirs, order))
+        before, after, added, removed = plan = MergePlan({}, {}, [], [])
+        for write in writes:
+            after.setdefault(write.key, []).append(write)
+        for key, theirs in after.items():
+            if (mine := self._store.get(key, ())) or len(theirs) > 1:
+                self.merges += 1
+                merged = (rule or merge)(mine, theirs, order)
+                before[key], after[key] = mine, merged
+                if merged == theirs:  # an overwrite
+                    removed += mine
+                elif len(merged) < len(mine) + len(theirs):
+                    removed += set(mine).difference(merged)
+                    theirs = [*set(merged).difference(mine)]
+            added += theirs
+        return plan
 
     def apply(
         self,
         writes: Sequence[Write],
         context: Context | None = None,
         clock: NodeClock | None = None,
-        plan: Iterable[Change] | None = None,
+        plan: MergePlan | None = None,
     ) -> None:
         """Merge another replica's siblings into the store, and then its *context* and its *clock*, if given.
 
         This is idempotent and commutative: repeating or reordering deltas gives the same store. *plan* is an earlier
         result of `plan_merge`; the keys that have changed since are merged again.
         """
-        outdated = set()
-        for key, before, after, added, removed in self.plan_merge(writes) if plan is None else plan:
-            if before is self._store.get(key, ()):
-                self._store[key] = after
-                self._index.update(added, removed)
-            else:
-                outdated.add(key)
-        if outdated:
+        before, after, added, removed = plan or self.plan_merge(writes)
+        if outdated := {key for key in after.keys() & self._store.keys() if self._store[key] is not before.get(key)}:
             self.apply([write for write in writes if write.key in outdated])
+            after = {key: siblings for key, siblings in after.items() if key not in outdated}
+            added, removed = ([write for write in some if write.key not in outdated] for some in (added, removed))
+        self._store |= after
+        self._index.update(added, removed)
         if context is not None:
             self.context.join(context)
         else:
-            for replica, group in groupby(writes, replica_of):
-                self.context.add_all(Replica(*replica), map(counter_of, group))
+            self.context.add_dots_of(writes)
         if clock is not None:
             self.clock.merge(clock)
 
@@ -252,7 +274,7 @@ class Model:
             return True
         if context is not None and not self.context.includes(context):
             return True
-        return any(not self.context.covers(write.dot) for write in writes)
+        return any(self.context.not_covered(writes))
 
     # -- anti-entropy --------------------------------------------------------------------------------------
 
@@ -264,14 +286,24 @@ class Model:
         has_more = next(missing, None) is not None
         if request.cursor is None and not has_more:
             return PullAnswer(pack_delta(chunk, self.context.beyond(theirs), clock), None)
-        ready = [write for write in chunk if not self._awaits_winner(write, theirs)]
-        cursor = (*replica_of(chunk[-1]), chunk[-1].counter) if has_more else None
+        ready, unread = chunk, 0
+        if any(len(self._store[write.key]) > 1 for write in chunk):
+            rest = iter(chunk)
+            ready, unread = take_chunk(self._losers_after_winners(rest, theirs), CHUNK_BYTES), len([*rest])
+        cursor = wire_dot_of(chunk[-1 - unread]) if has_more or unread else None
         return PullAnswer(pack_delta(ready, None, clock), cursor)
 
-    def _awaits_winner(self, write: Write, context: Context) -> bool:
-        """Return whether *write* loses to a sibling that *context* does not cover."""
-        winner = self._store[write.key][0]
-        return winner is not write and not context.covers(winner.dot)
+    def _losers_after_winners(self, missing: Iterable[Write], context: Context) -> Iterator[Write]:
+        """Yield each missing winner with its missing losers, and each missing loser whose winner *context* covers."""
+        read = 0
+        for write in missing:
+            siblings = self._store[write.key]
+            if write is siblings[0]:
+                yield from context.not_covered(siblings)
+                if (read := read + len(siblings)) >= MAX_SIBLINGS_READ:
+                    return
+            elif context.covers_write(siblings[0]):
+                yield write
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:
         """Yield the writes that *context* does not cover, in dot order, starting *after* the given dot."""
@@ -304,41 +336,13 @@ class Model:
             if not self.clock.read().vector.covers(version.dot):
                 self.clock.merge(NodeClock(clock_of(version), version.timestamp))
 
-    def _plan_replay(self, delta: Delta) -> Iterator[Change]:
+    def _plan_replay(self, delta: Delta) -> MergePlan:
         """Plan the merge of a stored delta, whose writes to a key need not be concurrent."""
         if isinstance(delta, Format1Delta):  # its releases kept only the winner
-            for key, theirs in _by_key(delta.writes).items():
-                mine = self._store.get(key, ())
-                yield Change.of(key, mine, theirs, [max([*mine, *theirs], key=rank)])
-        elif delta.clock is None:  # the server's own puts, in order
-            yield from self.plan_merge({write.key: write for write in delta.writes}.values())
-        else:
-            yield from self.plan_merge(delta.writes)
-
-
-class Change(NamedTuple):
-    """The effect of a merge on one key."""
-
-    key: bytes
-    before: Siblings
-    after: Siblings
-    added: Iterable[Write]
-    removed: Iterable[Write]
-
-    @staticmethod
-    def of(key: bytes, before: Siblings, arrived: Sequence[Write], after: Siblings) -> Change:
-        """Return the change from one set of siblings to another, with which some writes were merged."""
-        if len(after) == len(before) + len(arrived):  # nothing is obsolete
-            return Change(key, before, after, arrived, ())
-        old, new = set(before), set(after)
-        return Change(key, before, after, new - old, old - new)
-
-
-def _by_key(writes: Iterable[Write]) -> dict[bytes, list[Write]]:
-    by_key: defaultdict[bytes, list[Write]] = defaultdict(list)
-    for write in writes:
-        by_key[write.key].append(write)
-    return by_key
+            return self.plan_merge(delta.writes, lambda mine, theirs, _: [max([*mine, *theirs], key=rank)])
+        if delta.clock is None:  # the server's own puts, in order
+            return self.plan_merge({write.key: write for write in delta.writes}.values())
+        return self.plan_merge(delta.writes)
 
 
 def _snapshot_deltas(writes: list[Write], context: Context, clock: NodeClock) -> Iterator[bytes]:
@@ -368,21 +372,19 @@ class DotIndex:
         self._blocks: dict[tuple[int, int, int], dict[int, Write]] = {}  # (*replica, block number) -> counter -> write
         self._in_order: list[tuple[int, int, int]] = []  # the keys of `_blocks`
 
-    def update(self, added: Iterable[Write], removed: Iterable[Write]) -> None:
-        """Add writes that are not in the index, and remove some that are."""
+    def update(self, added: Collection[Write], removed: Collection[Write]) -> None:
+        """Remove writes that are in the index, and then add some that are not."""
+        for write in removed:
+            name = write.server, write.incarnation, write.counter // BLOCK_SIZE
+            if (block := self._blocks.get(name)) and block.pop(write.counter, None) and not block:
+                del self._blocks[name], self._in_order[bisect_left(self._in_order, name)]
         for write in added:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE
             if (block := self._blocks.get(name)) is None:
                 block = self._blocks[name] = {}
                 insort(self._in_order, name)
             block[write.counter] = write
-            self.size += write.size
-        for write in removed:
-            name = write.server, write.incarnation, write.counter // BLOCK_SIZE
-            block = self._blocks.get(name, {})
-            if block.pop(write.counter, None) and not block:
-                del self._blocks[name], self._in_order[bisect_left(self._in_order, name)]
-            self.size -= write.size
+        self.size += total_size(added) - total_size(removed)
 
     def missing_in(self, context: Context, replica: Replica, after: int) -> Iterator[Write]:
         """Yield the writes of *replica* that *context* does not cover, in order, starting *after* a counter."""
@@ -392,9 +394,8 @@ class DotIndex:
             name = self._in_order[position]
             start, block = name[-1] * BLOCK_SIZE, self._blocks[name]
             if cloud is None or not cloud.has(start, start + BLOCK_SIZE):
-                for counter in sorted(filter(after.__lt__, block)):
-                    if cloud is None or not cloud.has(counter, counter + 1):
-                        yield block[counter]
+                writes = [block[counter] for counter in sorted(block) if counter > after]
+                yield from writes if cloud is None else context.not_covered(writes)
 
 
 # -- the requesting side of a pull -------------------------------------------------------------------------

@@ -51,9 +51,11 @@ replica's vector clock has no such invariant: it may count writes that the repli
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
+from itertools import filterfalse
 from operator import attrgetter, lt
 from typing import Any, NamedTuple, Protocol, TypeVar
 
@@ -324,7 +326,7 @@ class ReplicaClock:
 _V = TypeVar("_V", bound=Versioned)
 
 replica_of = attrgetter("server", "incarnation")
-counter_of = attrgetter("counter")
+wire_dot_of = attrgetter("server", "incarnation", "counter")
 past_of = attrgetter("past")
 rank = attrgetter("timestamp", "server", "incarnation", "counter")
 """The sort key of last-writer-wins: the timestamp, and then the dot."""
@@ -365,15 +367,15 @@ class CausalOrder:
             replica = write.server, write.incarnation
             if write.counter > own.get(replica, 0):
                 if clock is None:
-                    clock = self._merged_clock(frozenset(map(past_of, by)))
+                    pasts = frozenset(map(past_of, by))
+                    clock = self._merged.get(pasts) or self._merge_clocks(pasts)
                 if write.counter > clock[replica]:
                     kept.append(write)
         return kept
 
-    def _merged_clock(self, pasts: frozenset[bytes]) -> _MergedClock:
-        if pasts not in self._merged:
-            self._clocks |= {past: _counters_of_past(past) for past in pasts if past not in self._clocks}
-            self._merged[pasts] = _MergedClock([self._clocks[past] for past in pasts])
+    def _merge_clocks(self, pasts: frozenset[bytes]) -> _MergedClock:
+        self._clocks |= {past: _counters_of_past(past) for past in pasts if past not in self._clocks}
+        self._merged[pasts] = _MergedClock([self._clocks[past] for past in pasts])
         return self._merged[pasts]
 
 
@@ -444,6 +446,18 @@ class Context:
         replica, counter = dot
         return self._covers_range(replica, counter, counter + 1)
 
+    def covers_write(self, write: Versioned) -> bool:
+        """Return whether the dot of *write* is in the set, without the cost of building that dot."""
+        replica: Any = write.server, write.incarnation  # a plain pair is equal to a `Replica`
+        counter = write.counter
+        return counter <= self.vector.get(replica, 0) or (
+            replica in self.cloud and self.cloud[replica].has(counter, counter + 1)
+        )
+
+    def not_covered(self, writes: Iterable[_V]) -> Iterator[_V]:
+        """Yield the writes whose dots are not in the set."""
+        return filterfalse(self.covers_write, writes)
+
     def _covers_range(self, replica: Replica, start: int, stop: int) -> bool:
         # A gap separates the vector from the cloud, so a range that is covered lies in only one of them.
         return stop <= self.vector.get(replica, 0) + 1 or (
@@ -476,10 +490,20 @@ class Context:
         replica, counter = dot
         self._add_range(replica, counter, counter + 1)
 
+    def add_dots_of(self, writes: Iterable[Versioned]) -> None:
+        """Add the dots of these writes."""
+        by_replica: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
+        for write in writes:
+            by_replica[write.server, write.incarnation].add(write.counter)
+        for replica, counters in by_replica.items():
+            self.add_all(Replica(*replica), counters)
+
     def add_all(self, replica: Replica, counters: Iterable[int]) -> None:
-        """Add the dots of one replica that have these counters."""
-        for counter in counters:
-            self._add_range(replica, counter, counter + 1)
+        """Add the dots of one replica that have these counters, a range at a time."""
+        present = set(counters)
+        bounds = present ^ {counter + 1 for counter in present}  # only the start and the stop of a range occur once
+        for start, stop in Ranges(sorted(bounds)):
+            self._add_range(replica, start, stop)
 
     def join(self, other: Context) -> None:
         """Add every dot that *other* covers."""

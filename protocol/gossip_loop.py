@@ -48,7 +48,7 @@ class GossipLoop:
         if answer is None or answer.pull is None or answer.pull.cursor is None:
             return
         writes = answer.delta.writes  # none, if the chunk had only losers that await their winners
-        if writes and all(self._peer.model.context.covers(write.dot) for write in writes):
+        if writes and all(map(self._peer.model.context.covers_write, writes)):
             raise RedundantExchangeError
 
     def done(self, exchange: Exchange) -> None:

@@ -52,7 +52,7 @@ from typing import NamedTuple, Protocol
 from formats import validation
 from formats.delta import Delta, pack_delta, unpack_delta
 from formats.messages import Operation
-from model import Change, Decision, Model, Pull, PullAnswer, PullRequest
+from model import Decision, MergePlan, Model, Pull, PullAnswer, PullRequest
 from protocol.batch import ANSWER_BYTES, ServerBatch, ServerBatches, reply_bytes
 from protocol.gossip import Gossip, PeerKnowledge
 from protocol.shaping import NO_SHAPE, LinkChannels, Shape
@@ -344,7 +344,14 @@ class Peer:
             raise NotLinkedError
         return Exchange(self, neighbour, link, is_gossip)
 
-    def apply_answer(self, answer: GossipAnswer, now: float, plan: Iterable[Change] | None = None) -> None:
+    def plan_merge(self, answer: GossipAnswer) -> MergePlan:
+        """Plan the merge of an answer, without the writes that another exchange has brought in the meantime.
+
+        This changes nothing, and may run beside any method but `apply_answer`.
+        """
+        return self.model.plan_merge(self.model.context.not_covered(answer.delta.writes))
+
+    def apply_answer(self, answer: GossipAnswer, now: float, plan: MergePlan | None = None) -> None:
         """Log and apply a neighbour's answer. Duplicate and late answers are harmless. See `Model.apply` for *plan*.
 
         Raises ExchangesPausedError or an error from the log, in which case nothing has changed.
@@ -352,7 +359,7 @@ class Peer:
         self.check_not_paused()
         if answer.pull is not None and self.model.would_change(*answer.delta):
             self._log.append(answer.pull.delta, self.model)
-            self.model.apply(*answer.delta, plan)
+            self.model.apply(*answer.delta, plan or self.plan_merge(answer))
             self.gossip.schedule(now)
         self.update_membership(answer.entries, now)
 
@@ -393,7 +400,7 @@ class Exchange:
             server, table.joined_at(server), self._is_gossip, table.epoch, entries, self._pull.request()
         )
 
-    def receive(self, answer: GossipAnswer | None, now: float, plan: Iterable[Change] | None = None) -> None:
+    def receive(self, answer: GossipAnswer | None, now: float, plan: MergePlan | None = None) -> None:
         """Log and apply the answer to the last request. None means that the other server has rejected the link.
 
         Raises NotLinkedError, ExchangesPausedError or an error from the log. Earlier answers remain applied.

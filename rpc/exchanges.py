@@ -28,7 +28,6 @@ from typing import Any
 import msgpack
 
 from formats.messages import PullProgress
-from model import Change
 from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
@@ -120,8 +119,6 @@ class Exchanges:
         *log_error* is the exception for a failed append. Both callbacks run with the lock held: *wait_for_batch*
         blocks while a batch has exchanges paused, and *after_append* is called when the log may have grown.
         """
-        self.merge_steps = 0
-        """How many keys have been merged so far. A probe reads this without the lock."""
         self._peer = peer
         self._lock = lock
         self._merging = threading.Lock()  # taken before `_lock`
@@ -175,7 +172,7 @@ class Exchanges:
             except (TypeError, ValueError) as error:
                 raise transport.RemoteError("a malformed answer") from error
             with self._merging:
-                plan = [] if answer is None else self._plan_merge(answer)
+                plan = None if answer is None else self._peer.plan_merge(answer)
                 with self._lock:
                     self._wait_for_batch()
                     if exchange in self._cancelled:
@@ -188,14 +185,6 @@ class Exchanges:
                     if tracing.on and answer is not None:
                         self._trace(exchange.neighbour, request, answer, before)
             yield AT_ONCE
-
-    def _plan_merge(self, answer: GossipAnswer) -> list[Change]:
-        """Compute the merge of an answer without the server's lock, and count the steps."""
-        plan = []
-        for change in self._peer.model.plan_merge(answer.delta.writes):
-            plan.append(change)
-            self.merge_steps += 1
-        return plan
 
     def _trace(self, neighbour: int, request: GossipRequest, answer: GossipAnswer, before: VectorClock) -> None:
         """Record an answer if it brought writes, or changed the vector clock from *before*."""

@@ -348,11 +348,13 @@ def test_put_stored_twice_keeps_both_dots() -> None:
         assert m.siblings() == dots
 
 
-def test_put_during_a_merge_is_kept() -> None:
+@pytest.mark.parametrize("is_new", [False, True], ids=["held key", "new key"])
+def test_put_during_a_merge_is_kept(is_new: bool) -> None:
     a, b = replica(0), replica(1)
-    a.write(b"k", b"replaced", 1)
+    if not is_new:
+        a.write(b"k", b"replaced", 1)
     theirs = [b.write(b"k", b"theirs", 2), b.write(b"other", b"v", 3)]
-    plan = list(a.plan_merge(theirs))
+    plan = a.plan_merge(theirs)
     assert a.get(b"other") is None, "a plan changes nothing"
     mine = a.write(b"k", b"mine", 4)
     a.apply(theirs, plan=plan)
@@ -575,6 +577,50 @@ def test_loser_never_arrives_before_its_winner(small_chunks: None) -> None:
     pull(b, losers)
     for _ in answers(a, b):
         assert b"loses" not in store(a).values()
+    assert state(a) == state(b)
+
+
+def with_siblings(writers: int, keys: int) -> UnloggedModel:
+    """Return a replica with a sibling of each key from each writer. The winners come from all of them."""
+    full = replica(90)
+    for server in range(writers):
+        writer = replica(server)
+        for key in range(keys):
+            writer.write(b"%d" % key, b"v", 1 + key * writers + (server + key) % writers)
+        pull(full, writer)
+    return full
+
+
+@pytest.mark.parametrize(("writers", "merges"), [(1, 0), (2, 20)])
+def test_only_new_keys_with_several_writes_are_merged(writers: int, merges: int) -> None:
+    a, b = replica(91), with_siblings(writers, 20)
+    pull(a, b)
+    assert state(a) == state(b)
+    assert a.merges == merges
+
+
+def test_long_pull_merges_each_key_about_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only the last key of an answer may be split."""
+    a, b = replica(91), with_siblings(5, 100)
+    monkeypatch.setattr(model, "CHUNK_BYTES", b.live_bytes // 10)
+    chunks = list(answers(a, b))
+    assert sum(len({write.key for write in chunk}) for chunk in chunks) <= 100 + len(chunks) < 130
+    assert (sum(map(len, chunks)), state(a)) == (500, state(b))
+
+
+def test_losers_that_do_not_fit_follow(small_chunks: None) -> None:
+    a, b = replica(91), with_siblings(9, 3)
+    assert max(map(len, answers(a, b))) == 2
+    assert state(a) == state(b)
+
+
+def test_search_for_missing_losers_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The requester has all losers, so the size of an answer doesn't limit that search."""
+    a, b = replica(91), with_siblings(10, 40)
+    a.apply([write for write in b.siblings() if write is not b.get(write.key)])
+    monkeypatch.setattr(model, "CHUNK_BYTES", 2000)
+    monkeypatch.setattr(model, "MAX_SIBLINGS_READ", 50)
+    assert max(map(len, answers(a, b))) == 5
     assert state(a) == state(b)
 
 

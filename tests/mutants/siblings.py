@@ -51,8 +51,8 @@ MUTANTS = [
     Mutant(
         "a loser is sent before its winner",
         "model.py",
-        " if not self._awaits_winner(write, theirs)]",
-        "]",
+        "self._losers_after_winners(rest, theirs)",
+        "rest",
         violates("but was sent a loser of"),
     ),
     Mutant(
@@ -65,8 +65,8 @@ MUTANTS = [
     Mutant(
         "the dots of a partial answer are not added to the context",
         "model.py",
-        "in groupby(writes, replica_of):\n",
-        "in ():\n",
+        "self.context.add_dots_of(writes)",
+        "pass",
         fails("test_model.py::test_interrupted_pull_resumes", "AssertionError: not done after 2000 answers"),
     ),
     Mutant(
@@ -129,16 +129,40 @@ MUTANTS = [
     Mutant(
         "a merge undoes a put that came meanwhile",
         "model.py",
-        "if before is self._store.get(key, ()):",
-        "if True:",
+        "if self._store[key] is not before.get(key)}",
+        "if False}",
         fails("test_model.py::test_put_during_a_merge_is_kept", "assert a.siblings() == [mine, *theirs]"),
     ),
     Mutant(
         "recovery keeps every put of a batch",
         "model.py",
-        "elif delta.clock is None:",
-        "elif False:",
+        "if delta.clock is None:",
+        "if False:",
         fails("test_model.py::test_commit_matches_replay", "assert state(origin) == state(learner)"),
+    ),
+    Mutant(
+        "a duplicate answer is merged",
+        "protocol/peer.py",
+        "self.model.context.not_covered(answer.delta.writes)",
+        "answer.delta.writes",
+        fails(
+            "rpc/test_merge_work.py::test_writes_that_another_exchange_has_brought_are_not_merged",
+            "assert receiver.model.merges == len(KEYS)",
+        ),
+    ),
+    Mutant(
+        "losers wait for the next pass",
+        "model.py",
+        "yield from context.not_covered(siblings)",
+        "yield write",
+        fails("test_model.py::test_long_pull_merges_each_key_about_once", "<= 100 + len(chunks)"),
+    ),
+    Mutant(
+        "the siblings of a new key are not sorted",
+        "model.py",
+        " or len(theirs) > 1:",
+        ":",
+        fails("test_model.py::test_only_new_keys_with_several_writes_are_merged", "assert state(a) == state(b)"),
     ),
     Mutant(
         "an empty chunk ends an exchange",
