@@ -12,7 +12,8 @@ from scripts.bench import Calibration, calibrate, warning
 from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from tools.dev.comparison import compare
 from tools.dev.driver import ROOT
-from tools.dev.measure import cpu_seconds
+from tools.dev.measure import Row, cpu_seconds
+from tools.dev.release_comparison import ALIASES, comparison_names, name_goal, workloads
 
 pytestmark = pytest.mark.long
 
@@ -31,6 +32,17 @@ def test_busy_machine_gets_a_warning() -> None:
             assert "please try again when it is idle" in (warning(*pair) or "")
     busy = idle._replace(others=0.5)
     assert "other programs were busy" in (warning(busy, busy) or "")
+
+
+def test_goal_counts_only_against_its_release() -> None:
+    missed = Row("puts", "2 s", "1 s", 2.0, "×", 1.5)
+    rows = [name_goal(missed, "0.5.0", compared) for compared in ("0.5.0", "0.6.0")]
+    assert [(row.name, row.met) for row in rows] == [("puts (goal: 1.5 × 0.5.0)", met) for met in (False, True)]
+
+
+def test_released_names_of_workloads() -> None:
+    for name in ("puts", "distinct-keys", "stabilizes"):
+        assert name in comparison_names() and ALIASES.get(name, name) in workloads()
 
 
 def test_calibration_and_baselines() -> None:
@@ -79,7 +91,7 @@ def test_comparison_notes_failures(tmp_path: Path) -> None:
     [
         (["speed"], "no such benchmark: speed"),
         (["--release", str(PEERS)], "is not a checkout: it has no master.py"),
-        (["--release", str(ROOT), "puts-16"], "no such benchmark: puts-16; choose from puts, distinct-keys"),
+        (["--release", str(ROOT), "puts-16"], "no such benchmark: puts-16; choose from distinct-keys, overwrites"),
         (["--large"], "--large needs --release"),
     ],
 )

@@ -19,7 +19,7 @@ from tools.dev import workload_benchmarks
 from tools.dev.baselines import bare_cpu_seconds, bare_put_seconds, floor_seconds
 from tools.dev.batch_benchmarks import batches
 from tools.dev.browser import NoBrowserError, launched, opened, started_playwright
-from tools.dev.clock_benchmarks import clocks, siblings
+from tools.dev.clock_benchmarks import clocks, long_pull, siblings
 from tools.dev.driver import ROOT
 from tools.dev.host_benchmarks import hosts, hosts_100
 from tools.dev.measure import (
@@ -46,20 +46,22 @@ def interpreters(count: int) -> float:
     return time.perf_counter() - start
 
 
-def _whole_run(name: str, script: str, goal: float) -> list[Row]:
+def _whole_run(name: str, script: str, goal: float | None) -> list[Row]:
     seconds, bare, ratio = alternate(lambda: run_script(script), lambda: interpreters(16), 7)
     baseline = f"16 bare interpreters: {bare * 1e3:,.0f} ms"
     return [Row(f"{name}: whole run", f"{seconds * 1e3:,.0f} ms", baseline, ratio, "×", goal)]
 
 
+def distinct_puts() -> list[Row]:
+    return _whole_run("20,000 puts of 16 bytes to distinct keys, stabilize, print", put_script(20000, 20000, 16), None)
+
+
 def puts_16() -> list[Row]:
-    return _whole_run(
-        "20,000 puts of 16 bytes, 5 servers, 5 clients, stabilize, print", put_script(20000, 1000, 16), 2.5
-    )
+    return _whole_run("20,000 puts of 16 bytes to 1,000 keys, stabilize, print", put_script(20000, 1000, 16), 2.5)
 
 
 def puts_800() -> list[Row]:
-    return _whole_run("4,000 puts of 800 bytes, 5 servers, 5 clients, stabilize, print", put_script(4000, 1000, 800), 2)
+    return _whole_run("4,000 puts of 800 bytes to 1,000 keys, stabilize, print", put_script(4000, 1000, 800), 2)
 
 
 def mixed() -> list[Row]:
@@ -457,6 +459,7 @@ def _load_seconds(page: Path) -> float:
 
 
 BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
+    "distinct-puts": distinct_puts,
     "puts-16": puts_16,
     "puts-800": puts_800,
     "mixed": mixed,
@@ -489,6 +492,7 @@ BENCHMARKS: dict[str, Callable[[], list[Row]]] = {
     "outcomes": workload_benchmarks.outcomes,
     "clocks": clocks,
     "siblings": siblings,
+    "long-pull": long_pull,
     "restarts": workload_benchmarks.restarts,
     "non-ascii": workload_benchmarks.non_ascii,
     "frozen": workload_benchmarks.frozen_servers,

@@ -11,42 +11,55 @@ from typing import NamedTuple
 
 from rpc import process_table
 from tools.dev.driver import ROOT
-from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, put_script, puts, restart_script
+from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, puts, restart_script
 from tools.dev.scale_benchmarks import has_memory_for_1000_servers
 from tools.grading.isolation import become_subreaper
 from tools.grading.process_tree import has_children
 
-SHORT_RUN_SECONDS = 3.0
+SHORT_RUN_SECONDS = 6.0
 """Runs with less CPU time are repeated more often, because a moment of load can change one by a third."""
 
 MEMORY_PER_KEY = "memory-per-key"
 
+ALIASES = {"puts": "overwrites", "stabilizes": "overwrites"}
+"""Released names of workloads that another one covers."""
+
 
 class Workload(NamedTuple):
-    """A script, and the goals for its CPU time and memory as ratios to release 0.4.0."""
+    """A script, and the goals for its CPU time and memory as ratios to an earlier release."""
 
     description: str
     script: str
-    cpu_goal: float | None = None
+    cpu_goal: float
     memory_goal: float | None = None
     """Memory is measured only if it has a goal."""
     options: tuple[str, ...] = ()
+    release: str = "0.4.0"
+    """The release that the goals refer to."""
 
 
 def compare_release(checkout: Path, names: Sequence[str] = ()) -> Iterator[Row]:
     """Run the workloads with these *names*, or else all of them, here and in *checkout* in turns."""
     known = workloads()
-    for name in names or comparison_names():
+    version = subprocess.check_output([*_master(checkout), "--version"], text=True).split()[-1]
+    for name in dict.fromkeys(ALIASES.get(name, name) for name in names or comparison_names()):
         if name == MEMORY_PER_KEY:
             ours, theirs, ratio = alternate(partial(_bytes_per_key, ROOT), partial(_bytes_per_key, checkout), 1)
-            yield Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.2)
+            row = Row("a server's memory per key", f"{ours:.0f} bytes", f"{theirs:.0f} bytes", ratio, "×", 1.2)
+            yield name_goal(row, "0.4.0", version)
         else:
-            yield from _compare(known[name], checkout)
+            yield from (name_goal(row, known[name].release, version) for row in _compare(known[name], checkout))
+
+
+def name_goal(row: Row, release: str, compared: str) -> Row:
+    """Name the *release* that a row's goal refers to. The goal counts only if that release is the *compared* one."""
+    name = f"{row.name} (goal: {row.goal:g} × {release})"
+    return row._replace(name=name, goal=row.goal if release == compared else None)
 
 
 def comparison_names() -> list[str]:
     """List the names that `compare_release` accepts."""
-    return [*workloads(), MEMORY_PER_KEY]
+    return [*workloads(), MEMORY_PER_KEY, *ALIASES]
 
 
 def _compare(workload: Workload, checkout: Path) -> Iterator[Row]:
@@ -85,7 +98,24 @@ def _large_workloads() -> Iterator[tuple[str, str]]:
 
 def workloads() -> dict[str, Workload]:
     """Return the workloads by name."""
-    return {**_ordinary_workloads(), **_conflicts()}
+    return {**_replication(), **_ordinary_workloads(), **_conflicts()}
+
+
+def _replication() -> dict[str, Workload]:
+    """Return workloads that spend much of their time on replicating or recovering writes."""
+
+    def workload(description: str, commands: str, cpu_goal: float, memory_goal: float | None = None) -> Workload:
+        script = cluster(5, 5) + commands + "stabilize\n" + prints(1)
+        return Workload(description, script, cpu_goal, memory_goal, release="0.5.0")
+
+    rounds = (puts(10_000, 10_000, 16, 5) + "stabilize\n") * 6
+    revivals = puts(30_000, 30_000, 16, 5) + "stabilize\n" + "killServer 0\njoinServer 0\n" * 6
+    return {
+        "distinct-keys": workload("60,000 puts to distinct keys", puts(60_000, 60_000, 16, 5), 1.15, 1.2),
+        "overwrites": workload("6 rounds of 10,000 puts to the same 10,000 keys, and a stabilize", rounds, 0.9),
+        "five-siblings": workload("60,000 puts that cycle through 12,001 keys", puts(60_000, 12_001, 16, 5), 0.7),
+        "revivals": workload("30,000 distinct puts, a stabilize, and 6 revivals of one server", revivals, 1.3),
+    }
 
 
 def _ordinary_workloads() -> dict[str, Workload]:
@@ -94,13 +124,9 @@ def _ordinary_workloads() -> dict[str, Workload]:
     second = "".join(f"createConnection {100 + client} {(client + 1) % 5}\n" for client in range(5))
     mixed = "".join(f"put {100 + n % 5} k{n % 1000} {n:016}\nget {100 + n % 5} k{n % 1000}\n" for n in range(10_000))
     gets = five + puts(5, 5, 16, 5) + "stabilize\n" + "get 100 k1\n" * 5000
-    rounds = (puts(2000, 1000, 16, 5) + "stabilize\n") * 10
     found = {
-        "puts": Workload("20,000 puts", put_script(20_000, 1000, 16), 1.1),
-        "distinct-keys": Workload("20,000 puts of distinct keys", put_script(20_000, 20_000, 16), 1.1, 1.2),
         "two-connections": Workload("20,000 puts and gets with two connections", five + second + mixed, 1.1, 1.2),
         "single-gets": Workload("5,000 gets, one at a time", gets, 1.1, 1.2, ("--no-pipeline",)),
-        "stabilizes": Workload("20,000 puts with a stabilize every 2,000", five + rounds + prints(5), 1.15),
         "restarts": Workload("200 cycles of put, kill, join and stabilize", restart_script(200), 1.6),
     }
     for size, goal in ((50, 1.15), (200, 1.4)):
