@@ -6,6 +6,9 @@ A discard only costs time, and a shorter batch is always correct, so nothing her
   the batch instead would make rare fail-overs several times slower.
 - After any other discard, batches shrink to a quarter. Each full batch that commits lets them grow by a quarter.
 - If even the smallest batch is discarded, its lines run alone, which reports the error of each.
+
+At the start of a script, a few puts and gets run alone too. A hand-written script then passes through the functions
+`put` and `get`, where a reader may have added a print. In a long script, that would be several times slower.
 """
 
 from __future__ import annotations
@@ -17,6 +20,14 @@ MAX_LINES = 5000
 """The size of a batch, unless batches have been discarded."""
 MIN_LINES = 16
 """The size below which batches do not shrink."""
+EARLY_LINES = 200
+MIN_EARLY_COMMANDS = 16
+"""The smallest batch that may start within the first `EARLY_LINES` of a script."""
+
+
+def min_commands(first: int) -> int:
+    """Return how many puts and gets it takes to form a batch that starts at line *first*."""
+    return MIN_EARLY_COMMANDS if first <= EARLY_LINES else 2
 
 
 class BatchPlanner:
