@@ -9,6 +9,10 @@ Two replicas with equal contexts hold the same store (see vector_clock.py). In e
 updates are *gathered* up a spanning tree to its root and then *scattered* back down. The pulls of one tree level run in
 parallel, in one step or, if the level is wide, in several. If a server fails, or the contexts still differ because
 something new has arrived, the pass is repeated with the current links.
+
+Correct code always converges, but changed code may not. Stabilize therefore fails after two consecutive *idle* passes,
+in which every pull completed and no context changed. One proves nothing: it may only have finished the outdated pulls
+of a pass that was interrupted.
 """
 
 from __future__ import annotations
@@ -16,10 +20,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
+from formats.text import listed
 from router import Graph, centre, find_partitions, spanning_tree
 
 MAX_PARALLEL_PULLS = 32
 """How many servers pull in one step. If hundreds pulled from one server, it could not answer them all in time."""
+
+MAX_IDLE_PASSES = 2
+
+
+class NotConvergingError(Exception):
+    """Replication is broken: pulls complete, but the servers of some partitions still differ."""
+
+    def __init__(self, partitions: Iterable[set[int]]) -> None:
+        names = ", and also ".join(f"servers {listed(map(str, sorted(partition)))}" for partition in partitions)
+        super().__init__(f"{names} still differ, but their pulls change nothing; replication has a bug")
 
 
 class Servers(Protocol):
@@ -41,8 +56,9 @@ class Servers(Protocol):
 def stabilize(servers: Servers) -> dict[int, bytes]:
     """Exchange updates until the contexts within each partition are equal, and return them.
 
-    Exceptions from *servers* propagate.
+    Raises NotConvergingError. Exceptions from *servers* propagate.
     """
+    idle_passes, before = 0, None  # the contexts before the last pass, if all its pulls completed
     while True:
         contexts = servers.contexts()
         if contexts is None:
@@ -53,9 +69,11 @@ def stabilize(servers: Servers) -> dict[int, bytes]:
         ]
         if not differing:
             return contexts
-        for step in gather_and_scatter(graph, differing):
-            if not servers.pull(step):
-                break
+        idle_passes = idle_passes + 1 if contexts == before else 0
+        if idle_passes == MAX_IDLE_PASSES:
+            raise NotConvergingError(differing)
+        is_complete = all(servers.pull(step) for step in gather_and_scatter(graph, differing))
+        before = contexts if is_complete else None
 
 
 def gather_and_scatter(graph: Graph, partitions: Iterable[set[int]]) -> list[dict[int, list[int]]]:
