@@ -27,6 +27,9 @@ OLDEST = (3, 11)
 PACKAGES = ("rpyc", "msgpack", "setproctitle", "prompt_toolkit", "tqdm")
 """The packages that Daadkvs needs to run."""
 
+_EXTRAS = ("cryptography", "dask", "distributed", "hypothesis", "junitparser", "matplotlib", "mkdocs", "playwright")
+"""The packages that only some options and tools import."""
+
 _SETTINGS = ("MSGPACK_", "RPYC_", "SPT_", "TQDM_")
 """Prefixes of the environment variables that configure dependencies (SPT_ is setproctitle)."""
 
@@ -109,10 +112,10 @@ def _join_host(packages: "Iterable[str]") -> None:
 
 
 def _report_startup_error(kind: "type[BaseException]", error: BaseException, traceback: "TracebackType | None") -> None:
-    """Report a failed import, or too little memory, in one line instead of a traceback."""
+    """Report a failed import of a dependency, or too little memory, in one line instead of a traceback."""
     if isinstance(error, MemoryError) or _memory_is_low():
         _fail(_OUT_OF_MEMORY)
-    if isinstance(error, ImportError):
+    if isinstance(error, ImportError) and is_about_dependency(error):
         _fail(culprit(error))
     owner = getattr(getattr(error, "obj", None), "__name__", None)
     if isinstance(error, AttributeError) and owner in PACKAGES:  # `import package` worked, but it is another version
@@ -141,6 +144,16 @@ def _restart_in_venv() -> None:
     here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, python))
     if here != there and os.access(python, os.X_OK) and not is_hosted():
         _restart(python)
+
+
+def is_about_dependency(error: ImportError) -> bool:
+    """Return whether an import failed because of the installation or the machine, and not of a slip in this code."""
+    modules, traceback = [error.name or ""], error.__traceback__
+    while traceback is not None:  # a dependency may be missing one of its own
+        modules.append(traceback.tb_frame.f_globals.get("__name__", ""))
+        traceback = traceback.tb_next
+    is_not_built = isinstance(error, ModuleNotFoundError) and error.name in sys.stdlib_module_names  # such as _ssl
+    return is_not_built or _memory_is_low() or any(name.partition(".")[0] in PACKAGES + _EXTRAS for name in modules)
 
 
 def culprit(error: ImportError) -> str:

@@ -13,16 +13,16 @@ from console.signals import SIGNALS
 
 
 def run_and_restore(main: Callable[[], int]) -> int:
-    """Run *main*, and undo its changes to signal handlers, hooks, stdout, the umask and the garbage collector."""
+    """Run *main*, and undo its changes to signal handlers, hooks, streams, the umask and the garbage collector."""
     handlers = {signum: signal.getsignal(signum) for signum in (*SIGNALS, signal.SIGCHLD)}
-    hooks = sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
+    hooks = sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook
     blocked, umask = signal.pthread_sigmask(signal.SIG_BLOCK, ()), os.umask(0o077)
     try:
         return main()
     finally:
         for signum, handler in handlers.items():
             signal.signal(signum, handler or signal.SIG_DFL)
-        sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook = hooks
+        sys.stdin, sys.stdout, sys.breakpointhook, sys.unraisablehook, threading.excepthook = hooks
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
         os.umask(umask)
         gc.unfreeze()

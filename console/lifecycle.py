@@ -14,8 +14,7 @@ from control.cluster import Cluster, Commands
 from control.hosts import EngineError
 from control.settings import Settings, StartupError, check_files, check_output_paths, enable_trace, make_settings
 from formats.wal import StorageError
-from rpc import debugging, tracing
-from rpc.tagged_output import TaggedOutput
+from rpc import debugging, module_output, tagged_output, tracing
 
 if TYPE_CHECKING:
     from console.prompt import Prompt
@@ -28,8 +27,9 @@ def run(commands: Commands, version: str) -> int:
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
     arguments = command_line.parse(version)
     debugging.install_hooks()
-    if "pdb" not in sys.modules:  # `python -m pdb` prints its prompt
-        sys.stdout = TaggedOutput()
+    if not module_output.IS_UNDER_PDB:
+        sys.stdout = tagged_output.stream
+        sys.stdin = sys.stdin if os.isatty(0) else debugging.NoInput()  # pdb must not read the script
     try:
         check_files(arguments.scripts)
         check_output_paths(arguments)
@@ -37,7 +37,11 @@ def run(commands: Commands, version: str) -> int:
     except StartupError as error:
         streams.say(f"error: {error}")
     except ImportError as error:
+        if not environment.is_about_dependency(error):
+            raise
         streams.say(f"error: {environment.culprit(error)}")
+    finally:
+        module_output.flush()
     return 2
 
 

@@ -13,7 +13,7 @@ from typing import Protocol
 from control.grammar import CommandError
 from control.run_directory import RunDirectory, check_length
 from formats.limits import EXIT_TIMEOUT_SECONDS
-from rpc import transport
+from rpc import module_output, transport
 from rpc.spawner import ForkServer, Roles
 from storage import cut_batch, folder_of, holds_store
 
@@ -89,8 +89,9 @@ class Hosts(Protocol):
 
 def load_roles() -> Roles:
     """Import the entry points that the fork server runs. The master itself never loads them."""
-    import client
-    import watchdog
+    with module_output.importing():
+        import client
+        import watchdog
 
     return {"watchdog": watchdog.main, "client": client.main}
 

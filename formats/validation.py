@@ -25,8 +25,9 @@ _REJECTED = "The input was rejected."
 
 
 def rejection(error: Exception) -> Exception:
-    """Mark an error as the fault of a caller or its input, and not as a bug. Return it."""
-    error.add_note(_REJECTED)
+    """Mark an error as the fault of a caller or its input, and return it. rpc/debugging.py says when it is a bug."""
+    if not is_rejection(error):
+        error.add_note(_REJECTED)
     return error
 
 

@@ -141,6 +141,7 @@ class GossipAnswer(NamedTuple):
     delta: Delta
 
     @classmethod
+    @validation.decoder
     def from_bytes(cls, packed: bytes) -> GossipAnswer:
         """Decode and validate an answer. Raises ValueError or TypeError."""
         pull, epoch, rows = validation.unpack(packed, _is_answer)

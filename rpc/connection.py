@@ -31,7 +31,7 @@ from rpyc.core.channel import Channel as RpycChannel
 from rpyc.core.stream import Stream
 
 from formats import validation
-from rpc import debugging, tracing
+from rpc import debugging, module_output, tracing
 from rpc.deadline import TimeBudget
 
 MAX_MESSAGE = 80 << 20
@@ -495,13 +495,22 @@ class Service(rpyc.Service):  # type: ignore[misc]
         return tracing.stamp("answer", name), answer
 
     def _invoke(self, name: str, args: tuple[Any, ...]) -> Any:
-        check = self._parameters.get(name)
-        if check is None:
-            raise TypeError("there is no such method")
-        if not check(args):
-            raise TypeError(f"{name}: wrong arguments")
         try:
+            if name not in self._parameters or not self._parameters[name](args):
+                raise self._invalid_call(name)
             return getattr(self, f"exposed_{name}")(*args)
         except Exception as error:  # the caller gets only its type and text, and may retry without a word
             debugging.report_bug(error)
             raise
+        finally:
+            module_output.flush()
+
+    def _invalid_call(self, name: str) -> Exception:
+        """Return the error for a call that fits no method. Its traceback ends here, so a note says where to look."""
+        if name in self._parameters:
+            error, code = TypeError(f"{name}: wrong arguments"), getattr(self, f"exposed_{name}").__code__
+            error.add_note(f'They must match the annotations in "{code.co_filename}", line {code.co_firstlineno}.')
+        else:
+            error = TypeError("there is no such method")
+            error.add_note(f"{type(self).__name__} has no exposed_{name[:MAX_ERROR_TEXT]}.")
+        return validation.rejection(error)

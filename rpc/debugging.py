@@ -15,11 +15,13 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import io
 import os
 import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from typing import Any
 
 from formats.validation import is_rejection
 from formats.wal import StorageError
@@ -31,13 +33,14 @@ SPARE_BYTES = 1 << 20
 
 _run_directory: str | None = None  # None outside a run, and on other machines
 _terminal: str | None = None
+_is_local = False
 _reported: set[tuple[str, int | None]] = set()  # files and lines
 
 
-def begin(run_directory: str) -> None:
-    """Set this process up for a run, and with it all that are forked later."""
-    global _run_directory, _terminal
-    _run_directory = run_directory
+def begin(run_directory: str, is_local: bool) -> None:
+    """Set this process up for a run, and with it all that are forked later. A run *is_local* without other machines."""
+    global _run_directory, _terminal, _is_local
+    _run_directory, _is_local = run_directory, is_local
     with suppress(OSError):  # forked processes have no controlling terminal, so they need its name
         _terminal = next((os.ttyname(fd) for fd in (0, 2, 1) if os.isatty(fd)), None)
 
@@ -77,10 +80,10 @@ def report_bug(error: BaseException | None) -> None:
 
 
 def _is_bug(error: BaseException) -> bool:
-    """Tell bugs from a lack of resources, a malformed message, and quitting pdb."""
+    """Tell bugs from a lack of resources, quitting pdb, and a malformed message that may be from another machine."""
     is_shortage = isinstance(error, MemoryError | StorageError) or getattr(error, "errno", None) in SHORTAGES
     is_exit = not isinstance(error, Exception) or type(error).__name__ == "BdbQuit"
-    return not (is_shortage or is_exit or is_rejection(error))
+    return not (is_shortage or is_exit or (is_rejection(error) and not _is_local))
 
 
 # -- debuggers ---------------------------------------------------------------------------------------------
@@ -116,7 +119,7 @@ def _prompting() -> Iterator[None]:
         yield
 
 
-def _breakpoint() -> None:
+def _breakpoint(*, header: str | None = None, **options: Any) -> None:
     caller = sys._getframe(1)
     if _terminal is None or _run_directory is None:
         place = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
@@ -124,4 +127,14 @@ def _breakpoint() -> None:
         return
     from rpc.terminal_pdb import TerminalPdb  # pdb is slow to import
 
-    TerminalPdb(_terminal, _prompting).set_trace(caller)
+    TerminalPdb(_terminal, _prompting, header).set_trace(caller, **options)
+
+
+class NoInput(io.StringIO):
+    """An empty `sys.stdin`. It tells a plain pdb to continue, which would take the end of its input for `quit`."""
+
+    def readline(self, size: int = -1, /) -> str:  # type: ignore[override]
+        if sys._getframe(1).f_globals.get("__name__") not in ("cmd", "pdb"):
+            return ""
+        tagged_output.write_lines("pdb.set_trace() can't reach the terminal, and is skipped; use breakpoint() instead")
+        return "continue\n"

@@ -32,7 +32,7 @@ from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Link, NotLinkedError, Peer
 from protocol.shaping import Delivery, LinkChannel
 from router import FEW_NEIGHBOURS
-from rpc import delayed_calls, tracing, transport
+from rpc import debugging, delayed_calls, module_output, tracing, transport
 from rpc.delayed_calls import AT_ONCE, CallScheduler
 from vector_clock import VectorClock
 
@@ -170,6 +170,7 @@ class Exchanges:
             try:
                 answer = None if packed is None else GossipAnswer.from_bytes(packed)
             except (TypeError, ValueError) as error:
+                debugging.report_bug(error)
                 raise transport.RemoteError("a malformed answer") from error
             with self._merging:
                 plan = None if answer is None else self._peer.plan_merge(answer)
@@ -299,6 +300,7 @@ class Exchanges:
                     return exchange
                 due = self._peer.gossip.due
                 self._wakes_at = float("inf") if due is None else due
+                module_output.flush()
                 self._wake.wait(None if due is None else max(0.0, due - time.monotonic()))
                 self._wakes_at = float("-inf")
             raise self._gossip_error

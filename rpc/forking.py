@@ -6,33 +6,22 @@ While a child held a copy of its parent's socket, nobody would see that connecti
 from __future__ import annotations
 
 import os
-import resource
 import signal
 import socket
 import sys
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
-from rpc import debugging, tagged_output, transport
+from rpc import debugging, module_output, tagged_output, transport
+from rpc.descriptors import open_files, possible_descriptors
 
 if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
     from setproctitle import setproctitle
 
-MAX_DESCRIPTORS = 10_240 if sys.platform == "darwin" else 65_536
-"""The highest descriptor limit that a run requests."""
 
 TERMINAL_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
 """The signals that a terminal sends to every process started from it."""
-
-
-def raise_descriptor_limit() -> None:
-    """Raise the descriptor limit for this process and its children. The usual 1,024 allows about 500 servers."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = MAX_DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, MAX_DESCRIPTORS)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 _inherited: tuple[int, ...] = ()
@@ -54,11 +43,14 @@ def fork(
 ) -> int:
     """Fork a process that runs *main* and exits, and return its id. Raises OSError.
 
-    `ps` shows the child with its *name* and *run_directory*. It keeps only stderr, the descriptors in *keep* and those
-    given to `inherit`. What it prints goes to stderr, tagged with its name. An exception is passed to *on_error*.
+    `ps` shows the child with its *name* and *run_directory*. It keeps only stderr, the descriptors in *keep*, those
+    given to `inherit`, and the files of rpc/module_output.py. What it prints goes to stderr, tagged with its name. An
+    exception is passed to *on_error*.
+
     With *new_session*, it leads its own session, and discards signals that reached its parent's group before that.
     """
-    known = _open_files() if debugging.is_requested() else None
+    module_output.flush()  # or the child would write it again
+    known = open_files() if debugging.is_requested() else None
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, TERMINAL_SIGNALS)
     child = -1  # stays -1 if the fork fails
     try:
@@ -71,7 +63,7 @@ def fork(
     status = 1
     try:
         if known is not None:  # a debugger that follows forks has just opened a connection for the child
-            keep = [*keep, *(descriptor for descriptor, _ in _open_files() - known)]
+            keep = [*keep, *(descriptor for descriptor, _ in open_files() - known)]
         _detach(name, run_directory, keep, new_session)
         main()
         status = 0
@@ -117,7 +109,7 @@ def exit_signal_of(wait_status: int) -> int:
 
 def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: bool) -> None:
     tagged_output.process = name
-    sys.stdout = sys.stderr = tagged_output.TaggedOutput()
+    sys.stdin, sys.stdout, sys.stderr = debugging.NoInput(), tagged_output.stream, tagged_output.stream
     transport.set_interrupt_fd(None)
     if new_session:
         os.setsid()
@@ -129,25 +121,8 @@ def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: boo
     null = os.open(os.devnull, os.O_RDWR)
     for standard in (0, 1):
         os.dup2(null, standard)
-    kept = sorted({2, *keep, *_inherited, max(_descriptors()) + 1})
+    kept = sorted({2, *keep, *_inherited, *module_output.descriptors(), max(possible_descriptors()) + 1})
     for low, high in pairwise(descriptor for descriptor in kept if descriptor >= 2):
         os.closerange(low + 1, high)
     if sys.platform != "darwin":
         setproctitle(f"daadkvs {name} ({run_directory})")
-
-
-def _descriptors() -> Iterable[int]:
-    """Return numbers that include all open descriptors. A sandbox may have neither directory that lists them."""
-    for directory in ("/proc/self/fd", "/dev/fd"):
-        with suppress(OSError):
-            return [*map(int, os.listdir(directory))] or range(MAX_DESCRIPTORS + 1)
-    return range(MAX_DESCRIPTORS + 1)
-
-
-def _open_files() -> set[tuple[int, int]]:
-    """Return each open descriptor with the inode of its file."""
-    files = set()
-    for descriptor in _descriptors():
-        with suppress(OSError):
-            files.add((descriptor, os.fstat(descriptor).st_ino))
-    return files

@@ -32,8 +32,9 @@ from typing import Literal, NoReturn
 from formats.limits import DYING_SECONDS, END_TIMEOUT_SECONDS, PROBE_SECONDS
 from rpc import debugging, process_table, transport
 from rpc.deadline import Deadline
+from rpc.descriptors import raise_descriptor_limit
 from rpc.fair_deadline import FairDeadline
-from rpc.forking import exit_signal_of, fork, fork_listening, inherit, raise_descriptor_limit
+from rpc.forking import exit_signal_of, fork, fork_listening, inherit
 
 GC_THRESHOLDS = (100_000, 20, 100)
 """A store consists of many small, long-lived tuples. The default thresholds would double the run time."""

@@ -10,6 +10,7 @@ import os
 import select
 import threading
 from contextlib import suppress
+from typing import Any
 
 process = "master"
 """The name of this process. Each fork sets it."""
@@ -17,8 +18,11 @@ process = "master"
 
 def write_lines(text: str) -> None:
     """Write each line of *text* to stderr, with the tag. Write errors are ignored."""
-    lines = "".join(f"[{process}] {line}\n" for line in text.removesuffix("\n").split("\n"))
-    data = lines.encode("utf-8", "backslashreplace")
+    _write_tagged(text.removesuffix("\n").encode("utf-8", "backslashreplace"))
+
+
+def _write_tagged(lines: bytes) -> None:
+    data = b"".join(b"[%s] %s\n" % (process.encode(), line) for line in lines.split(b"\n"))
     with suppress(OSError):
         while data:
             try:
@@ -27,20 +31,32 @@ def write_lines(text: str) -> None:
                 select.select([], [2], [])
 
 
-class TaggedOutput(io.TextIOBase):
-    """A replacement for `sys.stdout` and `sys.stderr`. It holds back each thread's line until it ends or is flushed."""
+class _TaggedBytes(io.BufferedIOBase):
+    """A binary stream that holds back each thread's line until it ends or is flushed."""
+
+    name = "<stderr>"
 
     def __init__(self) -> None:
-        self._unfinished: dict[int, str] = {}  # by thread
+        self._unfinished: dict[int, bytes] = {}  # by thread
 
-    def write(self, text: str) -> int:
-        lines, newline, rest = (self._unfinished.pop(threading.get_ident(), "") + text).rpartition("\n")
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return 2  # for faulthandler and subprocesses, whose lines get no tag
+
+    def write(self, data: Any) -> int:
+        lines, newline, rest = (self._unfinished.pop(threading.get_ident(), b"") + data).rpartition(b"\n")
         if newline:
-            write_lines(lines + newline)
+            _write_tagged(lines)
         if rest:
             self._unfinished[threading.get_ident()] = rest
-        return len(text)
+        return len(data)
 
     def flush(self) -> None:
         if threading.get_ident() in self._unfinished:
-            self.write("\n")
+            self.write(b"\n")
+
+
+stream = io.TextIOWrapper(_TaggedBytes(), "utf-8", "backslashreplace", write_through=True)
+"""The replacement for `sys.stdout` and `sys.stderr`."""

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import pdb
+import signal
 import termios
 import tty
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import Any
+from functools import cache
+from typing import Any, TextIO
 
 from rpc import tagged_output
 
@@ -16,20 +18,19 @@ from rpc import tagged_output
 class TerminalPdb(pdb.Pdb):
     """A debugger that has the terminal to itself while it prompts."""
 
-    def __init__(self, terminal: str, exclusive: Callable[[], AbstractContextManager[None]]) -> None:
+    def __init__(
+        self, terminal: str, exclusive: Callable[[], AbstractContextManager[None]], header: str | None
+    ) -> None:
         """Prompt on the *terminal* with this path, within the context that *exclusive* returns."""
-        super().__init__(nosigint=True)
+        stdin, stdout = _open_terminal(terminal, os.getpid())
+        super().__init__(stdin=stdin, stdout=stdout, nosigint=True)
         self.prompt = f"[{tagged_output.process}] (Pdb) "
-        self.use_rawinput = False
-        self._terminal = terminal
         self._exclusive = exclusive
+        if header is not None:
+            self.message(header)
 
     def interaction(self, *arguments: Any, **options: Any) -> None:
-        with (
-            self._exclusive(),
-            open(self._terminal, opener=_open_terminal, errors="replace") as self.stdin,
-            open(self._terminal, "w", opener=_open_terminal, errors="replace") as self.stdout,
-        ):
+        with self._exclusive():
             mode = termios.tcgetattr(self.stdin)  # the master's prompt turns off echo and line editing
             cooked = [*mode]
             cooked[tty.IFLAG] |= termios.ICRNL
@@ -39,7 +40,12 @@ class TerminalPdb(pdb.Pdb):
                 super().interaction(*arguments, **options)
             finally:
                 termios.tcsetattr(self.stdin, termios.TCSADRAIN, mode)
+        if self.quitting:  # pdb's own exception would end only one call or thread
+            os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _open_terminal(path: str, flags: int) -> int:
-    return os.open(path, flags | os.O_NOCTTY)
+@cache
+def _open_terminal(path: str, _pid: int) -> tuple[TextIO, TextIO]:
+    """Open the terminal, once in each process. It stays open, because pdb also writes between its prompts."""
+    reader, writer = (os.open(path, mode | os.O_NOCTTY) for mode in (os.O_RDONLY, os.O_WRONLY))
+    return open(reader, errors="replace"), open(writer, "w", errors="replace")

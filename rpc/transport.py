@@ -20,7 +20,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from rpc import tracing
+from rpc import module_output, tracing
 from rpc.addresses import (
     accept_only,
     allow_master,
@@ -101,8 +101,15 @@ def accept_forever(listener: Listener, make_service: Callable[[], Service]) -> N
 
 def start_thread(target: Callable[..., object], *args: Any) -> None:
     """Run *target* in a daemon thread. Raises ResourceLimitError."""
+
+    def run() -> None:
+        try:
+            target(*args)
+        finally:
+            module_output.flush()
+
     try:
-        threading.Thread(target=target, args=args, daemon=True).start()
+        threading.Thread(target=run, daemon=True).start()
     except RuntimeError as error:
         raise ResourceLimitError(NO_THREAD) from error
 

@@ -19,6 +19,11 @@ from console import environment
 
 environment.enter(__name__)
 
+from rpc import module_output
+
+with module_output.importing():  # this imports the store's modules, whose prints must not mix with the results
+    import checking.outcomes.analysis  # noqa: F401
+
 import argparse
 import re
 import shlex

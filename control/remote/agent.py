@@ -27,7 +27,8 @@ from formats.files import Lock, make_folder
 from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import process_table, tls, tracing, transport
-from rpc.forking import inherit, raise_descriptor_limit
+from rpc.descriptors import raise_descriptor_limit
+from rpc.forking import inherit
 from rpc.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
 from rpc.tls import Credentials
 from storage import cut_batch, folder_of, holds_store, largest_timestamp
