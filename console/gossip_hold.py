@@ -10,6 +10,8 @@ master can overtake a writer that is not pausing, so an empty pipe is judged by 
     whole lines, a block or more        waiting, or streaming    for `PAUSE_SECONDS` after all such reads together
     a full buffer, or part of a line    streaming                for `PAUSE_SECONDS` after that read
 
+Pauses count only after the first command: a writer may print a comment and then take a while to generate its script.
+
 The second row adds up, because a program that sends blocks and waits for their answers never leaves one long gap. The
 input is also checked between commands, because the writer may sleep while the master is busy.
 
@@ -54,7 +56,7 @@ class GossipHold:
         self._release = release
         self._warn = warn
         self._reader: LineReader | None = None  # None if the current script can't pause
-        self._has_begun = False  # whether any script has had a line
+        self._has_begun = False  # whether any script has had a command
         self._since: float | None = None  # when the current script was first checked after that
         self._empty_seconds = 0.0  # the total, while the writer may have been waiting for answers
         self._counted_until = 0.0
@@ -76,19 +78,18 @@ class GossipHold:
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
 
-    def before_command(self) -> None:
+    def before_step(self, is_command: bool) -> None:
         """Release gossip if the input has paused while the master was busy, or seems endless. Never blocks."""
-        self._has_begun = True
+        self._has_begun |= is_command
         self._check(may_wait=False)
 
     def _before_wait(self) -> None:
         """Wait for input as long as that is not a pause, and then release gossip."""
-        if self._has_begun:
-            self._check(may_wait=True)
+        self._check(may_wait=True)
 
     def _check(self, may_wait: bool) -> None:
         reader = self._reader
-        if reader is None or not self._is_held():
+        if reader is None or not self._has_begun or not self._is_held():
             return
         self._since = self._since or time.monotonic()
         if self._has_paused(reader, may_wait):

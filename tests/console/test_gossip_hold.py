@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import pty
+import signal
 import socket
 import subprocess
+import termios
 import threading
 import time
 from collections.abc import Iterator
@@ -20,7 +23,8 @@ from support.programs import objects_of
 from console import gossip_hold
 from console.gossip_hold import BLOCK_BYTES, GossipHold, is_complete
 from control.line_reader import READ_BYTES, LineReader
-from tools.dev.driver import LIMIT_SECONDS, command, run, wait_until
+from rpc import tracing
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, command, run, send_signal, state, wait_until
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 
@@ -69,13 +73,13 @@ class Input:
         """Write data, and consume its complete lines as the master does."""
         self.writer.sendall(data)
         self.reader.wait()
-        self.hold.before_command()
+        self.hold.before_step(is_command=True)
         self.reader.lines.clear()
 
     def advance(self, pauses: float) -> None:
         """Let the master be busy for this multiple of `PAUSE_SECONDS`."""
         self.skipped_seconds += pauses * LONG_SECONDS
-        self.hold.before_command()
+        self.hold.before_step(is_command=True)
 
 
 @pytest.fixture
@@ -196,6 +200,23 @@ def test_only_input_without_a_pause_holds_gossip(tmp_path: Path) -> None:
             "gossip",
         )
         assert [next_reply(master, "get").get("answer") for master in held] == ["ERR_KEY"] * 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("comments", "options"), [(1, ()), (3, ()), (1, ("--json",))], ids=["one", "several", "json"])
+def test_pause_after_a_first_comment_does_not_count(comments: int, options: tuple[str, ...], tmp_path: Path) -> None:
+    """The rest arrives while the master is stopped, so the pipe is closed when it reads again."""
+    with MasterProcess(f"--trace={tmp_path}", *options) as master:
+        stdin, pid = master.process.stdin, master.process.pid
+        master.send("# title\n" * comments)
+        wait_until(lambda: not any(fcntl.ioctl(stdin, termios.FIONREAD, bytes(4))) and state(pid) == "S", "the pause")
+        send_signal(pid, signal.SIGSTOP, "the master")
+        master.send(START + b"shapeConnection 0 1 0ms")
+        stdin.close()
+        os.kill(pid, signal.SIGCONT)
+        assert master.end() == 0
+    calls = {event.details.get("name") for event in tracing.read(tmp_path / "master.trace")}
+    assert "resume_gossip" in calls, "gossip was no longer held when the link was shaped"
 
 
 def test_pause_and_resume_are_not_lines() -> None:
