@@ -9,13 +9,23 @@ import re
 import signal
 import subprocess
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
+
+from console import environment
+
+if missing := [name for name in (*environment.PACKAGES, "hypothesis", "jsonschema", "pyte") if not find_spec(name)]:
+    sys.exit(f"error: the tests need {', '.join(missing)}; run `make test`, or `pip install -r requirements.txt`")
+
+pytest.register_assert_rewrite("support.command_pairs")
+
 from hypothesis import Phase, settings
 from support import forking
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
+from support.command_pairs import CommandPair
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
 from support.storage_fixtures import eager, folders
@@ -51,6 +61,8 @@ settings.load_profile("default")
 settings.register_profile("quick", max_examples=30)
 settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
 
+
+TESTS = Path(__file__).resolve().parent
 
 SEARCHES = {"seeds": 6, "schedules": 600, "hosts": 0, "search": False}
 """Options that make tests search for longer, with their defaults."""
@@ -105,14 +117,24 @@ class FailOnSkip:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Include long tests if tests were selected by path or keyword, and apply --fail-on-skip."""
+    """Include long tests if tests were selected by keyword or by a path within tests/, and apply --fail-on-skip."""
     forking.servers.environment = dict(os.environ)
-    if config.args_source != config.ArgsSource.TESTPATHS or config.option.keyword:
+    paths = {(config.invocation_params.dir / argument).resolve() for argument in config.args}
+    if paths.isdisjoint({TESTS, TESTS.parent}) or config.option.keyword:
         config.option.all = True
     if not config.option.all and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if not config.option.all:
+        terminalreporter.write_line("These are the quick tests; --all adds the long ones, which take half an hour.")
+
+
+def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> CommandPair | None:
+    return CommandPair.from_parent(parent, path=file_path) if file_path.match("tests/commands/*.txt") else None
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:

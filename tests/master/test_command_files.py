@@ -1,7 +1,7 @@
 """The scripts in tests/commands/, which users pipe into the master: NAME.txt must print exactly NAME.out.
 
 They use only the nine standard commands, cause no errors, and have one possible output however gossip runs. Scripts
-that need more are transcripts (see test_transcripts.py).
+that need more are transcripts (see test_transcripts.py). Each pair is also a test itself (support/command_pairs.py).
 """
 
 from __future__ import annotations
@@ -17,14 +17,9 @@ from support.transcripts import COMMAND_FILES
 from checking.outcomes.analysis import outcomes
 from control import grammar
 from formats.text import clean
-from tools.dev.driver import ROOT, run
+from tools.dev.driver import ROOT
 
 each_script = pytest.mark.parametrize("script", COMMAND_FILES, ids=lambda path: path.stem)
-
-
-@each_script
-def test_output(script: Path) -> None:
-    assert run(script.read_bytes()) == (script.with_suffix(".out").read_bytes(), "", 0)
 
 
 def test_python3_master_py() -> None:
