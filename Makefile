@@ -12,6 +12,7 @@
 # make clean    remove .venv, the launchers and other generated files
 # make lock     pin the dependencies of pyproject.toml in the requirements files;
 #               ARGS=--upgrade upgrades all of them, ARGS="--upgrade-package rpyc" one
+# make help     list these targets
 # Targets create or update .venv as needed. PYTHON=… selects the interpreter for a new .venv.
 
 # Pass arguments through the environment, so that spaces, quotes and dollar signs survive.
@@ -29,6 +30,9 @@ STALE_DEV := $(shell cmp -s requirements-dev.txt .venv/dev || echo stale)
 
 commands: master daadkvs
 	@echo "./master is ready: ./master < script" >&2
+
+help:
+	@sed -n '/^$$/q; s/^# //p' Makefile
 
 master daadkvs: .venv/ready scripts/master.sh
 	@env --block-signal=INT true 2>/dev/null && cp scripts/master.sh $@ \
@@ -107,4 +111,4 @@ clean:
 	@$(INSTALL) -r requirements-dev.txt >&2
 	@cp requirements-dev.txt $@
 
-.PHONY: commands run play test coverage check lesson pages book plots lock clean stale
+.PHONY: commands help run play test coverage check lesson pages book plots lock clean stale

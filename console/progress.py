@@ -27,8 +27,11 @@ BAR_FORMAT = "{desc} {percentage:3.0f}% |{bar}| {remaining} left"
 
 
 def progress_bar_for(fd: int) -> ProgressBar | None:
-    """Create a bar for the script on *fd*. Return None if its size is unknown or stderr can't display a bar."""
-    if not terminal.supports_ansi(2):
+    """Create a bar for the script on *fd*. Return None if its size is unknown or stderr can't display a bar.
+
+    There is none if stdout is a pipe either: its reader, such as tee, may print the answers into the bar.
+    """
+    if not terminal.supports_ansi(2) or stat.S_IFMT(os.fstat(1).st_mode) in (stat.S_IFIFO, stat.S_IFSOCK):
         return None
     status = os.fstat(fd)
     if not stat.S_ISREG(status.st_mode):

@@ -12,6 +12,8 @@ _INSPECTED_BYTES = 4096
 
 _COMMAND = rb"(?i:" + b"|".join(name.encode() for name in COMMANDS) + rb")\b"
 
+_PROMPT_ONLY = "it works only at the interactive prompt"
+
 _FIXES = (
     (rb"(```|~~~)", "remove the Markdown code fence"),
     (rb"\x1b\[", "remove the terminal colour codes"),
@@ -22,7 +24,7 @@ _FIXES = (
     (rb"([-*+]|\xe2\x80\xa2|\xe2\x80\x93|\xc2\xb7)[ \t]*" + _COMMAND, "remove the bullet before the command"),
     (_COMMAND + rb"[ \t]*[(,;]", "separate the arguments with spaces, without brackets or commas"),
     (_COMMAND + rb".*[;&][ \t]*" + _COMMAND, "each command needs a line of its own"),
-    (rb"(?i:" + "|".join(INTERACTIVE_COMMANDS).encode() + rb")$", "it works only at the interactive prompt"),
+    (rb"(?i:" + "|".join(INTERACTIVE_COMMANDS).encode() + rb")([ \t]|$)", _PROMPT_ONLY),
     (
         _COMMAND + WHITESPACE_PATTERN + rb"*[0-9]+" + WHITESPACE_PATTERN + rb"*,",
         "separate the arguments with spaces, not commas",
@@ -55,7 +57,8 @@ class Advice:
     def annotate(self, error: str, line: bytes) -> str:
         """Append a suggested fix to the error message for a line."""
         advice = suggest_fix(line)
-        if not advice or advice in self._given:
+        is_misleading = advice == _PROMPT_ONLY and not error.startswith("unknown command")  # --json has some of them
+        if not advice or advice in self._given or is_misleading:
             return error
         self._given.add(advice)
         return f"{error}{'' if error.endswith('?') else ';'} {advice}"

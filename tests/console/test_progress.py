@@ -88,8 +88,10 @@ def test_bar_is_erased_after_ctrl_c(tmp_path: Path, script: Path) -> None:
 
 
 @pytest.mark.long
-def test_quiet(tmp_path: Path, script: Path) -> None:
-    with Terminal(tmp_path, "--quiet", stdin=script) as terminal:
+@pytest.mark.parametrize("rest", ["--quiet", "| cat"])
+def test_no_bar(tmp_path: Path, script: Path, rest: str) -> None:
+    program = ["bash", "-o", "pipefail", "-c", f'"$@" {rest}', "bash", *command()]
+    with Terminal(tmp_path, program=program, stdin=script) as terminal:
         watch(terminal)
         assert terminal.end() == 1
         assert BAR_TEXT.encode() not in terminal.raw

@@ -33,6 +33,7 @@ printStore 0
         (CLEAN.replace("joinServer", "daadkvs> joinServer"), "remove the prompt"),
         (CLEAN.replace("joinServer 0\n", "joinServer 0; "), "each command needs a line of its own"),
         (CLEAN + "status\nexit\n", "it works only at the interactive prompt"),
+        (CLEAN + "versions 0\nwhy 6\n", "it works only at the interactive prompt"),
     ],
 )
 def test_hint_is_given_once(changed: str, advice: str) -> None:
@@ -40,6 +41,11 @@ def test_hint_is_given_once(changed: str, advice: str) -> None:
     assert result.status == 1
     assert len([error for error in result.errors if advice in error]) == 1
     assert all(error.startswith("error: line ") for error in result.errors)
+
+
+def test_no_hint_about_the_prompt_with_json() -> None:
+    printed = run("versions x\n", "--json").stdout
+    assert (b"not an id" in printed, b"prompt" in printed) == (True, False)
 
 
 def test_invisible_character_warns_once() -> None:
