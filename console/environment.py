@@ -24,8 +24,11 @@ if TYPE_CHECKING:
 OLDEST = (3, 11)
 """The oldest supported Python."""
 
-PACKAGES = ("rpyc", "msgpack", "setproctitle", "prompt_toolkit", "tqdm")
-"""The packages that Daadkvs needs to run."""
+OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", "tqdm": "the progress bar"}
+"""The packages that the master can do without, and what they provide."""
+
+PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
+"""The packages that an installation brings."""
 
 _EXTRAS = ("cryptography", "dask", "distributed", "hypothesis", "junitparser", "matplotlib", "mkdocs", "playwright")
 """The packages that only some options and tools import."""
@@ -48,8 +51,9 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     """Restart the program, if necessary, so that it has *packages* and ignores Python's environment variables.
 
     A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred, since a
-    system Python may have other versions. Exits with an error if the packages can't be found. *name* is the caller's
-    `__name__`. A module that was merely imported is never restarted, and neither is a program that `is_hosted`.
+    system Python may have other versions. Exits with an error if a package that is not `OPTIONAL` can't be found.
+
+    *name* is the caller's `__name__`. Neither a module that was merely imported nor one that `is_hosted` is restarted.
     *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
     """
     install_directory = os.path.dirname(os.path.dirname(_ROOT))
@@ -89,9 +93,15 @@ def _missing(packages: "Iterable[str]") -> "list[str]":
 
 
 def _require(packages: "Iterable[str]") -> None:
-    missing = _missing(packages)
+    missing = _missing(package for package in packages if package not in OPTIONAL)
     if missing:
-        _fail(f"required packages are missing; {advice(missing)}")
+        _fail(f"required packages are missing: {', '.join(missing)}; {advice(missing)}")
+
+
+def describe_missing_optional() -> str:
+    """Say which `OPTIONAL` packages are missing, or return "" if none is."""
+    missing = [f"{package} for {OPTIONAL[package]}" for package in _missing(OPTIONAL)]
+    return f"optional packages are missing: {', '.join(missing)}; {advice()}" if missing else ""
 
 
 def is_hosted() -> bool:
@@ -178,7 +188,7 @@ def advice(missing: "Iterable[str]" = ()) -> str:
         return "reinstall Daadkvs"
     if all(package in PACKAGES for package in missing):
         return f"{_MAKE}, or `pip install -r requirements.txt` in a virtual environment"
-    return f"run `make check` to add {', '.join(missing)} to .venv"
+    return "run `make check` to add them to .venv"
 
 
 def _is_used_by_python(variable: str) -> bool:

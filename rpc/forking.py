@@ -10,14 +10,17 @@ import signal
 import socket
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
 from rpc import debugging, module_output, tagged_output, transport
 from rpc.descriptors import open_files, possible_descriptors
 
+setproctitle: Callable[[str], None] | None = None
 if sys.platform != "darwin":  # on macOS, merely importing it can crash the processes that are forked later
-    from setproctitle import setproctitle
+    with suppress(ModuleNotFoundError):  # titles are optional
+        from setproctitle import setproctitle
 
 
 TERMINAL_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGTSTP)
@@ -124,5 +127,5 @@ def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: boo
     kept = sorted({2, *keep, *_inherited, *module_output.descriptors(), max(possible_descriptors()) + 1})
     for low, high in pairwise(descriptor for descriptor in kept if descriptor >= 2):
         os.closerange(low + 1, high)
-    if sys.platform != "darwin":
+    if setproctitle is not None:
         setproctitle(f"daadkvs {name} ({run_directory})")

@@ -56,7 +56,7 @@ class Bundle(NamedTuple):
 
 
 def build_bundle() -> Bundle:
-    """Pack everything that an agent and its children import. Raises OSError."""
+    """Pack everything that an agent and its children import. Raises ImportError or OSError."""
     modules: dict[str, bytes] = {}
     for name, path in _modules():
         modules[name] = path.read_bytes()
@@ -81,7 +81,8 @@ def _modules() -> Iterator[tuple[str, Path]]:
 
 def _files_of(package: str, *suffixes: str) -> Iterator[tuple[str, Path]]:
     spec = find_spec(package)
-    assert spec is not None and spec.submodule_search_locations
+    if spec is None or not spec.submodule_search_locations:
+        raise ModuleNotFoundError(name=package)
     folder = Path(spec.submodule_search_locations[0])
     for path in folder.rglob("*"):
         if path.name.endswith(suffixes):

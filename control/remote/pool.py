@@ -53,6 +53,7 @@ class HostPool:
         try:
             from control.remote.certificates import CertificateAuthority  # needs an optional package
 
+            self._bundle = build_bundle()
             self._backend = _open_backend(engine)
         except ImportError as error:
             option = "--engine" if engine.scheduler else "--hosts"
@@ -61,7 +62,6 @@ class HostPool:
                 f"{option} needs the package {package}, which is missing; `pip install .[cluster]` installs it"
             ) from error
         self._authority = CertificateAuthority()
-        self._bundle = build_bundle()
         tls.use(self._authority.issue("master"), engine.host_timeout)
         try:
             self._start_agents(self._list_hosts(), lock_wait=0.0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -191,7 +192,7 @@ def test_upgraded_interpreter(set_up: Machine) -> None:
     python.symlink_to(bare_python())
     message, status = set_up.master()
     assert (message, status) == (
-        "error: required packages are missing; run `make` to set up .venv and ./master, "
+        "error: required packages are missing: rpyc, msgpack; run `make` to set up .venv and ./master, "
         "or `pip install -r requirements.txt` in a virtual environment\n",
         2,
     )
@@ -260,3 +261,23 @@ def test_misdirected_pip_is_reported(machine: Machine) -> None:
     assert done.returncode == 2
     assert errors(done)[-1].startswith("error: pip did not install the packages into .venv")
     assert not (machine.checkout / ".venv" / "ready").exists()
+
+
+def test_help_lists_the_targets(checkout: Path) -> None:
+    (checkout / ".venv").unlink()
+    targets = (checkout / "Makefile").read_text().partition(".PHONY:")[2].split()
+    printed = make(checkout, "help").stdout
+    assert [target for target in targets if f"make {target} " not in printed] == ["commands", "stale"]
+    assert not (checkout / ".venv").exists()
+
+
+def test_launcher_passes_a_path_without_dot_dot(checkout: Path) -> None:
+    """From 3.14 on, Python warns about one."""
+    (checkout / ".venv").unlink()
+    python = checkout / ".venv" / "bin" / "python"
+    python.parent.mkdir(parents=True)
+    python.write_text('#!/bin/sh\necho "$0"\n')
+    python.chmod(0o755)
+    shutil.copy(checkout / "requirements.txt", checkout / ".venv" / "ready")
+    shutil.copy(checkout / "scripts" / "master.sh", checkout / "master")
+    assert subprocess.check_output(["sh", "../master"], cwd=checkout / "tests", text=True) == f"{python}\n"

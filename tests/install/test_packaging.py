@@ -291,7 +291,8 @@ def test_missing_dependencies_are_reported(wheel: Path, tmp_path: Path) -> None:
     shutil.unpack_archive(wheel, tmp_path, "zip")
     command = [sys.executable, "-I", "-S", tmp_path / "daadkvs/app/scripts/subcommands.py"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert (done.stderr, done.returncode) == ("error: required packages are missing; reinstall Daadkvs\n", 2)
+    message = "error: required packages are missing: rpyc, msgpack; reinstall Daadkvs\n"
+    assert (done.stderr, done.returncode) == (message, 2)
 
 
 def test_python_m(installed: Path, tmp_path: Path) -> None:

@@ -30,11 +30,11 @@ def test_system_python_finds_venv() -> None:
 def test_missing_packages() -> None:
     done = bare_python("-S")  # no packages at all, there or in .venv
     assert (done.stdout, done.returncode) == (b"", 2)
-    assert re.fullmatch(rb"error: required packages are missing; .*\n", done.stderr)
+    assert re.fullmatch(rb"error: required packages are missing: rpyc, msgpack; .*\n", done.stderr)
 
 
 def test_missing_development_package() -> None:
     program = "from console import environment; environment.enter('__main__', ('msgpack', 'no_such_package'))"
     done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
-    message = "required packages are missing; run `make check` to add no_such_package to .venv"
+    message = "required packages are missing: no_such_package; run `make check` to add them to .venv"
     assert (done.stdout, done.stderr, done.returncode) == ("", f"error: {message}\n", 2)

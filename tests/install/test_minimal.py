@@ -1,0 +1,67 @@
+"""The store runs with rpyc and msgpack alone, and without the tools that are built on it."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import subprocess
+import venv
+from importlib.util import find_spec
+from pathlib import Path
+
+import pytest
+from support.sources import copy_sources
+from support.terminal import Terminal
+
+from rpc.process_table import descendants
+from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, run_directory, state
+
+pytestmark = pytest.mark.long
+
+SCRIPT = ROOT / "tests" / "commands" / "all-nine-commands.txt"
+
+
+@pytest.fixture
+def python(tmp_path: Path) -> str:
+    """Copy the sources, and return the interpreter of an environment with only rpyc, its dependencies, and msgpack."""
+    copy_sources(tmp_path)
+    venv.create(tmp_path / "small", symlinks=True)
+    (packages,) = tmp_path.glob("small/lib/*/site-packages")
+    for spec in filter(None, map(find_spec, ("rpyc", "plumbum", "typing_extensions", "msgpack"))):
+        source = Path(*spec.submodule_search_locations or [spec.origin])
+        (packages / source.name).symlink_to(source)
+    return str(tmp_path / "small" / "bin" / "python")
+
+
+def test_piped_script_without_the_tools(python: str, tmp_path: Path) -> None:
+    for folder in ("tools", "checking", "control/remote", "outcomes", "scripts"):
+        shutil.rmtree(tmp_path / folder)
+    done = subprocess.run([python, tmp_path / "master.py"], input=SCRIPT.read_bytes(), capture_output=True)
+    assert (done.stdout, done.stderr, done.returncode) == (SCRIPT.with_suffix(".out").read_bytes(), b"", 0)
+
+
+def test_prompt_names_the_missing_packages_once(python: str, tmp_path: Path) -> None:
+    with Terminal(tmp_path, program=[python, str(tmp_path / "master.py")]) as terminal:
+        for line in ("reset", "joinServer 0", "joinClient 5 0", "put 5 k v"):
+            terminal.do(line)
+        assert terminal.do("get 5 k") == ["k:v"]
+        assert [terminal.raw.count(name) for name in (b"prompt_toolkit", b"setproctitle", b"tqdm")] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("options", [[], ["--orphans"]], ids=["all", "orphans"])
+def test_cleanup_without_titles(python: str, tmp_path: Path, options: list[str]) -> None:
+    with MasterProcess(begin=(python, str(tmp_path / "master.py"))) as master:
+        assert master.do("joinServer 0\njoinClient 5 0").errors == []
+        pids, directory = descendants(master.process.pid), run_directory(master.process.pid)
+        assert (len(pids), master.pids()) == (4, {})
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        if options:
+            master.process.kill()
+            master.process.wait()
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=directory) as visitor:
+            command = [python, tmp_path / "scripts" / "subcommands.py", "cleanup", *options]
+            subprocess.run(command, check=True, timeout=LIMIT_SECONDS)
+            assert visitor.poll() is None
+        assert ({*map(state, pids)} <= {"x", "X", "Z"}, directory.exists()) == (True, False)
