@@ -15,6 +15,7 @@ from typing import Any
 
 import jsonschema
 import pytest
+from support.batches import PADDING, run_batched
 from support.errors import died, not_running, timed_out
 from support.programs import SCHEMA, commands_of, errors_of, objects_of, stdout_of
 from support.scripts import FAULTS, generated
@@ -331,10 +332,10 @@ def test_why_matches_report_in_random_scripts(seed: int, tmp_path: Path) -> None
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_matches_plain_output(seed: int) -> None:
-    lines = [line.rstrip(b"\r\n") for line in random_script(Random(seed), 120)]
+    lines = [b""] * len(PADDING) + [line.rstrip(b"\r\n") for line in random_script(Random(seed), 120)]
     script = b"\n".join(lines)
     plain = run(script, "--gossip-interval", "0")
-    piped = run(script, "--gossip-interval", "0", "--json")
+    piped = run_batched(script, "--gossip-interval", "0", "--json")
     objects = objects_of(piped.stdout)
     assert [message["line"] for message in commands_of(objects)] == list(range(1, len(lines) + 1))
     assert (stdout_of(objects), errors_of(objects), piped.status) == (plain.stdout, plain.errors, plain.status)

@@ -10,6 +10,7 @@ from random import Random
 from typing import Any
 
 import pytest
+from support.batches import PADDING, batching_master, run_batched
 from support.errors import died, not_running
 
 from checking.history.verdict import check
@@ -145,8 +146,8 @@ def test_arbitrary_bytes_round_trip(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
-    script = b"".join(random_script(Random(seed), 250))
-    plain = run(script, "--gossip-interval", "0")
+    script = PADDING.encode() + b"".join(random_script(Random(seed), 250))
+    plain = run_batched(script, "--gossip-interval", "0")
     found = []
     for options in ((), ("--no-pipeline",)):
         path = tmp_path / "history"
@@ -158,7 +159,7 @@ def test_independent_of_batching(seed: int, tmp_path: Path) -> None:
 @pytest.mark.long
 def test_invoke_is_written_before_execution(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path)) as master:
+    with batching_master("--history", str(path)) as master:
         master.do(PAIR)
         master.signal("server 0", signal.SIGSTOP)
         master.send("put 5 k v\nput 5 l w\nget 5 k\n")
@@ -176,7 +177,7 @@ def test_invoke_is_written_before_execution(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_completion_is_written_before_output(tmp_path: Path) -> None:
     path = tmp_path / "history"
-    with MasterProcess("--history", str(path)) as master:
+    with batching_master("--history", str(path)) as master:
         master.do(f"{PAIR}put 5 k v")
         master.send("get 5 k\nget 5 k\n")
         printed = b""

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING
 
 from tools.dev.driver import MasterProcess, Result, run
 
@@ -88,7 +89,7 @@ def test_every_process_limit(
     seen = set()
     for count in range(1, 60):
         uid, become = another_user()
-        result = run(SCRIPT, *options, prefix=(*become, "prlimit", f"--nproc={count}"))
+        result = run(PADDING + SCRIPT, *options, prefix=(*become, "prlimit", f"--nproc={count}"))
         assert left_by(uid) == []
         if result == Result(PRINTED, "", 0):
             break

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from support.batches import batching_master
 from support.errors import timed_out
 from support.faults import master_with_hanging_disks, wait_until_idle
 
@@ -51,8 +52,9 @@ def pause_run(master: MasterProcess, resumed_last: int) -> None:
         pytest.param("spawner", "joinServer 2", b"", id="join"),
     ],
 )
-def test_paused_run(awaited: str, script: str, stdout: bytes) -> None:
-    with MasterProcess(*OPTIONS) as master:
+def test_paused_run(awaited: str, script: str, stdout: bytes, request: pytest.FixtureRequest) -> None:
+    start = batching_master if request.node.callspec.id == "batch" else MasterProcess
+    with start(*OPTIONS) as master:
         assert master.do(CLUSTER).errors == []
         pids = master.pids()
         master.signal(awaited, signal.SIGSTOP)

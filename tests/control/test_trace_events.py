@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from support.batches import PADDING
 from support.errors import timed_out
 
 from control.trace_events import read_batch, read_command, read_problem
@@ -45,12 +46,15 @@ CAUSES = [
 
 
 def test_fields_of_a_run(tmp_path: Path) -> None:
-    run(SCRIPT, "--trace", str(tmp_path))
+    run(PADDING + SCRIPT, "--trace", str(tmp_path))
     events = list(tracing.read(tmp_path / "master.trace"))
     problems = [read_problem(event.details | {"text": "", "reason": ""}) for event in events if event.name == "error"]
-    assert [(problem.line, problem.command_name, problem.cause) for problem in problems] == CAUSES
+    assert [(problem.line - len(PADDING), problem.command_name, problem.cause) for problem in problems] == CAUSES
     (batch,) = [read_batch(event.details) for event in events if event.name == "group"]
-    assert batch == [("line 3", 3, Command("put", (5,), b"k", b"a b")), ("line 4", 4, Command("get", (5,), b"k"))]
+    assert batch == [
+        ("line 203", 203, Command("put", (5,), b"k", b"a b")),
+        ("line 204", 204, Command("get", (5,), b"k")),
+    ]
 
 
 def test_old_commands() -> None:

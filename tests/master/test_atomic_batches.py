@@ -10,10 +10,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING, batching_master
 from support.errors import died, not_running, timed_out
 
 from checking.history.verdict import check
 from rpc import tracing
+from rpc.tracing import count_batches
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, Result, run, wait_until
 
 # -- gets that fail over, and large answers ----------------------------------------------------------------
@@ -26,9 +28,10 @@ FAILS_OVER = STALE + "createConnection 5 1\n"
 
 def run_traced(folder: Path, script: str, *options: str) -> tuple[Result, Counter[str]]:
     """Run a script from a file, and count the master's events, with discards by their cause."""
-    (folder / "script").write_text(script)
+    (folder / "script").write_text(PADDING + script)
     result = run("", "--gossip-interval", "0", "--trace", str(folder / "trace"), *options, str(folder / "script"))
     assert (result.stderr, result.status) == ("", 0)
+    assert count_batches(folder / "trace")
     events = tracing.read(folder / "trace" / "master.trace")
     return result, Counter(event.details["cause"] if event.name == "discarded" else event.name for event in events)
 
@@ -87,8 +90,8 @@ def test_large_answers_shrink_batches(tmp_path: Path) -> None:
 @contextmanager
 def two_servers(folder: Path, timeout: str = "60") -> Iterator[MasterProcess]:
     """Start client 10 on server 0 and client 11 on server 1. The run's history must be valid in the end."""
-    records = ("--data-dir", str(folder), "--trace", str(folder / "trace"), "--history", str(folder / "history"))
-    with MasterProcess("--gossip-interval", "0", "--timeout", timeout, *records) as master:
+    records = ("--data-dir", str(folder), "--history", str(folder / "history"))
+    with batching_master("--gossip-interval", "0", "--timeout", timeout, *records, trace=folder / "trace") as master:
         assert master.do("joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 11 1").errors == []
         yield master
     assert check(folder / "history").verdict == "valid"

@@ -19,25 +19,27 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.batches import PADDING, batching_master, run_batched
 from support.errors import died, timed_out
 from support.scripts import FAULTS, generated
 from support.stalls import slept
 
 from checking.history.verdict import check
+from rpc.tracing import count_batches
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, state, wait_until
 from tools.dev.random_scripts import random_script
 
 
-def dense_script(rng: Random) -> str:
+def dense_script(rng: Random) -> bytes:
     """Generate mostly puts and gets of a few keys, by clients that move between servers."""
     size = f"--servers {rng.randint(1, 4)} --clients {rng.randint(1, 5)} --keys {rng.choice((1, 2, 5))}"
-    return generated(*size.split(), "--operations", "500", "--seed", str(rng.randrange(1000)), *FAULTS)
+    return generated(*size.split(), "--operations", "500", "--seed", str(rng.randrange(1000)), *FAULTS).encode()
 
 
-def assert_same_for_seeds(write: Callable[[Random], str | bytes], seeds: int) -> None:
+def assert_same_for_seeds(write: Callable[[Random], bytes], seeds: int) -> None:
     def compare(seed: int) -> int | None:
-        script = write(Random(seed))
-        batched = run(script, "--gossip-interval", "0")
+        script = PADDING.encode() + write(Random(seed))
+        batched = (run if seed else run_batched)(script, "--gossip-interval", "0")  # a traced run takes another path
         one_by_one = run(script, "--gossip-interval", "0", "--no-pipeline")
         return None if batched == one_by_one else seed
 
@@ -53,6 +55,16 @@ def test_dense_scripts_match_serial(pytestconfig: pytest.Config) -> None:
 @pytest.mark.long
 def test_mixed_scripts_match_serial(pytestconfig: pytest.Config) -> None:
     assert_same_for_seeds(lambda rng: b"".join(random_script(rng, 150)), pytestconfig.getoption("--seeds"))
+
+
+@pytest.mark.parametrize(
+    ("first", "commands", "batches"), [(3, 15, 0), (3, 16, 1), (200, 15, 0), (201, 2, 1), (201, 1, 0)]
+)
+def test_few_early_commands_run_alone(first: int, commands: int, batches: int, tmp_path: Path) -> None:
+    """They start in the line *first*. Comments between them don't count."""
+    script = "\n" * (first - 3) + "joinServer 0\njoinClient 5 0\n" + "put 5 k v\n# next\n" * commands
+    assert run(script, f"--trace={tmp_path}") == (b"", "", 0)
+    assert count_batches(tmp_path) == batches
 
 
 def test_clients_interleave_in_script_order() -> None:
@@ -87,7 +99,7 @@ def test_get_never_sees_later_put() -> None:
 @pytest.mark.long
 def test_prepared_put_is_not_gossiped(tmp_path: Path) -> None:
     """Client 11's get is held up until server 1 has prepared a later put, which must not reach server 0 yet."""
-    with MasterProcess("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as master:
+    with batching_master("--gossip-interval", "0.002", "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 11 0\njoinClient 12 1")
         master.signal("client 11", signal.SIGSTOP)
         master.send("get 11 key\nput 12 key value")
@@ -195,7 +207,7 @@ def test_client_and_server_killed_in_batch(tmp_path: Path) -> None:
 def test_batched_puts_fail_over(tmp_path: Path) -> None:
     """Server 0 dies after server 1 has prepared a later put, which client 10's puts must still precede."""
     history, data = tmp_path / "history", tmp_path / "data"
-    with MasterProcess("--gossip-interval", "0", "--data-dir", str(data), "--history", str(history)) as master:
+    with batching_master("--gossip-interval", "0", "--data-dir", str(data), "--history", str(history)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 10 0\njoinClient 10 1\njoinClient 11 1")
         master.signal("server 0", signal.SIGSTOP)
         master.send("get 11 own\nput 10 k early\nput 10 own 1\nput 11 k later\nget 11 own\nget 10 k")
@@ -211,7 +223,7 @@ def test_batched_puts_fail_over(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_discard_resets_session(tmp_path: Path) -> None:
     """The server is killed after replying to client 10, while its large reply to client 11 is stuck in the socket."""
-    with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
+    with batching_master("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k0 old\nput 11 big " + "x" * (8 << 20))
         first, second = master.pids()["client 10"], master.pids()["client 11"]
         master.signal("client 10", signal.SIGSTOP)
@@ -243,7 +255,7 @@ def test_many_large_values(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_refusal_keeps_output_order() -> None:
-    with MasterProcess("--gossip-interval", "0") as master:
+    with batching_master("--gossip-interval", "0") as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 z end\nput 6 m middle")
         resource.prlimit(master.pids()["server 0"], resource.RLIMIT_FSIZE, (0, resource.RLIM_INFINITY))
         output = master.do("get 6 m\nput 5 b x\nget 5 z\nget 6 m")
@@ -254,7 +266,7 @@ def test_refusal_keeps_output_order() -> None:
 @pytest.mark.long
 def test_frozen_server_is_killed() -> None:
     script = batch_script()
-    with MasterProcess("--gossip-interval", "0", "--timeout", "1") as master:
+    with batching_master("--gossip-interval", "0", "--timeout", "1") as master:
         master.do("\n".join(script[:10]))
         master.signal("server 0", signal.SIGSTOP)
         output = master.do("\n".join(script[10:70]))
@@ -267,7 +279,7 @@ def test_frozen_server_is_killed() -> None:
 @pytest.mark.long
 def test_lone_line_is_answered_immediately() -> None:
     """This also holds after other lines, before an incomplete line, and before a comment."""
-    with MasterProcess() as master:
+    with batching_master() as master:
         master.do("joinServer 0\njoinClient 1 0")
         for waiting in (b"put 1 k v\nget 1 k\n", b"put 1 k v\nget 1 k\n# and", b"\nget 1 k\n# x\n\nge"):
             master.send_raw(waiting)
@@ -284,7 +296,9 @@ def test_lone_line_is_answered_immediately() -> None:
 @pytest.mark.long
 def test_answers_too_large_for_batch() -> None:
     value = "x" * (20 << 20)
-    result = run(f"joinServer 0\njoinClient 5 0\nput 5 k {value}\n" + "get 5 k\n" * 5, "--gossip-interval", "0")
+    result = run_batched(
+        f"{PADDING}joinServer 0\njoinClient 5 0\nput 5 k {value}\n" + "get 5 k\n" * 5, "--gossip-interval", "0"
+    )
     assert (result.stderr, result.status) == ("", 0)
     assert result.stdout == f"k:{value}\n".encode() * 5
 
@@ -292,7 +306,7 @@ def test_answers_too_large_for_batch() -> None:
 @pytest.mark.long
 def test_many_large_keys() -> None:
     keys = [f"{number:065000d}" for number in range(1500)]
-    script = "joinServer 0\njoinClient 5 0\n" + "".join(f"get 5 {key}\n" for key in keys)
+    script = PADDING + "joinServer 0\njoinClient 5 0\n" + "".join(f"get 5 {key}\n" for key in keys)
     result = run(script, "--gossip-interval", "0")
     assert (result.stderr, result.status) == ("", 0)
     assert result.stdout == "".join(f"{key}:ERR_KEY\n" for key in keys).encode()
@@ -301,7 +315,7 @@ def test_many_large_keys() -> None:
 @pytest.mark.long
 def test_comments_do_not_delay_answers() -> None:
     """Comments keep arriving, and the driver needs the answer to a command that precedes them."""
-    with MasterProcess() as master:
+    with batching_master() as master:
         master.do("joinServer 0\njoinClient 1 0\nput 1 k v")
         assert master.process.stdin is not None and master.process.stdout is not None
         stdin, stdout = master.process.stdin.fileno(), master.process.stdout.fileno()

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.batches import PADDING
 from support.results import assert_errors, assert_silent
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run
@@ -26,7 +27,8 @@ def test_random_scripts_match_oracle(interval: str) -> None:
     """Without gossip the output is predicted exactly. With gossip, each answer must be an allowed one."""
 
     def compare(seed: int) -> Oracle:
-        script = random_script(Random(seed), 140)
+        padding = [b"\n"] * len(PADDING) if seed >= 6 else []  # most scripts have batches
+        script = padding + random_script(Random(seed), 140)
         result = run(b"".join(script), "--gossip-interval", interval)
         try:
             return check(script, *result, gossip=interval != "0")
@@ -98,13 +100,15 @@ def test_crlf_and_unterminated_line() -> None:
     assert result == Result(b"k:a value\nl:w\n", "", 0)
 
 
-def test_carriage_return_in_value() -> None:
-    assert run(f"{PAIR}put 5 k a\rb\r\r\nget 5 k\n").stdout == b"k:a\rb\r\n"
+@pytest.mark.parametrize("padding", ["", PADDING], ids=["alone", "batched"])
+def test_carriage_return_in_value(padding: str) -> None:
+    assert run(f"{padding}{PAIR}put 5 k a\rb\r\r\nget 5 k\n").stdout == b"k:a\rb\r\n"
 
 
-def test_binary_keys_and_values() -> None:
+@pytest.mark.parametrize("padding", ["", PADDING], ids=["alone", "batched"])
+def test_binary_keys_and_values(padding: str) -> None:
     value = bytes(set(range(256)) - {10, 13, 32, 9}) + b" \t\r " + b"\0\xff\xfe."
-    result = run(PAIR.encode() + b"put 5 \xff\x00:k " + value + b"\nget 5 \xff\x00:k\nprintStore 0\n")
+    result = run((padding + PAIR).encode() + b"put 5 \xff\x00:k " + value + b"\nget 5 \xff\x00:k\nprintStore 0\n")
     assert_silent(result)
     assert result.stdout == 2 * (b"\xff\x00:k:" + value + b"\n")
 

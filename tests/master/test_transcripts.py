@@ -28,6 +28,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from support.batches import expecting_a_batch
 from support.transcripts import TRANSCRIPTS, Backend, Transcript
 
 QUICK = ("answers-", "gossip-crosses", "batches-print")
@@ -45,6 +46,14 @@ def test_transcript(path: Path, tmp_path: Path, pytestconfig: pytest.Config) -> 
         path.write_bytes(b"\n".join(actual))
     else:
         assert actual == lines
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("path", [path for path in TRANSCRIPTS if "batch" in path.stem], ids=lambda path: path.stem)
+def test_commands_that_are_sent_together_form_a_batch(path: Path, tmp_path: Path) -> None:
+    lines = [line for line in path.read_bytes().split(b"\n") if not line.startswith(b"@options")]
+    with expecting_a_batch() as traced:
+        Transcript([f"@options {traced}".encode(), *lines], Backend(tmp_path)).run()
 
 
 def test_there_are_transcripts() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.batches import PADDING, run_batched
 
 from daadkvs import Run
 from tools.dev.driver import run
@@ -140,7 +141,9 @@ class World:
 @pytest.mark.parametrize("seed", range(3))
 def test_random_scripts(seed: int, options: tuple[str, ...], tmp_path: Path) -> None:
     world = World(seed)
-    done = run("\n".join(world.lines), "--gossip-interval=0", f"--data-dir={tmp_path}", *options)
+    done = (run if options else run_batched)(
+        PADDING + "\n".join(world.lines), "--gossip-interval=0", f"--data-dir={tmp_path}", *options
+    )
     assert (done.stdout.decode().splitlines(), done.stderr) == (world.printed, "")
     with Run(gossip_interval=0, data_dir=tmp_path) as cluster:
         cluster.script("joinServer 0\njoinServer 1\njoinServer 2")

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from support.batches import PADDING, run_batched
 from support.errors import died, not_running, timed_out
 from support.terminal import Terminal
 
@@ -51,7 +52,7 @@ def test_shaping_does_not_change_output(seed: int) -> None:
         ends = rng.choice((f"{client} {server}", f"{server} {(server + 1 + other) % 4}"))
         shape = rng.choice(("0ms", "3ms 1ms", "4ms 4ms 30%", "1ms 40%"))
         lines.insert(rng.randrange(first + 4, len(lines)), f"shapeConnection {ends} {shape}")
-    shaped = run("\n".join(lines), *NO_GOSSIP, "--delay", "3ms", "--jitter", "2ms", "--loss", "5%")
+    shaped = run_batched(PADDING + "\n".join(lines), *NO_GOSSIP, "--delay", "3ms", "--jitter", "2ms", "--loss", "5%")
     assert (plain.status, plain.stderr) == (0, "")
     assert (shaped.stdout, shaped.status, shaped.stderr) == (plain.stdout, 0, "")
 

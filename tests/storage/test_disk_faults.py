@@ -16,6 +16,7 @@ from inspect import signature
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING
 
 from control.data_directory import DataDirectory
 from tools.dev.driver import ROOT, MasterProcess, Result, run, wait_until
@@ -119,7 +120,7 @@ def test_full_disk_refuses_only_puts(disks: Disks, tmp_path: Path, fsync: str) -
     folder = tmp_path / "server-0"
     disks.small(folder)
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path), "--fsync", fsync) as master:
-        master.do("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1")
+        master.do(PADDING + "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1")
         expected, errors = put_all(master, 5, large("a", 5))
         assert errors == []
         ballast = fill(folder)

@@ -7,6 +7,7 @@ import shutil
 import signal
 from pathlib import Path
 
+from support.batches import PADDING
 from tools.dev.driver import ROOT, MasterProcess, wait_until
 
 TRANSCRIPTS = sorted((ROOT / "tests" / "transcripts").glob("*.txt"))
@@ -135,6 +136,8 @@ class Transcript:
     def _running(self) -> MasterProcess:
         if self._master is None:
             self._master = self._backend.start(self._options)
+            if any(line.startswith(b"+ ") for line in self._lines):
+                self._master.do(PADDING)
         return self._master
 
     def _stop(self) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
+from protocol.batch_planner import EARLY_LINES
 from rpc import tracing
 from tools.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess, Output, processes, run_directory, wait_until
@@ -56,7 +57,7 @@ class RoundOptions(NamedTuple):
     """Whether the stores are persisted, so that the master can be killed too."""
     limit: int | None
     traced: bool
-    """Whether to record a trace, from which aborted batches are counted."""
+    """Whether to record a trace, from which batches are counted."""
     delay: str
     """The delay of links between servers."""
 
@@ -100,8 +101,10 @@ class Round:
             epochs = self.epochs
             while epochs:
                 with self._start() as self._master:
+                    self._master.send(b"\n" * EARLY_LINES)  # from here on, even two commands form a batch
                     epochs = self._run_master(epochs)
                 if self.plan.traced:
+                    self.checker.counts["batches in traced rounds"] += tracing.count_batches(trace)
                     self.checker.counts["aborted batches in traced rounds"] += tracing.count_aborted_batches(trace)
 
     def _make_folder(self, stack: ExitStack) -> str:

@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING
 from support.errors import not_running, store_unreachable
 from support.hosts import BACKENDS
 from support.terminal import Terminal
@@ -580,10 +581,11 @@ def test_host_lost_during_batch(fresh_cluster: LabCluster) -> None:
     """The logged part of the batch was never acknowledged, so the revived server doesn't have it."""
     host = beta(fresh_cluster)
     with start_master(fresh_cluster, "--timeout", "60", "--host-timeout", "5") as master:
+        master.do(PADDING)
         client = master.pids()["client 11"]
         host.signal(client, signal.SIGSTOP)
         master.send("put 11 k lost\nput 10 other there\n")
-        await_logged(fresh_cluster, 0, b"there")  # so client 11 has received its sub-batch too
+        await_logged(fresh_cluster, 0, b"there")  # only in a batch can this put overtake that of client 11
         host.cut()
         os.kill(client, signal.SIGCONT)
         await_logged(fresh_cluster, 1, b"lost")

@@ -22,6 +22,7 @@ def test_many_kills_lose_nothing() -> None:
     kills, counts, _ = run_rounds(seed=1, rounds=2, kills=inf, seconds=inf)
     assert kills["server"] > 10
     assert counts["acknowledged puts"] > 40
+    assert counts["batches in traced rounds"] > 0
 
 
 SCRIPT = b"""joinServer 0

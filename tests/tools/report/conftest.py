@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.batches import PADDING
 from support.reports import (
     LESSON_SCRIPT,
     make_report,
@@ -16,13 +17,16 @@ from support.reports import (
 from support.scripts import FAULTS, SESSIONS, generated
 from support.timelines import traced
 
+from rpc.tracing import count_batches
 from tools.dev.browser import opened
 from tools.report.timeline import RunTimeline
 
 
 @pytest.fixture(scope="session", params=[(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
 def sessions(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> RunTimeline:
-    timeline, printed, errors = traced(SESSIONS, tmp_path_factory.mktemp("trace"), *request.param)
+    folder = tmp_path_factory.mktemp("trace")
+    timeline, printed, errors = traced(PADDING + SESSIONS, folder, *request.param)
+    assert count_batches(folder) == (0 if request.param else 1)
     assert printed == ["password:ERR_DEP", "password:swordfish", "shoesize:ERR_KEY"]
     assert not errors
     return timeline

@@ -9,10 +9,11 @@ from itertools import combinations
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING
 from support.scripts import FAULTS, generated
 from support.timelines import CLOCK_ONLY, process_index, traced
 
-from rpc.tracing import read_run
+from rpc.tracing import count_batches, read_run
 from tools.dev.driver import ROOT, MasterProcess
 from tools.dev.lesson_pages import run_lesson, scripts
 from tools.report.builder import build_timeline
@@ -70,7 +71,8 @@ def assert_rivals_give_all_concurrent_pairs(timeline: RunTimeline) -> None:
 @pytest.mark.parametrize("options", [(), ("--no-pipeline",)], ids=["pipeline", "one by one"])
 def test_random_run(options: tuple[str, ...], tmp_path: Path) -> None:
     script = generated("--operations", "200", "--keys", "3", "--seed", "1", "--move-every", "10", *FAULTS)
-    timeline, _, _ = traced(script, tmp_path, *options)
+    timeline, _, _ = traced(PADDING + script, tmp_path, *options)
+    assert bool(count_batches(tmp_path)) == (not options)
     assert_follows_the_rules(timeline)
     assert any(write.rivals for write in timeline.writes)
     assert_rivals_give_all_concurrent_pairs(timeline)

@@ -18,11 +18,11 @@ from tools.report.timeline import RunTimeline
 
 
 def test_err_dep(sessions: RunTimeline) -> None:
-    asked = operation_at(sessions, 11)
+    asked = operation_at(sessions, 211)
     assert (asked.outcome, sessions.processes[asked.client]) == ("ERR_DEP", "client 10")
     assert asked.why == [
-        "Client 10 wrote password = mellon in line 8. It must never read an older value (Read Your Writes).",
-        "Server 1 had swordfish, written by client 10 in line 5. "
+        "Client 10 wrote password = mellon in line 208. It must never read an older value (Read Your Writes).",
+        "Server 1 had swordfish, written by client 10 in line 205. "
         "That write has an earlier timestamp, so the client must not read it.",
         "At that moment, server 0 could have answered.",
         "A network partition kept the write from reaching the client's servers.",
@@ -30,11 +30,11 @@ def test_err_dep(sessions: RunTimeline) -> None:
 
 
 def test_value_and_err_key(sessions: RunTimeline) -> None:
-    assert operation_at(sessions, 12).why == [
+    assert operation_at(sessions, 212).why == [
         "Client 11 had not read or written password before, so its session accepts any answer.",
-        "Server 1 had swordfish, written by client 10 in line 5.",
+        "Server 1 had swordfish, written by client 10 in line 205.",
     ]
-    assert operation_at(sessions, 13).why[1:] == ["Server 1 had no value for the key: ERR_KEY."]
+    assert operation_at(sessions, 213).why[1:] == ["Server 1 had no value for the key: ERR_KEY."]
 
 
 @pytest.mark.long

@@ -8,19 +8,19 @@ from tools.report.timeline import RunTimeline
 def test_marked_events_are_narrated(sessions: RunTimeline) -> None:
     sentences = [event.narration for event in sessions.events if event.narration and event.kind != "printed"]
     for sentence in (
-        "Line 1 starts server 0.",
+        "Line 201 starts server 0.",
         "Server 0 starts with an empty store.",
-        "Line 3 starts client 10, with a connection to server 0.",
-        "Line 5 tells client 10 to put password = swordfish.",
+        "Line 203 starts client 10, with a connection to server 0.",
+        "Line 205 tells client 10 to put password = swordfish.",
         "Server 0 stores password = swordfish.",
         "Client 10 receives the acknowledgement for password = swordfish.",
         "Server 1 receives password = swordfish from server 0.",
         "stabilize is done: the stores in each partition are identical.",
-        "Line 7 breaks the connection between server 0 and server 1.",
+        "Line 207 breaks the connection between server 0 and server 1.",
         "Server 0 stores password = mellon, replacing swordfish.",
-        "Line 10 connects client 10 and server 1.",
+        "Line 210 connects client 10 and server 1.",
         "Server 1 answers that password is swordfish. Client 10 has seen a later write, so it will reject this answer.",
-        "Client 10 rejects the answer of server 1, and gets ERR_DEP: it wrote password = mellon in line 8, "
+        "Client 10 rejects the answer of server 1, and gets ERR_DEP: it wrote password = mellon in line 208, "
         "and none of its servers has that write or a later one.",
         "Server 1 answers that password is swordfish.",
         "Server 1 has no value for shoesize, so it answers ERR_KEY.",

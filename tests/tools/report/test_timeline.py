@@ -14,10 +14,10 @@ from tools.report.timeline import RunTimeline
 def test_script_listing(sessions: RunTimeline) -> None:
     lines = [(line.where, line.text, line.answer) for line in sessions.lines]
     assert [text for _, text, _ in lines] == SESSIONS.splitlines()
-    assert [where for where, _, _ in lines] == [f"line {number}" for number in range(1, 14)]
+    assert [where for where, _, _ in lines] == [f"line {number}" for number in range(201, 214)]
     assert [answer for _, _, answer in lines[10:]] == ["password:ERR_DEP", "password:swordfish", "shoesize:ERR_KEY"]
     assert not any(line.error for line in sessions.lines)
-    assert sessions.opening == operation_at(sessions, 11).event
+    assert sessions.opening == operation_at(sessions, 211).event
 
 
 def test_listing_of_errors_and_stores(tmp_path: Path) -> None:
