@@ -37,7 +37,8 @@ The largest timestamp
 A new master must start above every stored timestamp, even if DIR/clock is older than a store. So that it need not read
 whole stores, a persistent log records the store's largest timestamp at the start and then every `TIMESTAMP_BYTES`.
 `largest_timestamp` reads backwards to the last such record. (A separate file would not do: copying a backup over the
-folder replaces that file, but leaves newer generations in place.)
+folder replaces that file, but leaves newer generations in place.) A store without such records is read whole, until its
+server has started once.
 
 Power loss
 ----------

@@ -16,6 +16,8 @@ then awaited too, and a step is judged by the first one that is runnable.
 Nothing else has a cost: not a step in which the answer arrives, not the time spent reading another peer's answer, and
 not the time by which a step overruns because the caller itself was stopped or starved.
 
+Concurrent calls have one timeout each, so a frozen peer costs the others nothing.
+
 Processes on other machines can't be sampled, so each step without an answer costs its full length.
 """
 

@@ -1,6 +1,7 @@
 """Forking a process that keeps nothing of its parent's except the descriptors that it is given.
 
-While a child held a copy of its parent's socket, nobody would see that connection close.
+While a child held a copy of its parent's socket, nobody would see that connection close. Only stderr is shared,
+for prints and tracebacks. If the master is killed, its stderr therefore stays open until all others have exited.
 """
 
 from __future__ import annotations

@@ -28,23 +28,6 @@ from scripts.shared import need, run_main
 
 ROOT = Path(__file__).resolve().parent.parent
 
-USER_PAGES = [
-    "contents",
-    "play",
-    "reference",
-    "semantics",
-    "outcomes",
-    "json",
-    "python",
-    "testing",
-    "grading",
-    "writing-tests",
-    "trace",
-    "history",
-]
-DESIGN_PAGES = ["architecture", "protocol", "performance", "reliability"]
-"""The order of the pages in two sections. Unlisted pages go at the end of the first."""
-
 BOOK = ROOT / "docs" / "book"
 CONFIG, STYLE, WORKER = BOOK / "mkdocs.yml", BOOK / "book.css", BOOK / "worker.js"
 SHIM = "https://unpkg.com/iframe-worker/shim"
@@ -111,15 +94,12 @@ def replace_shim(site: Path) -> None:
 
 
 def navigation() -> list[Any]:
-    """Return the `nav` setting for MkDocs."""
-    others = sorted({path.stem for path in ROOT.glob("docs/*.md")} - {*USER_PAGES, *DESIGN_PAGES})
-    return [
-        {"Daadkvs": "README.md"},
-        {"Lessons": [f"docs/lessons/{path.name}" for path in sorted(ROOT.glob("docs/lessons/*.md"))]},
-        {"User guide": [f"docs/{name}.md" for name in USER_PAGES + others]},
-        {"How it works": [f"docs/{name}.md" for name in DESIGN_PAGES]},
-        {"Development": ["CONTRIBUTING.md", "CHANGELOG.md"]},
-    ]
+    """Return the `nav` setting for MkDocs, with the sections of docs/contents.md."""
+    _, *sections = (ROOT / "docs" / "contents.md").read_text("utf-8").split("\n## ")
+    nav: list[Any] = [{"Daadkvs": "README.md"}, "docs/contents.md"]
+    for section in sections:
+        nav.append({section.partition("\n")[0]: [os.path.normpath(f"docs/{link}") for link in LINK.findall(section)]})
+    return nav
 
 
 if __name__ == "__main__":
