@@ -181,7 +181,7 @@ MUTANTS = [
         "time.monotonic())",
         fails(
             "rpc/test_merge_work.py::test_merge_runs_outside_the_lock_in_counted_steps",
-            "assert lines[1] < 1.5 * lines[0]",
+            "peer.model.merges - merges",
         ),
     ),
 ]
