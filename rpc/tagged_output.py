@@ -31,13 +31,17 @@ def _write_tagged(lines: bytes) -> None:
                 select.select([], [2], [])
 
 
+class _ThreadState(threading.local):
+    unfinished = b""
+
+
 class _TaggedBytes(io.BufferedIOBase):
     """A binary stream that holds back each thread's line until it ends or is flushed."""
 
     name = "<stderr>"
 
     def __init__(self) -> None:
-        self._unfinished: dict[int, bytes] = {}  # by thread
+        self._thread = _ThreadState()
 
     def writable(self) -> bool:
         return True
@@ -46,15 +50,13 @@ class _TaggedBytes(io.BufferedIOBase):
         return 2  # for faulthandler and subprocesses, whose lines get no tag
 
     def write(self, data: Any) -> int:
-        lines, newline, rest = (self._unfinished.pop(threading.get_ident(), b"") + data).rpartition(b"\n")
+        lines, newline, self._thread.unfinished = (self._thread.unfinished + data).rpartition(b"\n")
         if newline:
             _write_tagged(lines)
-        if rest:
-            self._unfinished[threading.get_ident()] = rest
         return len(data)
 
     def flush(self) -> None:
-        if threading.get_ident() in self._unfinished:
+        if self._thread.unfinished:  # this also runs at exit, when the globals of this module are gone
             self.write(b"\n")
 
 

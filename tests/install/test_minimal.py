@@ -6,11 +6,10 @@ import os
 import shutil
 import signal
 import subprocess
-import venv
-from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
+from support.interpreters import small_environment
 from support.sources import copy_sources
 from support.terminal import Terminal
 
@@ -26,12 +25,7 @@ SCRIPT = ROOT / "tests" / "commands" / "all-nine-commands.txt"
 def python(tmp_path: Path) -> str:
     """Copy the sources, and return the interpreter of an environment with only rpyc, its dependencies, and msgpack."""
     copy_sources(tmp_path)
-    venv.create(tmp_path / "small", symlinks=True)
-    (packages,) = tmp_path.glob("small/lib/*/site-packages")
-    for spec in filter(None, map(find_spec, ("rpyc", "plumbum", "typing_extensions", "msgpack"))):
-        source = Path(*spec.submodule_search_locations or [spec.origin])
-        (packages / source.name).symlink_to(source)
-    return str(tmp_path / "small" / "bin" / "python")
+    return small_environment(tmp_path / "small")
 
 
 def test_piped_script_without_the_tools(python: str, tmp_path: Path) -> None:
