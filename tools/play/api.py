@@ -60,6 +60,7 @@ class PlayApi:
         listed = [lesson for lesson in lessons.catalogue().values() if lesson.name not in lessons.UNLISTED]
         return {
             "lessons": [(lesson.name, lesson.title, len(lesson.exercises)) for lesson in listed],
+            "with_gossip": lessons.WITH_GOSSIP,
             "commands": [
                 (grammar.usage(name), self._summaries[name]) for name in grammar.COMMANDS if is_command_name(name)
             ],

@@ -267,3 +267,13 @@ def test_report_has_title_and_verdict(page: Any, play: PlayProcess) -> None:
         page.click("#report")
     expect(report.value, "h1", "Session guarantees")
     assert re.search(r"\bvalid\b", report.value.inner_text("#verdict"), re.IGNORECASE)
+
+
+def test_opening_a_lesson_switches_gossip_off_unless_it_allows_gossip(page: Any) -> None:
+    page.click("#gossip")
+    page.locator("#gossip[aria-checked=true]").wait_for()
+    for title, gossips in (("What can this print?", True), ("First steps", False)):
+        page.click("#lessons")
+        page.click(f"dialog button:text-is('{title}')")
+        expect(page, "#topic", title)
+        assert page.is_checked("#gossip") == gossips

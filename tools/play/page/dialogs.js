@@ -12,6 +12,7 @@ export class Dialogs {
   dialog = byId("dialog");
   error = element("p", { class: "error", role: "alert" });
   lessons = []; // [name, title, number of exercises]
+  withGossip = []; // the names of the lessons whose text holds with gossip on
   commands = []; // [usage, summary]
 
   /** `script` has the functions text, isUnsaved and save, and `lesson`, which returns the current lesson's name. */
@@ -31,6 +32,7 @@ export class Dialogs {
   /** Sends a request, and closes the dialog unless it fails. */
   async submit(path, body) {
     try {
+      if (path === "lesson" && !this.withGossip.includes(body.name)) await request("gossip", { on: false });
       await request(path, body);
       this.dialog.close();
       if (path === "lesson") byId("narration").focus(); // on the Lessons button, Space would open the dialog again

@@ -273,10 +273,10 @@ function showConnectionProblem(text) {
 
 // -- updates from the server ----------------------------------------------------------------------------------
 
-function onHello({ report, lessons, commands: scriptCommands }) {
+function onHello({ report, lessons, with_gossip: withGossip, commands: scriptCommands }) {
   const commands = [...scriptCommands, VERSIONS];
   byId("report").href = report;
-  Object.assign(dialogs, { lessons, commands });
+  Object.assign(dialogs, { lessons, withGossip, commands });
   update(
     byId("commands"),
     commands.map(([usage]) => element("option", { value: usage.split(" ")[0] })),
