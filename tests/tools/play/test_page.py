@@ -189,3 +189,10 @@ def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> 
     page.locator(".message").wait_for()
     page.click("#pause")
     assert page.evaluate(OVERLAPS) == []
+
+
+def test_recovery_lists_siblings(page: Any, play: PlayProcess) -> None:
+    play.do("put 10 k a", "put 11 k b", "stabilize", "killServer 1", "joinServer 1")
+    page.reload()
+    shown(page, 13)
+    assert texts(page, ".recovery li") == ["k: b (line 10)", "k: a (line 9, sibling)"]

@@ -206,13 +206,13 @@ const kill = (_, { server }) => ({
   body: sentence("Its watchdog sends SIGKILL and waits until the process is gone. Its memory is lost; its disk stays."),
 });
 
-function recovery(view, { server, writes }) {
+function recovery(view, { server, writes, winners }) {
   const found = writes.length ? ", and holds again:" : ", and finds no write.";
   return {
     title: `Server ${server} recovers`,
     body: [
       sentence(`Its watchdog starts a new process, which replays the log on its disk${found}`),
-      writeList(view, writes, ({ version }) => `(line ${version})`),
+      writeList(view, writes, ({ version }) => `(line ${version}${winners.includes(version) ? "" : ", sibling"})`),
     ],
   };
 }

@@ -240,7 +240,9 @@ const killFrames = ({ ids: [server] }, { after }) => [{ legs: [], notes: [{ kind
 
 /** Returns a frame if the server has run before. It lists the values that the new process reports. */
 function joinFrames({ ids: [server] }, { before, after, change }) {
-  const notes = [{ kind: "recovery", server, writes: Object.values(change.stores?.[server] ?? {}) }];
+  const winners = change.stores?.[server] ?? {};
+  const writes = Object.values({ ...winners, ...change.siblings?.[server] }).flat();
+  const notes = [{ kind: "recovery", server, writes, winners: Object.values(winners) }];
   return before.servers.has(server) ? [{ legs: [], notes, state: after }] : [];
 }
 
