@@ -173,3 +173,36 @@ def test_gossip_during_a_command_is_not_attributed_to_it(page: Any, play: PlayPr
     line = len(play.do("shapeConnection 10 0 2s", "put 10 k red"))
     expect(page, "#sentence", "Every server has “red”")
     assert texts(page, "#explanations h2 small") == [*["gossip"] * 4, f"line {line}"]
+
+
+def test_page_says_that_gossip_is_crossing_a_slow_link(page: Any, play: PlayProcess) -> None:
+    play.post("write", text="joinServer 0\njoinServer 1\njoinClient 5 0\nbreakConnection 0 1\nput 5 k a")
+    play.post("gossip", on=True)
+    play.do("shapeConnection 0 1 30s", "createConnection 0 1")
+    expect(page, "#gossiping", "Gossip is crossing a slow link")
+    shown(page, len(play.do("breakConnection 0 1")))
+    assert page.is_hidden("#gossiping")
+
+
+def test_delay_of_gossip_is_not_replayed(tmp_path: Path, chromium: Any) -> None:
+    """The lag is counted on the browser's simulated clock, so it does not depend on the machine."""
+    with played(tmp_path, "--gossip-interval=0.05") as play:
+        play.post("write", text="joinServer 0\njoinServer 1\njoinClient 5 0\nshapeConnection 0 1 700ms")
+        play.until_done()
+        with visited(chromium, play.address) as page:
+            page.clock.install(time=0)
+            page.reload()
+            shown(page, 4)
+            page.click("#pause")
+            play.do("put 5 k a")
+            expect(page, "#notice", "Paused")
+            page.click("#step")
+            expect(page, "#sentence", "on 1 of 2 servers")
+            expect(page, "#notice", "Paused")  # the page now has the exchange
+            page.clock.pause_at(3600)
+            record_messages(page)
+            page.dispatch_event("#pause", "click")
+            page.clock.run_for(1000)
+            assert page.inner_text("#sentence").startswith("Every server has")
+            assert page.evaluate("messages") == ["0>1 a"]
+            assert page.is_hidden("#gossiping")

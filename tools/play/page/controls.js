@@ -65,7 +65,8 @@ export function renderControls({ timeline, playback, state, status, format, show
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
   update(byId("columns"), showsClocks && format.legend(showsWriteClocks ? "write" : "node"));
-  byId("gossiping").hidden = !playback.isWaitingForGossip;
+  byId("gossiping").hidden = !playback.isWaitingForGossip && !playback.isCrossingSlowLink;
+  update(byId("gossiping"), status.gossip ? "Gossip is crossing a slow link" : "Gossip is running");
   const text = command >= 0 && `line ${command + 1}: ${shorten(labelOf(timeline.entries[command]), 60)}`;
   update(byId("playing"), status.gossip && playback.active?.isGossip ? "gossip" : text);
 }

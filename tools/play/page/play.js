@@ -233,7 +233,7 @@ function render() {
   const lessonStep = caption.render(view);
   const isRewound = playback.rewound !== null;
   byId("stage").classList.toggle("rewound", isRewound);
-  byId("stage").classList.toggle("waiting", isSlow);
+  byId("stage").classList.toggle("waiting", isSlow || playback.isCrossingSlowLink);
   picture.render(view);
   messages.render(view);
   inspector.render(view);

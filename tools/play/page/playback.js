@@ -5,15 +5,9 @@
 import { RUNNING, START } from "./timeline.js";
 
 const TRAVEL_MS = 650; // of a message on an ordinary link
-const MAX_DELAY_MS = 3000; // of a slow link's delay, at most this much is added
 const READING_MS = 450; // after a frame with messages
 const COMMAND_MS = 350; // for a lesson's command without messages
 const MAX_BACKLOG = 40; // outside lessons, more lines than this at once are not animated
-
-/** Returns how long a message is shown. Slow links are exaggerated, since 50 ms would go unnoticed. */
-function travelTime(state, { from, to }) {
-  return state.shape(from, to) ? 2 * TRAVEL_MS + Math.min(MAX_DELAY_MS, state.delay(from, to)) : TRAVEL_MS;
-}
 
 export class Playback {
   position = -1; // the index of the last frame that has been played
@@ -61,6 +55,14 @@ export class Playback {
     const { entries, frames, done } = this.timeline;
     if (this.rewound === null && this.isAtEnd) return entries[done]?.state === RUNNING && "by_gossip" in entries[done];
     return frames[this.index + 1]?.line === this.frame.line && "by_gossip" in entries[this.frame.line];
+  }
+
+  /** Whether gossip is on its way over a slow link. Servers report an exchange only when it ends, so this looks for a
+   *  slow link between two servers that still differ although their timers have run out. */
+  get isCrossingSlowLink() {
+    const { state, time } = this;
+    const isCrossing = (ends) => !ends.some((id) => state.timers.get(id) > time) && !state.haveSameStore(...ends);
+    return this.#gossips && this.rewound === null && state.slowLinks().some(isCrossing);
   }
 
   /** The index of the last line whose output may be shown. */
@@ -156,8 +158,21 @@ export class Playback {
     this.render();
   }
 
-  #visibleLegs({ legs }) {
-    const isVisible = ({ isClockOnly }) => this.showsClocks || !isClockOnly;
+  /** Whether a frame is gossip that the user has been waiting for in real time. Its delays are not played again. */
+  #isLive({ isGossip }) {
+    return isGossip && this.#gossips;
+  }
+
+  /** Returns how long a message is shown. Slow links are not to scale, since 50 ms would go unnoticed. */
+  #travelTime(frame, { from, to }) {
+    return frame.state.shape(from, to) && !this.#isLive(frame) ? 2 * TRAVEL_MS : TRAVEL_MS;
+  }
+
+  #visibleLegs(frame) {
+    const { legs, state } = frame;
+    const isLongPast = ({ kind, from, to }) =>
+      this.#isLive(frame) && ["prompt", "pull"].includes(kind) && state.delay(from, to) > TRAVEL_MS;
+    const isVisible = (message) => (this.showsClocks || !message.isClockOnly) && !isLongPast(message);
     return legs.map((leg) => leg.filter(isVisible)).filter((leg) => leg.length);
   }
 
@@ -177,7 +192,7 @@ export class Playback {
       const flights = leg.map(async (message) => {
         const hasOncoming = leg.some(({ from, to }) => from === message.to && to === message.from);
         const sprite = this.launch(message, hasOncoming);
-        await this.#elapse(travelTime(frame.state, message), isCancelled, sprite.move);
+        await this.#elapse(this.#travelTime(frame, message), isCancelled, sprite.move);
         sprite.remove();
       });
       await Promise.all(flights);

@@ -94,6 +94,11 @@ export class ClusterState {
     return this.stores.get(server)?.get(key) ?? [];
   }
 
+  haveSameStore(one, other) {
+    const keys = [one, other].flatMap((id) => [...(this.stores.get(id)?.keys() ?? [])]);
+    return keys.every((key) => this.siblings(one, key).join() === this.siblings(other, key).join());
+  }
+
   /** Returns the version that a server shows, or 0. */
   held(server, key) {
     return this.siblings(server, key)[0] ?? 0;
@@ -117,6 +122,12 @@ export class ClusterState {
     const loss = text.endsWith("%") ? words.pop() : undefined;
     const [delay, jitter] = words;
     return { delay, jitter, loss };
+  }
+
+  /** Returns the pairs of servers that have a slow link. */
+  slowLinks() {
+    const pairs = [...this.shapes.keys()].map((name) => name.split(" "));
+    return pairs.filter(([one, other]) => this.shape(one, other) && this.servers.get(one)?.includes(other));
   }
 
   /** Returns the delay of a link in milliseconds. */
