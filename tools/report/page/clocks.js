@@ -113,8 +113,12 @@ function clockTable(run, corner, rows, name) {
       cells,
     );
   };
-  const columns = [corner, ...replicas.map((replica) => `server ${run.replicas[replica]}`)];
-  const heads = columns.map((text) => element("th", { scope: "col" }, text));
+  const heads = [
+    element("th", { scope: "col" }, corner),
+    ...replicas.map((one) =>
+      element("th", { scope: "col", title: `server ${run.replicas[one]}` }, `S${run.replicas[one]}`),
+    ),
+  ];
   const table = element(
     "table",
     {},

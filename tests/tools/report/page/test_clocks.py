@@ -26,7 +26,7 @@ def test_every_concurrent_write_is_listed(conflicts: Path, chromium: Any) -> Non
     with opened(chromium, conflicts) as page:
         page.locator("#lines button", has_text="colour green").click()
         assert [" ".join(row.split()) for row in page.locator(".clocks tr").all_inner_texts()] == [
-            "write server 0 server 1 server 2",
+            "write S0 S1 S2",
             "green selected 0 1 0",
             "red earlier, loses 1 0 0",
             "blue later, wins 0 0 1",
@@ -75,3 +75,13 @@ def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
         assert page.locator(".clocks tbody button").count() == 12
         page.click("text=show all 30")
         assert page.locator(".clocks tbody button").count() == 30
+
+
+def test_clocks_of_six_servers_are_not_clipped(chromium: Any, tmp_path: Path) -> None:
+    script = "".join(f"joinServer {n}\njoinClient 1{n} {n}\nput 1{n} colour lightgreen{n}\n" for n in range(6))
+    with opened(chromium, reported(script, tmp_path), viewport={"width": 1280, "height": 768}) as page:
+        page.locator("#lines button", has_text="lightgreen5").click()
+        page.click("text=all vector clocks at this moment")
+        page.wait_for_selector(".all-clocks table")
+        overflow = "boxes => boxes.map(box => box.scrollWidth - box.clientWidth)"
+        assert page.locator(".vectors > div").evaluate_all(overflow) == [0, 0, 0]
