@@ -186,3 +186,8 @@ def test_gossip_qualifies_answers_that_assume_none(name: str, causes: list[str] 
     play.post("go-on")
     play.post("go-on")
     assert answers(play)[0][0] == causes
+
+
+def test_cart_ends_with_at_most_two_pages_of_text_alone() -> None:
+    last_answer = "\n".join(catalogue()["shopping-cart"].lines).rpartition("# Answer: ")[2]
+    assert last_answer.count("\n#\n") <= 2
