@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from math import dist
 from typing import Any
 
 from support.playing import PlayProcess
@@ -11,6 +12,7 @@ from tools.dev.driver import LIMIT_SECONDS
 from tools.play.lessons import catalogue
 
 LECTURE = {"width": 1280, "height": 800}
+LAPTOP = {"width": 1366, "height": 768}
 PHONE = {"width": 390, "height": 780}
 
 
@@ -59,6 +61,17 @@ def middle(page: Any, selector: str) -> tuple[float, float]:
     """Return the position of the middle of an element."""
     box = page.locator(selector).bounding_box()
     return box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
+
+
+def places(page: Any, selector: str = "[data-id]") -> dict[str, list[float]]:
+    """Return the position on the screen of each matching server or client."""
+    script = "nodes => nodes.map(node => [node.dataset.id, [node.getScreenCTM().e, node.getScreenCTM().f]])"
+    return dict(page.locator(selector).evaluate_all(script))
+
+
+def assert_unmoved(before: dict[str, list[float]], after: dict[str, list[float]]) -> None:
+    """Assert that every node of *before* is still in its place."""
+    assert [node for node in before if dist(before[node], after[node]) > 1] == []
 
 
 def enter(page: Any, *lines: str) -> None:

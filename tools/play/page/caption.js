@@ -39,8 +39,6 @@ export class Caption {
     update(byId("sentence"), topic ? withCode(sentence) : sentence); // a hint may quote the user's values
     update(byId("facts"), facts.slice(0, MAX_FACTS), more > 0 && `and ${more} more`);
     byId("caption").classList.toggle("guided", Boolean(topic));
-    byId("sentence").classList.toggle("long", sentence.length > 150);
-    byId("sentence").classList.toggle("very-long", sentence.length + (context?.length ?? 0) > 320);
     update(byId("go-on"), label);
     Object.assign(byId("go-on"), { hidden: !label, onclick: forward ?? action });
     Object.assign(byId("go-back"), { hidden: !step, disabled: !back, onclick: back });

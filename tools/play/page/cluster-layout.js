@@ -1,4 +1,4 @@
-// Computes where servers and clients go. A partition that is a chain becomes a row; any other becomes a ring.
+// Computes where servers and clients go. A group (see groups.js) that is a chain becomes a row; any other becomes a ring.
 //
 // A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
 // extends to the left (-1) or right (1). `labels` has the {width, height} of the label of a `server` and a `client`.
@@ -13,7 +13,6 @@ export const LINK_LENGTH = 170; // leaves room for a message
 const SLOW_LINK_LENGTH = 220; // and for the link's label
 const CLIENT_DISTANCE = 124; // from its server in a row
 const PARTITION_GAP = 34;
-const MAX_ROW = 7;
 const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
 const MAX_ROWS = 12;
 const MAX_SCALE = 1.6;
@@ -22,13 +21,10 @@ const MAX_SCALE = 1.6;
 export function layOut(state, { width, height }, labels) {
   const clientsOf = (server) => [...state.clients.keys()].filter((id) => state.clients.get(id)?.[0] === server);
   const seats = (server) => clientsOf(server).map((id) => ({ id, isSlow: state.shape(id, server) }));
-  const dead = [...state.servers.keys()].filter((id) => !state.servers.get(id));
-  const partitions = [...state.partitions(), ...dead.map((id) => [id])].sort(([a], [b]) => a - b);
-  const blocks = partitions.map((members) => {
-    const isSlow = members.some((id) => state.servers.get(id)?.some((other) => state.shape(id, other)));
+  const blocks = state.groups.map(({ members, isChain }) => {
+    const isSlow = members.some((id) => members.some((other) => state.shape(id, other)));
     const spacing = Math.max(labels.server.width + 18, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH);
-    const chain = asChain(members, state.servers);
-    if (chain) return row(chain, clientsOf, spacing, labels);
+    if (isChain) return row(members, clientsOf, spacing, labels);
     return members.length > MAX_LABELLED_RING
       ? crowdedRing(members, clientsOf)
       : ring(onCircle(members, spacing), seats, labels, width < height);
@@ -57,16 +53,6 @@ function boxesOf(node, labels) {
   const left = x + ((side - 1) * width) / 2;
   const top = isAbove ? y - labelOffset(node) - height : y + labelOffset(node);
   return [body, { left, right: left + width, top, bottom: top + height }];
-}
-
-/** Returns the servers in the order of their chain, or null if they do not form a short one. */
-function asChain(members, links) {
-  if (members.length < 3) return members;
-  const end = members.find((id) => links.get(id).length === 1);
-  if (!end || members.length > MAX_ROW || members.some((id) => links.get(id).length > 2)) return null;
-  const chain = [end];
-  while (chain.length < members.length) chain.push(links.get(chain.at(-1)).find((id) => id !== chain.at(-2)));
-  return chain;
 }
 
 /** Returns an item's offset from the middle of a list. */

@@ -4,6 +4,19 @@ export const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 
 export const between = (a, b, fraction) => ({ x: a.x + (b.x - a.x) * fraction, y: a.y + (b.y - a.y) * fraction });
 
+/** Like `between`, on a parabola whose middle is `bend` to the left of the segment ab. */
+export function alongCurve(a, b, bend, fraction) {
+  const { x, y } = between(a, b, fraction);
+  const aside = (4 * fraction * (1 - fraction) * bend) / (distance(a, b) || 1);
+  return { x: x + (b.y - a.y) * aside, y: y - (b.x - a.x) * aside };
+}
+
+/** Returns whether the segment ab passes a point, between its ends, at less than this distance. */
+export function passes(a, b, point, radius) {
+  const fraction = ((point.x - a.x) * (b.x - a.x) + (point.y - a.y) * (b.y - a.y)) / distance(a, b) ** 2;
+  return fraction > 0 && fraction < 1 && distance(point, between(a, b, fraction)) < radius;
+}
+
 export const pathThrough = (points) => `M${points.map(({ x, y }) => `${x} ${y}`).join("L")}`;
 
 /** Returns 1 or -1 for the side of the line pq on which r lies, or 0 if it is on the line. */

@@ -58,7 +58,7 @@ export class Gestures {
   startCut(start) {
     const { picture } = this;
     const stroke = picture.layers.overlay.appendChild(svgElement("path", { class: "stroke" }));
-    const crosses = (line, point) => !line.isBroken && intersect(start, point, ...picture.ends(line));
+    const crosses = (line, point) => !line.isBroken && line.halves.some((half) => intersect(start, point, ...half));
     return {
       move(point) {
         stroke.setAttribute("d", pathThrough([start, point]));

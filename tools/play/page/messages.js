@@ -6,7 +6,7 @@
 import { radiusOf } from "./cluster-layout.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, svgElement, update } from "./elements.js";
-import { between, distance } from "./geometry.js";
+import { alongCurve, distance } from "./geometry.js";
 
 const HALF_HEIGHT = 13;
 const ARROW_LENGTH = 18;
@@ -106,7 +106,7 @@ export class Messages {
       const first = reach(angle, width / 2, radius(from)) / length;
       const last = 1 - Math.max(reach(angle, width / 2, radius(to)), ahead + ARROW_LENGTH + radius(to)) / length;
       const part = reducedMotion.matches || first > last ? 0.5 : Math.min(progress, kind === "lost" ? 0.5 : 1);
-      const { x, y } = between(start, end, first + (last - first) * part);
+      const { x, y } = alongCurve(start, end, picture.bend(from, to), first + (last - first) * part);
       const aside = hasOncoming ? scale * (2 + reach(angle + Math.PI / 2, width / 2)) : 0;
       picture.moveTo(node, { x: x - aside * Math.sin(angle), y: y + aside * Math.cos(angle) }, scale);
       arrow.setAttribute("transform", `rotate(${(angle * 180) / Math.PI}) translate(${ahead} 0)`);

@@ -4,7 +4,7 @@ import { CLIENT_RADIUS, LINE_HEIGHT, labelOffset, layOut, SERVER_RADIUS } from "
 import { DISK, drawDisk } from "./disk.js";
 import { count, shorten, svgElement, update } from "./elements.js";
 import { layOutFixed, ringPairs } from "./fixed-layout.js";
-import { between, convexHull, distance, pathThrough } from "./geometry.js";
+import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
 
 const EASING_MS = 110; // the time constant with which nodes approach their positions
 const MAX_BROKEN_LINKS = 3; // within a partition, more than this would hide the working ones
@@ -13,6 +13,7 @@ const CHARACTER_WIDTH = 7.5; // on average, in a clock
 const MAX_DRAWN_SIBLINGS = 3;
 const PARTITION_RADIUS = SERVER_RADIUS + 10; // around each server
 const TIMER_RADIUS = SERVER_RADIUS + 5;
+const BEND = 0.15; // of a curved link, relative to its length
 const LABEL_WIDTH = 112; // at least
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
@@ -51,7 +52,7 @@ function clientLook({ state, timeline, playback, key, command }, id) {
 
 /** Returns the room for the labels of a server and a client. In a lesson, that stays the same from step to step. */
 function labelSizes({ state, status, format, key, plan, showsClocks, showsSiblings }) {
-  const hasSiblings = showsSiblings && state.running.some((id) => state.siblings(id, key).length > 1);
+  const hasSiblings = showsSiblings && [...state.servers.keys()].some((id) => state.siblings(id, key).length > 1);
   const texts = [{}, ...state.clocks.values()].map((clock) => format.text(clock));
   const characters = plan ? 3 * plan.size + 2 : showsClocks ? Math.max(...texts.map(({ length }) => length)) : 0;
   const width = Math.max(LABEL_WIDTH, CHARACTER_WIDTH * characters);
@@ -98,7 +99,7 @@ export class Picture {
   nodes = new Map(); // id → its element
   positions = new Map(); // id → where it is
   targets = new Map(); // id → where it is heading
-  lines = []; // those of linesOf, each with its element as `node`
+  lines = []; // those of linesOf, each with its element as `node`, and its `halves` as segments
   dragged = null; // the id of a client that follows the pointer
 
   constructor(stage) {
@@ -264,13 +265,19 @@ export class Picture {
   place() {
     for (const [id, node] of this.nodes) this.moveTo(node, this.positions.get(id));
     for (const line of this.lines) {
-      const [from, to] = this.ends(line);
-      const middle = between(from, to, 0.5);
-      // A broken link is curved, because in a chain it would lie under the working ones.
-      const bend = `${middle.x + (to.y - from.y) * 0.3} ${middle.y - (to.x - from.x) * 0.3}`;
-      const d = line.kind === "gap" ? `M${from.x} ${from.y}Q${bend} ${to.x} ${to.y}` : pathThrough([from, to]);
+      const pair = this.closestPair(line);
+      const [from, to] = pair.map((id) => this.positions.get(id));
+      const bend = this.bend(...pair);
+      const [middle, control] = [bend, 2 * bend].map((aside) => alongCurve(from, to, aside, 0.5));
+      const d = bend ? `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}` : pathThrough([from, to]);
       if (d !== line.d) for (const path of line.paths) path.setAttribute("d", d);
-      line.d = d;
+      Object.assign(line, {
+        d,
+        halves: [
+          [from, middle],
+          [middle, to],
+        ],
+      });
       line.label?.classList.toggle("upright", Math.abs(to.y - from.y) > Math.abs(to.x - from.x));
       if (line.label) this.moveTo(line.label, line.kind === "link" ? middle : between(from, to, 0.46));
     }
@@ -286,10 +293,21 @@ export class Picture {
     node.setAttribute("transform", `translate(${x} ${y}) scale(${scale})`);
   }
 
-  /** Returns the positions that a line connects: those of its closest pair of nodes. */
-  ends({ pairs }) {
-    const segments = pairs.map((pair) => pair.map((id) => this.positions.get(id)));
-    return segments.sort((a, b) => distance(...a) - distance(...b))[0];
+  /** Returns the two nodes between which a line is drawn. */
+  closestPair({ pairs }) {
+    const length = (pair) => distance(...pair.map((id) => this.positions.get(id)));
+    return [...pairs].sort((a, b) => length(a) - length(b))[0];
+  }
+
+  /** Returns how far to the left the line between two servers curves. It arches over any server that is in its way. */
+  bend(...pair) {
+    const [from, to] = pair.map((id) => this.targets.get(id));
+    if ([from, to].some(({ isClient, isCrowded }) => isClient || isCrowded)) return 0;
+    const radius = SERVER_RADIUS * this.scale;
+    const isInTheWay = (node) => !node.isClient && !pair.includes(node.id) && passes(from, to, node, radius);
+    return [...this.targets.values()].some(isInTheWay)
+      ? Math.sign(to.x - from.x || to.y - from.y) * BEND * distance(from, to)
+      : 0;
   }
 
   focus(id) {

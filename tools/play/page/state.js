@@ -1,6 +1,8 @@
 // The state of the cluster at one moment. States are immutable and share their unchanged parts.
 // Ids are strings. Versions, replicas, clocks and changes are defined in ../live_cluster.py.
 
+import { regroup } from "./groups.js";
+
 export const compareIds = (a, b) => a.length - b.length || a.localeCompare(b);
 
 const WRITTEN = { verb: "wrote", guarantee: "Read Your Writes" };
@@ -16,6 +18,7 @@ function mergeNodes(nodes, changed) {
 export class ClusterState {
   servers = new Map(); // id → its neighbours, or null if it is dead
   clients = new Map(); // id → its servers in order, or null if it is dead
+  groups = []; // the servers that are drawn together
   shapes = new Map(); // link name → delay, jitter and loss
   stores = new Map(); // server → key → its siblings: versions, the winner first
   sessions = new Map(); // client → key → {version, verb, guarantee}
@@ -33,7 +36,10 @@ export class ClusterState {
    *  `written` is the version that the change's own line would write. */
   withStatus({ servers, clients, shapes, seen, clocks }, written) {
     const next = this.copy({ sessions: new Map(this.sessions) });
-    if (servers) next.servers = mergeNodes(this.servers, servers);
+    if (servers) {
+      next.servers = mergeNodes(this.servers, servers);
+      next.groups = regroup(this, next);
+    }
     if (clients) next.clients = mergeNodes(this.clients, clients);
     if (shapes) {
       const entries = Object.entries(shapes).map(([ends, shape]) => [linkName(ends.split(" ")), shape]);

@@ -21,7 +21,7 @@ export function renderStores({ state, timeline, keys, key: selected, showsSiblin
     );
   const headings = servers.map((id) => element("th", { scope: "col" }, id));
   const head = element("tr", {}, element("td", { class: "faint" }, "server"), headings);
-  const rows = keys.filter((key) => servers.some((id) => state.held(id, key))).map(row);
+  const rows = keys.filter((key) => [...state.servers.keys()].some((id) => state.held(id, key))).map(row);
   const box = byId("stores");
   update(box, element("table", {}, head, rows));
   for (const style of STYLES) {
