@@ -16,6 +16,24 @@ LAPTOP = {"width": 1366, "height": 768}
 PHONE = {"width": 390, "height": 780}
 
 
+OVERLAPS = """() => {
+    const all = (selector) => [...document.querySelectorAll(selector)];
+    const boxes = (selector) => all(selector).map((node) => [node.textContent, node.getBoundingClientRect()]);
+    const covers = (box, {x, y}) => box.left < x && x < box.right && box.top < y && y < box.bottom;
+    const points = (path, count) => Array.from({length: count}, (_, step) =>
+        path.getPointAtLength(path.getTotalLength() * step / count).matrixTransform(path.getScreenCTM()));
+    const [lines, bodies] = [".line", ".body"].map((selector) => all(selector).flatMap((path) => points(path, 40)));
+    const hit = (selector, spots) => boxes(selector).filter(([, box]) => spots.some((spot) => covers(box, spot)));
+    const gap = (a, b) => Math.max(a.left - b.right, b.left - a.right, a.top - b.bottom, b.top - a.bottom);
+    const touching = all("[data-id]").flatMap(({dataset: {id}}) => {
+        const others = boxes(`[data-id]:not([data-id="${id}"]) :is(.body, .node-clock, .labels text)`);
+        return boxes(`[data-id="${id}"] .labels text`).filter(([, box]) => others.some(([, one]) => gap(box, one) < 3));
+    });
+    return [...touching, ...hit(".labels text", [...lines, ...bodies]), ...hit(".message :is(rect, text)", bodies)];
+}"""
+"""A script that returns the labels and messages that touch something else."""
+
+
 @contextmanager
 def visited(browser: Any, address: str, **options: Any) -> Iterator[Any]:
     """Open the page at its highest speed, and fail on any script error. *options* go to `Browser.new_context`."""
@@ -71,7 +89,8 @@ def places(page: Any, selector: str = "[data-id]") -> dict[str, list[float]]:
 
 def assert_unmoved(before: dict[str, list[float]], after: dict[str, list[float]]) -> None:
     """Assert that every node of *before* is still in its place."""
-    assert [node for node in before if dist(before[node], after[node]) > 1] == []
+    moved = [node for node in before if dist(before[node], after[node]) > 1]
+    assert not moved, moved
 
 
 def enter(page: Any, *lines: str) -> None:

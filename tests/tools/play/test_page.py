@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from support.errors import not_running
 from support.pages import axe
-from support.play_page import LECTURE, PHONE, centre, enter, expect, shown, texts, visited
+from support.play_page import LECTURE, OVERLAPS, PHONE, centre, enter, expect, shown, texts, visited
 from support.playing import PlayProcess
 
 from tools.dev.driver import run, wait_until
@@ -163,18 +163,6 @@ def test_accessibility(scheme: str, viewport: dict[str, int], play: PlayProcess,
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         page.click("#lessons")
         assert axe(page) == []
-
-
-OVERLAPS = """() => {
-    const all = (selector) => [...document.querySelectorAll(selector)];
-    const boxes = (selector) => all(selector).map((node) => [node.textContent, node.getBoundingClientRect()]);
-    const covers = (box, {x, y}) => box.left < x && x < box.right && box.top < y && y < box.bottom;
-    const points = (path, count) => Array.from({length: count}, (_, step) =>
-        path.getPointAtLength(path.getTotalLength() * step / count).matrixTransform(path.getScreenCTM()));
-    const [lines, bodies] = [".line", ".body"].map((selector) => all(selector).flatMap((path) => points(path, 40)));
-    const hit = (selector, spots) => boxes(selector).filter(([, box]) => spots.some((spot) => covers(box, spot)));
-    return [...hit(".labels text", [...lines, ...bodies]), ...hit(".message :is(rect, text)", bodies)];
-}"""
 
 
 def test_six_servers_with_siblings_are_legible(page: Any, play: PlayProcess) -> None:

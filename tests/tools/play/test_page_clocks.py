@@ -10,12 +10,12 @@ from support.playing import PlayProcess
 
 def clocks(page: Any, *node_ids: int) -> list[str]:
     """Return the clocks that the picture shows at some servers and clients."""
-    return [page.text_content(f'[data-id="{node_id}"] .clock') for node_id in node_ids]
+    return [page.text_content(f'[data-id="{node_id}"] .node-clock') for node_id in node_ids]
 
 
 def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     open_lesson(page, play, "3-concurrent-writes")
-    assert set(texts(page, ".picture .clock")) == {"[0, 0, 0]"}
+    assert set(texts(page, ".node-clock")) == {"[0, 0, 0]"}
     run_step(page)
     assert clocks(page, 0, 1, 2) == clocks(page, 10, 11, 12) == ["[1, 0, 0]", "[0, 1, 0]", "[0, 0, 1]"]
     assert rows(page, "#writes")[1:] == ["red 1 0 0 green, blue", "green 0 1 0 red, blue", "blue 0 0 1 red, green"]
@@ -33,15 +33,16 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     assert (
         texts(page, ".result") == ["Concurrent: green wins by its later timestamp, and red is kept as a sibling."] * 2
     )
-    assert texts(page, ".server .siblings") == ["sibling: red"] * 2
+    assert texts(page, ".server .siblings") == ["sibling: red [1, 0, 0]"] * 2
     run_step(page)
     replaced = ("green", "red")
     assert texts(page, ".put .result") == [f"{old} happened before yellow, so it is replaced." for old in replaced]
+    page.click("#writes summary")
     assert rows(page, "#writes")[-1] == "yellow 2 1 0 blue"
     expect(page, "#writes", "yellow has won")
     page.click("#clocks")
     page.locator("#writes").wait_for(state="hidden")
-    assert texts(page, ".clock") == []
+    assert texts(page, ".clock, .node-clock, .write-clock") == []
     assert texts(page, ".put .result") == [f"yellow overwrites {old}." for old in replaced]
     expect(page, ".exchange .concurrent", "Conflict: neither write knew of the other.")
     assert texts(page, ".server .siblings") == ["sibling: blue"] * 3
@@ -51,10 +52,15 @@ def test_version_vector_lags_behind_the_clock(page: Any, play: PlayProcess) -> N
     open_lesson(page, play, "3-concurrent-writes")
     for _ in range(6):
         run_step(page)
-    assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round"])
+    assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round [2, 1, 2]"])
     run_step(page)
     assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]
-    expect(page, ".exchange", "Its version vector [2, 1, 3]")
+    expect(page, ".exchange p", "Its version vector [2, 1, 3]")
+    assert texts(page, '[data-id="2"] .labels text') == ["square [3, 1, 1]", "sibling: round [2, 1, 2]"]
+    body, badge = (page.locator(f'[data-id="2"] {part}').bounding_box() for part in (".body", ".node-clock rect"))
+    assert body["y"] < badge["y"] < body["y"] + body["height"]
+    fill = "node => getComputedStyle(node).fill"
+    assert len({page.locator(kind).first.evaluate(fill) for kind in (".node-clock text", ".write-clock")}) == 2
 
 
 def test_err_dep_comparisons(page: Any, play: PlayProcess) -> None:
@@ -148,3 +154,9 @@ def test_25_servers(page: Any, play: PlayProcess) -> None:
     page.mouse.click(*centre(page, 24))
     assert texts(page, "#inspector .clock") == ["{S24: 1}"] * 2  # its own, and its value's
     assert page.evaluate("panel.scrollWidth <= panel.clientWidth")
+
+
+def test_direction_shows_both_kinds_of_clock(page: Any, play: PlayProcess) -> None:
+    play.post("write", text="# Play: show clocks\njoinServer 0\njoinClient 5 0\nput 5 k a\n# Answer: a")
+    shown(page, 5)
+    assert texts(page, ".node-clock") == texts(page, ".write-clock") == ["[1]"] * 2

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import LAPTOP, assert_unmoved, places, shown
+from support.play_page import LAPTOP, OVERLAPS, assert_unmoved, open_lesson, places, run_step, shown
 from support.playing import PlayProcess
 
 
@@ -17,3 +17,40 @@ def test_kill_and_revival_move_no_node(page: Any, play: PlayProcess) -> None:
         for line in ("killServer 3", "joinServer 3"):
             shown(page, len(play.do(line)))
             assert_unmoved(before, places(page))
+
+
+def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess) -> None:
+    page.set_viewport_size(LAPTOP)
+    play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in range(6)))
+    play.do("put 10 k mediumpurple", "put 11 k mediumorchid", "stabilize", *(f"get 2{one} k" for one in range(6)))
+    page.reload()  # skips the animation
+    for _ in range(2):
+        page.click("#clocks")
+        shown(page, 24)
+        assert page.evaluate(OVERLAPS) == []
+    before = places(page)
+    shown(page, len(play.do("killServer 2")))
+    assert_unmoved(before, places(page))
+
+
+def test_lesson_folds_what_free_play_shows(page: Any, play: PlayProcess) -> None:
+    def are_visible(*selectors: str) -> list[bool]:
+        return [page.locator(selector).first.is_visible() for selector in selectors]
+
+    open_lesson(page, play, "4-revival")
+    run_step(page)
+    assert are_visible("#legend li", "#stores", ".put p", ".kill p") == [False, False, True, True]
+    shown(page, len(play.do("put 10 second key")))
+    assert page.is_visible("#stores")
+    play.post("go-on")
+    shown(page, len(play.until_done()))
+    assert are_visible(".read p", ".put p") == [True, False]
+    page.click(".put summary")
+    page.click("#legend summary")
+    page.click("#clocks")  # redraws the cards
+    shown(page)
+    assert are_visible(".put p", "#legend li") == [True, True]
+    page.click("#legend summary")
+    play.post("new")
+    shown(page, len(play.do("put 10 k a", "get 10 k")))
+    assert all(are_visible("#legend li", "#stores", ".put p", ".read p"))

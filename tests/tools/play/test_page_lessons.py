@@ -3,12 +3,25 @@
 from __future__ import annotations
 
 import re
-from itertools import combinations
-from math import dist
 from typing import Any
 
 import pytest
-from support.play_page import PHONE, centre, enter, expect, open_lesson, press, rows, run_step, shown, texts
+from support.play_page import (
+    LAPTOP,
+    OVERLAPS,
+    PHONE,
+    assert_unmoved,
+    centre,
+    enter,
+    expect,
+    open_lesson,
+    places,
+    press,
+    rows,
+    run_step,
+    shown,
+    texts,
+)
 from support.playing import PlayProcess
 
 from tools.play.lessons import UNLISTED, catalogue
@@ -80,7 +93,7 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
     press(page, "PageDown", "Run")
     enter(page, "createConnection 0 1")
     page.click("#stabilize")
-    expect(page, "#playing", "stabilize")
+    expect(page, "#lines [aria-current]", "stabilize")
     press(page, "Space", "Next")  # the clicked button has the focus
     expect(page, "#facts", "password:mellon")
     assert page.inner_text("#sentence").startswith("Your commands changed this result. Without your commands: ERR_DEP")
@@ -94,10 +107,14 @@ def test_own_commands_change_the_answer(page: Any, play: PlayProcess) -> None:
 
 TEXTS = "selectors => selectors.map(one => [...document.querySelectorAll(one)].map(node => node.textContent))"
 
-SERVER_PLACES = """() => [...document.querySelectorAll(".picture .server")].map(server => {
-    const {x, y, width, height} = server.querySelector(".body").getBoundingClientRect();
-    return [server.dataset.id, Math.round(x + width / 2 + scrollX), Math.round(y + height / 2 + scrollY)];
-})"""
+SIZES = """() => {
+    const fontSize = node => parseFloat(getComputedStyle(node).fontSize);
+    return {
+        share: stage.clientWidth * stage.clientHeight / (innerWidth * innerHeight),
+        label: Math.min(...[...stage.querySelectorAll("text, tspan")].map(one => fontSize(one) * one.getScreenCTM().a)),
+        caption: [caption.offsetHeight, fontSize(sentence)],
+    };
+}"""
 
 
 @pytest.mark.parametrize("name", [name for name in catalogue() if name not in UNLISTED])
@@ -108,16 +125,20 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
         )
         return [sorted(nodes), [re.sub(r"after [\d.]+ s", "after some time", text) for text in narration], *rest]
 
+    page.set_viewport_size(LAPTOP)
     open_lesson(page, play, name)
     slides = []
-    places = set()
+    caption = page.evaluate(SIZES)["caption"]
     while (label := page.inner_text("#go-on")) not in ("Next lesson", "More"):
         slides.append((label, slide()))
+        before = places(page, ".server")
         press(page, "PageDown", "Next|More" if label == "Run" else "Next|Run|More")
-        places |= {tuple(place) for place in page.evaluate(SERVER_PLACES)}
-    assert places
-    for (server, *place), (other, *other_place) in combinations(places, 2):
-        assert server != other or dist(place, other_place) < 30  # a long caption shrinks the diagram a little
+        sizes = page.evaluate(SIZES)
+        assert sizes["share"] >= 0.4
+        assert sizes["label"] >= 13
+        assert sizes["caption"] == caption
+        assert page.evaluate(OVERLAPS) == []
+        assert_unmoved(before, places(page))
     if label == "More":
         page.keyboard.press("PageDown")  # a dialog would trap the remote
     for label, expected in reversed(slides):
@@ -139,6 +160,7 @@ def test_gossip_step_shows_its_hops_every_time(page: Any, play: PlayProcess) -> 
             "gossip: 2 → 0 after T",
         ]
         assert texts(page, ".server .value") == ["red"] * 3
+        assert page.locator(".exchange [open]").count() == 2
         press(page, "PageUp", "Run")
         assert (texts(page, ".hop"), texts(page, ".server .value")) == ([], ["red"])
         assert texts(page, "#facts code")[0] == texts(page, "#lines code")[-2] == "wait for gossip"
@@ -162,6 +184,7 @@ def test_cart_shows_siblings_only_with_the_clocks(page: Any, play: PlayProcess) 
     assert not re.search("sibling|concurrent|conflict|has won", page.inner_text("body"), re.IGNORECASE)
     press(page, "PageDown", "Next")
     assert texts(page, ".server .siblings") == ["sibling: tea+jam [2, 1]"] * 2
+    assert texts(page, ".node-clock") == []
     assert rows(page, "#writes")[-2:] == ["tea+jam 2 1 tea+egg", "tea+egg 1 2 tea+jam"]
     run_step(page)
     assert texts(page, ".server .labels") == ["tea+jam+egg [3, 2]"] * 2
@@ -209,7 +232,7 @@ def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
         run_step(page)
     assert texts(page, ".bridge title") == ["Restore 2–3"]
     size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"
-    assert page.locator(".server .clock").first.evaluate(size) >= 11
+    assert page.locator(".server .node-clock text").first.evaluate(size) >= 11
 
 
 def test_presenter_keys_and_focus(page: Any) -> None:

@@ -30,7 +30,6 @@ export class Caption {
     return (exercise ? this.exercise(view) : lesson && this.lesson.content(view)) || this.hint(view);
   }
 
-  /** Draws the caption, and returns the lesson step that it is about, if any. */
   render(view) {
     const { topic, context, sentence, facts = [], label, action, forward, back, step } = this.content(view);
     const more = facts.length - MAX_FACTS;
@@ -42,7 +41,6 @@ export class Caption {
     update(byId("go-on"), label);
     Object.assign(byId("go-on"), { hidden: !label, onclick: forward ?? action });
     Object.assign(byId("go-back"), { hidden: !step, disabled: !back, onclick: back });
-    return step;
   }
 
   hint(view) {

@@ -38,11 +38,14 @@ export class ClockFormat {
     this.isSparse = this.columns.length > MAX_COLUMNS;
   }
 
-  legend(owner) {
-    const columns = this.isSparse ? "{server: counter}" : `[${this.columns.map(heading).join(", ")}]`;
+  /** Names the entries of a clock, and shows the styles in which the diagram draws clocks. */
+  legend(showsNodeClocks) {
+    const columns = this.isSparse ? "{server: counter}" : `[${this.columns.map(heading).join(",\u00a0")}]`;
     const restarts = this.columns.some((replica) => !replica.endsWith(".0")) ? "; ′ marks a restart" : "";
     const omitted = this.isComplete ? "" : "; other entries are 0";
-    return this.columns.length ? `Each ${owner}’s vector clock: ${columns}${omitted}${restarts}` : "";
+    const node = showsNodeClocks && [element("span", { class: "is-node-clock" }, "node’s clock"), " and "];
+    const write = element("span", { class: "is-write-clock" }, "write’s clock");
+    return this.columns.length ? [node, write, `: ${columns}${omitted}${restarts}`] : "";
   }
 
   /** Returns the text of a clock in pieces. `mark` is applied to each entry that differs from the clock `earlier`. */

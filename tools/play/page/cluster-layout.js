@@ -1,21 +1,24 @@
 // Computes where servers and clients go. A group (see groups.js) that is a chain becomes a row; any other becomes a ring.
 //
 // A node is {id, x, y, isClient, isCrowded, isAbove, side}. Its label is above or below it, and is centred (side 0) or
-// extends to the left (-1) or right (1). `labels` has the {width, height} of the label of a `server` and a `client`.
+// extends to the left (-1) or right (1). `labels` has the sizes from measureLabels in labels.js.
 
 import { crosses, distance, overlap } from "./geometry.js";
+import { NODE_CLOCK_HEIGHT } from "./node-clock.js";
 
 export const SERVER_RADIUS = 30;
+export const PARTITION_RADIUS = SERVER_RADIUS + 10; // around each server
 export const CLIENT_RADIUS = 19;
-export const LINE_HEIGHT = 20; // of a label
+export const LINE_HEIGHT = 21; // of a label
 
 export const LINK_LENGTH = 170; // leaves room for a message
 const SLOW_LINK_LENGTH = 220; // and for the link's label
-const CLIENT_DISTANCE = 124; // from its server in a row
+const CLIENT_DISTANCE = 136; // from its server in a row
+const LABEL_GAP = 6; // between a client or its label, and any other node or label
 const PARTITION_GAP = 34;
 const MAX_LABELLED_RING = 10; // larger rings are packed tightly, without labels
 const MAX_ROWS = 12;
-const MAX_SCALE = 1.6;
+const MAX_SCALE = 1.45;
 
 /** Returns {positions, scale} for a stage of this size, where positions maps ids to nodes. */
 export function layOut(state, { width, height }, labels) {
@@ -40,18 +43,28 @@ export function layOut(state, { width, height }, labels) {
 
 export const radiusOf = ({ isClient }) => (isClient ? CLIENT_RADIUS : SERVER_RADIUS);
 
-/** Returns the distance from the centre of a node to its label. A server's label clears its partition. */
-export const labelOffset = (node) => radiusOf(node) + (node.isClient ? 5 : 11);
+/** Returns the distance from the centre of a node to that of its clock, which covers its lower edge. */
+export const clockOffset = (node) => radiusOf(node) + (node.isClient ? 4 : -2);
 
-/** Returns the boxes that a node and its label take up. */
+/** Returns the distance from the centre of a node to its label, which clears its clock and a server's partition. */
+export function labelOffset(node, { clockWidth }) {
+  if (clockWidth && !node.isAbove) return clockOffset(node) + NODE_CLOCK_HEIGHT / 2 + 5;
+  return radiusOf(node) + (node.isClient ? 5 : 12);
+}
+
+/** Returns the boxes that a node with its clock, and its label, take up. */
 function boxesOf(node, labels) {
   const { x, y, isClient, isCrowded, isAbove, side = 0 } = node;
   const radius = radiusOf(node);
-  const body = { left: x - radius, right: x + radius, top: y - radius, bottom: y + radius };
+  const hasClock = labels.clockWidth && !isCrowded;
+  const [half, below] = hasClock
+    ? [Math.max(radius, labels.clockWidth / 2), clockOffset(node) + NODE_CLOCK_HEIGHT / 2]
+    : [radius, radius];
+  const body = { left: x - half, right: x + half, top: y - radius, bottom: y + below };
   const crowded = { width: 2 * radius, height: isClient ? LINE_HEIGHT : 0 }; // a client still shows its answer
   const { width, height } = isCrowded ? crowded : labels[isClient ? "client" : "server"];
   const left = x + ((side - 1) * width) / 2;
-  const top = isAbove ? y - labelOffset(node) - height : y + labelOffset(node);
+  const top = isAbove ? y - labelOffset(node, labels) - height : y + labelOffset(node, labels);
   return [body, { left, right: left + width, top, bottom: top + height }];
 }
 
@@ -93,21 +106,26 @@ export function ring(circle, seats, labels, isNarrow) {
     return { ...server, isAbove, side: isOutermost ? 0 : Math.sign(server.x) };
   });
   const boxes = servers.flatMap((server) => boxesOf(server, labels));
-  const links = servers.map((server, index) => [server, servers.at(index - 1)]);
+  const outline = servers.map(({ x, y, angle }) => ({
+    x: x + PARTITION_RADIUS * Math.cos(angle),
+    y: y + PARTITION_RADIUS * Math.sin(angle),
+  }));
+  const lines = outline.map((corner, index) => [corner, outline.at(index - 1)]); // which no client may cover
   const clients = [];
   for (const [index, server] of servers.entries()) {
     const body = boxes[2 * index];
     for (const { id, isSlow } of seats(server.id)) {
       const places = placesAround(server, isSlow ? SLOW_LINK_LENGTH : LINK_LENGTH, isNarrow);
-      const isFree = (place) => !boxesOf(place, labels).some((own) => boxes.some((box) => overlap(own, box)));
+      const isFree = (place) =>
+        !boxesOf(place, labels).some((own) => boxes.some((box) => overlap(own, box, LABEL_GAP)));
       const isClear = (place) =>
         clients.every((other) => distance(other, place) > 4 * CLIENT_RADIUS) &&
         !boxes.some((box) => box !== body && crosses(server, place, box)) &&
-        !boxesOf(place, labels).some((own) => links.some((link) => crosses(...link, own)));
+        !boxesOf(place, labels).some((own) => lines.some((line) => crosses(...line, own)));
       const place = places.find((one) => isFree(one) && isClear(one)) ?? places.find(isFree) ?? places.at(-1);
       clients.push({ ...place, id });
       boxes.push(...boxesOf(place, labels));
-      links.push([server, place]);
+      lines.push([server, place]);
     }
   }
   return [...servers, ...clients];
@@ -155,7 +173,7 @@ export function pack(boxes, width, height) {
   for (let count = 1; count <= Math.min(boxes.length, MAX_ROWS); count++) {
     const rows = splitIntoRows(boxes, count);
     const totalHeight = span(rows.map(({ top, bottom }) => bottom - top));
-    const scale = Math.min(MAX_SCALE, width / Math.max(...rows.map((one) => one.width + 12)), height / totalHeight);
+    const scale = Math.min(MAX_SCALE, width / Math.max(...rows.map((one) => one.width)), height / totalHeight);
     if (scale > best.scale * 1.15) best = { rows, totalHeight, scale };
   }
   const { rows, totalHeight, scale } = best;

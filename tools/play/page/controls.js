@@ -58,13 +58,13 @@ export function bindControls(timeline, playback, dialogs, actions) {
   };
 }
 
-export function renderControls({ timeline, playback, state, status, format, showsClocks, showsWriteClocks, command }) {
+export function renderControls({ timeline, playback, state, status, format, showsClocks, showsNodeClocks, command }) {
   byId("gossip").setAttribute("aria-checked", Boolean(status.gossip));
   byId("clocks").setAttribute("aria-checked", showsClocks);
   byId("add-client").disabled = !state.running.length;
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
-  update(byId("columns"), showsClocks && format.legend(showsWriteClocks ? "write" : "node"));
+  update(byId("columns"), showsClocks && format.legend(showsNodeClocks));
   byId("gossiping").hidden = !playback.isWaitingForGossip && !playback.isCrossingSlowLink;
   update(byId("gossiping"), status.gossip ? "Gossip is crossing a slow link" : "Gossip is running");
   const text = command >= 0 && `line ${command + 1}: ${shorten(labelOf(timeline.entries[command]), 60)}`;

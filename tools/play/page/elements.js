@@ -35,12 +35,18 @@ export function update(node, ...children) {
 }
 
 const ruler = document.createElement("canvas").getContext("2d");
-const measure = (text) => ruler.measureText(text).width;
+const { fontFamily } = getComputedStyle(document.body);
+
+/** Returns the width of a text in the page's typeface. `font` is its size, after any weight. */
+export function textWidth(text, font = "10px") {
+  ruler.font = `${font} ${fontFamily}`;
+  return ruler.measureText(text).width;
+}
 
 /** Truncates a text to `limit` characters, or to fewer if they are wider than digits. */
 export function shorten(text, limit = 14) {
   const characters = [...text].slice(0, limit);
-  while (measure(characters.join("")) > limit * measure("0")) characters.pop();
+  while (textWidth(characters.join("")) > limit * textWidth("0")) characters.pop();
   return characters.join("") === text ? text : `${characters.slice(0, -1).join("")}…`;
 }
 

@@ -1,5 +1,6 @@
 // The cards in the panel that explain what happens, newest first. They mention clocks only if those are on.
 
+import { card } from "./cards.js";
 import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
 import { byId, count, element, nameServers, seconds, shorten, update } from "./elements.js";
@@ -27,8 +28,8 @@ function comparison({ format }, upper, lower) {
 
 /** Says how a node's clock changes from `own` to `merged` when it receives `clock`, if it does change. A step about
  *  the clocks of writes needs that only for a put, which has a `tick`. */
-function merging({ format, showsClocks, showsWriteClocks }, node, { own, clock, merged }, tick = "") {
-  if (!showsClocks || (showsWriteClocks && !tick) || isSameClock(own, merged)) return null;
+function merging({ format, showsClocks, showsNodeClocks }, node, { own, clock, merged }, tick = "") {
+  if (!showsClocks || (!showsNodeClocks && !tick) || isSameClock(own, merged)) return null;
   const change = element("span", { class: "change" }, format.element(own), " → ", format.element(merged, own));
   return element(
     "p",
@@ -235,15 +236,32 @@ function collectNotes(frames, showsClocks) {
   return notes;
 }
 
-/** Explains the frames from line `firstLine` up to the one on the screen. */
-export function renderExplanations(view, firstLine) {
-  const frames = view.timeline.frames.slice(0, view.playback.index + 1).filter(({ line }) => line >= firstLine);
+/** Returns the notes that a lesson's step is about. Of several that make the same point, that is the latest. */
+function topicalNotes({ timeline, step }, notes) {
+  const isConflict = ({ held, incoming }) =>
+    timeline.relation(Math.min(held, incoming), Math.max(held, incoming)) === "concurrent";
+  const points = [
+    ({ kind }) => kind === "refusal",
+    ({ kind }) => kind === "kill" || kind === "recovery",
+    ({ kind, held, unseen }) => kind === "put" && (held.length > 1 || unseen.length),
+    ({ to, writes, meetings }) => (step.puller ? to === step.puller && writes.length : meetings?.some(isConflict)),
+  ];
+  const awaitedGossip = notes.filter(({ elapsed, isClockOnly }) => elapsed !== undefined && !isClockOnly);
+  return [...awaitedGossip, ...points.map((point) => notes.findLast(point))];
+}
+
+/** Explains the frames up to the one on the screen. In a lesson, it explains only those of the current step. */
+export function renderExplanations(view) {
+  const { timeline, playback, step } = view;
+  const frames = timeline.frames.slice(0, playback.index + 1).filter(({ line }) => line >= (step?.first ?? 0));
   const notes = collectNotes(frames, view.showsClocks);
-  const cards = notes.slice(-MAX_CARDS).map((note) => {
-    const { title, body } = CARDS[note.kind](view, note);
-    const { isGossip, elapsed, line } = note;
-    const when = elapsed !== undefined ? `at ${seconds(elapsed)}` : isGossip ? "gossip" : `line ${line + 1}`;
-    return element("section", { class: note.kind }, element("h2", {}, title, element("small", {}, when)), body);
+  const open = step ? [notes.at(-1), ...topicalNotes(view, notes)] : [];
+  const cards = notes.flatMap((note, id) => {
+    const { kind, isGossip, elapsed, line } = note;
+    const isOpen = open.includes(note);
+    if (!isOpen && id < notes.length - MAX_CARDS) return [];
+    const remark = elapsed !== undefined ? `at ${seconds(elapsed)}` : isGossip ? "gossip" : `line ${line + 1}`;
+    return element("section", { class: kind }, card(view, { ...CARDS[kind](view, note), id, remark, isOpen }));
   });
   const placeholder = "Click a server or a client to control it. What happens is explained here.";
   update(byId("explanations"), cards.length ? cards.reverse() : element("p", { class: "faint" }, placeholder));

@@ -6,8 +6,9 @@ import { compareIds } from "./state.js";
 
 const MAX_SERVERS = 6;
 const SPACING = 230; // of up to four servers
-const WIDE_SPACING = 290; // of two servers on a wide stage
-const NARROW_STAGE = 480; // pixels
+const WIDE_SPACING = 320; // of two servers on a wide stage
+export const NARROW_STAGE = 480; // pixels
+const MAX_STRETCH = 1.5; // of a ring, sideways
 
 /** Returns a line's command in lower case, and its arguments. A line that has not run yet has only its text. */
 function wordsOf({ text, f, ids = [] }) {
@@ -45,15 +46,19 @@ export function layOutFixed(state, plan, { width, height }, labels) {
   const seats = (server) => plan.get(server).map(({ id, isSlow }) => ({ id: seat(id, server), isSlow }));
   const servers = [...plan.keys()];
   const angleOf = (turn) => -2 * Math.PI * (turn + 0.5 / servers.length) - Math.PI / 2; // the first and last on top
+  const circle = onCircle(servers, servers.length > 4 ? LINK_LENGTH : SPACING, angleOf);
+  const [first, last] = [circle[0], circle.at(-1)];
+  const stretch = Math.max(
+    1,
+    Math.min(MAX_STRETCH, (0.75 * width) / height),
+    (labels.server.width + 18) / (last.x - first.x),
+  );
+  const ellipse = circle.map((server) => ({ ...server, x: server.x * stretch }));
+  const spacing = Math.max(labels.server.width + 18, width < NARROW_STAGE ? SPACING : WIDE_SPACING);
   const nodes =
     servers.length > 2
-      ? ring(onCircle(servers, servers.length > 4 ? LINK_LENGTH : SPACING, angleOf), seats, labels, width < height)
-      : row(
-          servers,
-          (server) => seats(server).map(({ id }) => id),
-          width < NARROW_STAGE ? SPACING : WIDE_SPACING,
-          labels,
-        );
+      ? ring(ellipse, seats, labels, width < height)
+      : row(servers, (server) => seats(server).map(({ id }) => id), spacing, labels);
   const { positions: all, scale } = pack([measure(nodes, labels)], width, height);
   const positions = new Map([...state.servers.keys()].map((id) => [id, all.get(id)]));
   for (const [id, connections] of state.clients) {

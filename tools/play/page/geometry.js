@@ -47,7 +47,9 @@ const cornersOf = ({ left, right, top, bottom }) => [
   { x: left, y: bottom },
 ];
 
-export const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+/** Returns whether two boxes are closer than `gap`. */
+export const overlap = (a, b, gap) =>
+  Math.max(a.left - b.right, b.left - a.right, a.top - b.bottom, b.top - a.bottom) < gap;
 
 /** Returns whether the segment ab crosses the outline of a box. */
 export const crosses = (a, b, box) => cornersOf(box).some((c, index, all) => intersect(a, b, c, all.at(index - 1)));

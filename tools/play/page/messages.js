@@ -7,6 +7,7 @@ import { radiusOf } from "./cluster-layout.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, svgElement, update } from "./elements.js";
 import { alongCurve, distance } from "./geometry.js";
+import { drawNodeClock } from "./node-clock.js";
 
 const HALF_HEIGHT = 13;
 const ARROW_LENGTH = 18;
@@ -65,12 +66,14 @@ export class Messages {
   launch(message, hasOncoming) {
     const { picture } = this;
     if (!picture.view) return { move() {}, remove() {} };
-    const { timeline, format, showsClocks, showsWriteClocks } = picture.view;
+    const { timeline, format, showsClocks, showsNodeClocks } = picture.view;
     const { from, to, kind, label, writes = [] } = message;
     const carried = writes.length === 1 && kind !== "put" && timeline.write(writes[0]).clock; // a put has none yet
-    const clock = showsWriteClocks ? carried : message.clock;
     const caption = svgElement("text", { class: "label" }, label);
-    const stamp = svgElement("text", { class: "stamp" }, showsClocks && clock && format.text(clock));
+    const clock = showsNodeClocks
+      ? message.clock && drawNodeClock(format, message.clock)
+      : carried && svgElement("text", { class: "write-clock", y: 5 }, format.text(carried));
+    const stamp = svgElement("g", {}, showsClocks && clock);
     const arrow = svgElement("path", { class: "arrow", d: `M3 -9L${ARROW_LENGTH} 0L3 9Z` });
     const { fill = null, ink = null } = writes.length ? timeline.write(writes[0]) : {};
     const select = () => {
@@ -91,7 +94,7 @@ export class Messages {
     });
     picture.layers.overlay.appendChild(node).append(caption, stamp);
     const width = Math.max(2 * HALF_HEIGHT, caption.getComputedTextLength() + 20);
-    const stampWidth = stamp.getComputedTextLength();
+    const stampWidth = stamp.getBBox().width;
     const box = { x: -width / 2, y: -HALF_HEIGHT, width, height: 2 * HALF_HEIGHT, rx: HALF_HEIGHT };
     node.prepend(arrow, svgElement("rect", box));
     const move = (progress) => {
@@ -110,11 +113,11 @@ export class Messages {
       const aside = hasOncoming ? scale * (2 + reach(angle + Math.PI / 2, width / 2)) : 0;
       picture.moveTo(node, { x: x - aside * Math.sin(angle), y: y + aside * Math.cos(angle) }, scale);
       arrow.setAttribute("transform", `rotate(${(angle * 180) / Math.PI}) translate(${ahead} 0)`);
-      // The clock goes beside the link, on the same side as the message.
+      // The clock goes beside the link, clear of an oncoming message, or else of the nodes' own clocks.
       const isSteep = Math.abs(Math.sin(angle)) > 0.7;
       const stampX = -Math.sign(Math.sin(angle)) * (width / 2 + 4 + stampWidth / 2);
-      stamp.setAttribute("x", isSteep ? stampX : 0);
-      stamp.setAttribute("y", isSteep ? 5 : Math.cos(angle) > 0 ? 30 : -20);
+      const stampY = hasOncoming && Math.cos(angle) > 0 ? 26 : -26;
+      stamp.setAttribute("transform", isSteep ? `translate(${stampX} 0)` : `translate(0 ${stampY})`);
     };
     const remove = () => {
       node.remove();

@@ -1,66 +1,31 @@
 // Draws the cluster as SVG: partitions, links, servers and clients.
 
-import { CLIENT_RADIUS, LINE_HEIGHT, labelOffset, layOut, SERVER_RADIUS } from "./cluster-layout.js";
+import {
+  CLIENT_RADIUS,
+  clockOffset,
+  LINE_HEIGHT,
+  labelOffset,
+  layOut,
+  PARTITION_RADIUS,
+  SERVER_RADIUS,
+} from "./cluster-layout.js";
 import { DISK, drawDisk } from "./disk.js";
-import { count, shorten, svgElement, update } from "./elements.js";
+import { svgElement, update } from "./elements.js";
 import { layOutFixed, ringPairs } from "./fixed-layout.js";
 import { alongCurve, between, convexHull, distance, passes, pathThrough } from "./geometry.js";
+import { clientLook, linesOfLabel, measureLabels, serverLook } from "./labels.js";
+import { drawNodeClock } from "./node-clock.js";
 
 const EASING_MS = 110; // the time constant with which nodes approach their positions
 const MAX_BROKEN_LINKS = 3; // within a partition, more than this would hide the working ones
 const MIN_LABELLED_SCALE = 0.42;
-const CHARACTER_WIDTH = 7.5; // on average, in a clock
 const MAX_DRAWN_SIBLINGS = 3;
-const PARTITION_RADIUS = SERVER_RADIUS + 10; // around each server
 const TIMER_RADIUS = SERVER_RADIUS + 5;
 const BEND = 0.15; // of a curved link, relative to its length
-const LABEL_WIDTH = 112; // at least
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
 const text = (kind, y, content) => content && svgElement("text", { class: kind, y }, content);
-
-/** Returns the {kind, write, losers, value, siblings, description} of a server. */
-function serverLook({ state, timeline, format, key, showsSiblings, showsWriteClocks }, id) {
-  if (!state.servers.get(id)) return { kind: "server dead", value: "killed", description: `server ${id}, killed` };
-  const version = state.held(id, key);
-  if (!version) return { kind: "server empty", description: `server ${id}, no value` };
-  const [write, ...losers] = (showsSiblings ? state.siblings(id, key) : [version]).map((one) => timeline.write(one));
-  const description = [`server ${id}, ${key}: ${write.value}`, ...losers.map(({ value }) => `sibling ${value}`)].join(
-    ", ",
-  );
-  const name = ({ value, clock }, limit) => [
-    shorten(value, limit),
-    showsWriteClocks && svgElement("tspan", { class: "clock" }, ` ${format.text(clock)}`),
-  ];
-  const siblings =
-    losers.length > 1 ? count(losers.length, "sibling") : losers[0] && ["sibling: ", ...name(losers[0], 8)];
-  return { kind: "server", write, losers, value: name(write, 12), siblings, description };
-}
-
-function clientLook({ state, timeline, playback, key, command }, id) {
-  if (!state.clients.get(id)) return { kind: "client dead", value: "dead", description: `client ${id}, dead` };
-  const entry = timeline.entries[command];
-  const isAnswered = command <= playback.finished && entry?.key === key && entry?.ids?.[0] === id;
-  const answer = isAnswered && !entry.version ? entry.answer : undefined; // a value is shown as seen
-  const seen = state.seen(id, key);
-  if (!seen) return { kind: "client empty", answer, description: `client ${id}, has not written or read a value` };
-  const write = timeline.write(seen.version);
-  const description = `client ${id}, ${seen.verb} ${write.value}`;
-  return { kind: "client", write, value: `${seen.verb} ${shorten(write.value, 12)}`, answer, description };
-}
-
-/** Returns the room for the labels of a server and a client. In a lesson, that stays the same from step to step. */
-function labelSizes({ state, status, format, key, plan, showsClocks, showsSiblings }) {
-  const hasSiblings = showsSiblings && [...state.servers.keys()].some((id) => state.siblings(id, key).length > 1);
-  const texts = [{}, ...state.clocks.values()].map((clock) => format.text(clock));
-  const characters = plan ? 3 * plan.size + 2 : showsClocks ? Math.max(...texts.map(({ length }) => length)) : 0;
-  const width = Math.max(LABEL_WIDTH, CHARACTER_WIDTH * characters);
-  const lines = plan ? [3, 3] : [1 + showsClocks + hasSiblings, 2 + showsClocks];
-  const [server, client] = lines.map((number) => ({ width, height: LINE_HEIGHT * number }));
-  if (!status.disks) return { server, client };
-  return { server: { width: Math.max(width, DISK.width), height: server.height + DISK.height }, client };
-}
 
 const pairsOf = (ids) => ids.flatMap((one, position) => ids.slice(position + 1).map((other) => [one, other]));
 
@@ -121,9 +86,9 @@ export class Picture {
       ["servers", "clients", "shapes"].every((part) => this.view?.state[part] === state[part]) &&
       !this.view.plan === !plan;
     this.view = view;
-    const labels = labelSizes(view);
+    const labels = measureLabels(view, this.size);
     const { positions, scale } = plan ? layOutFixed(state, plan, this.size, labels) : layOut(state, this.size, labels);
-    Object.assign(this, { targets: positions, scale });
+    Object.assign(this, { targets: positions, scale, labelSizes: labels });
     this.stage.classList.toggle("ring", plan?.size > 2);
     this.renderNodes();
     this.renderTimers();
@@ -150,28 +115,23 @@ export class Picture {
   }
 
   renderNode({ id, isClient, isCrowded, isAbove, side }) {
-    const { state, earlier, format, showsClocks, showsWriteClocks, showsTimers, selected, timeline, command } =
-      this.view;
+    const { state, earlier, format, showsNodeClocks, showsTimers, selected, timeline, command } = this.view;
     const {
       kind,
       write,
       losers = [],
-      value,
-      siblings,
+      labels = [],
       answer,
       description,
     } = (isClient ? clientLook : serverLook)(this.view, id);
     const isRunning = (isClient ? state.clients : state.servers).get(id);
-    const clock = showsClocks && !showsWriteClocks && isRunning && state.clock(id);
-    const mark = (entry) => svgElement("tspan", { class: "advanced" }, entry);
+    const clock = showsNodeClocks && isRunning && state.clock(id);
     const isLabelled = !isCrowded && this.scale > MIN_LABELLED_SCALE;
-    const labels = Object.entries({
-      [`answer ${answer}`]: answer,
-      ...(isLabelled && { value, siblings, clock: clock && format.pieces(clock, undefined, earlier.clock(id), mark) }),
-    }).filter(([, content]) => content);
-    const offset = labelOffset({ isClient });
-    const top = (isAbove ? -offset - labels.length * LINE_HEIGHT : offset) + 15; // the first baseline
-    const beyondLabels = offset + Math.max(1, labels.length) * LINE_HEIGHT + 4;
+    const lines = isLabelled ? labels.flatMap((label) => linesOfLabel(label, this.view, this.labelSizes)) : [];
+    if (answer) lines.unshift([`answer ${answer}`, answer]);
+    const offset = labelOffset({ isClient, isAbove }, this.labelSizes);
+    const top = (isAbove ? -offset - lines.length * LINE_HEIGHT : offset) + 15; // the first baseline
+    const beyondLabels = offset + Math.max(1, lines.length) * LINE_HEIGHT + 4;
     const diskPlace = { x: ((side ?? 0) * DISK.width) / 2, y: isAbove ? -beyondLabels - DISK.height : beyondLabels };
     const size = 2 * CLIENT_RADIUS;
     const body = isClient
@@ -195,11 +155,12 @@ export class Picture {
       this.view.status.disks && isLabelled && !isClient && drawDisk(this.view, id, diskPlace),
       body,
       showsTimers && isRunning && !isClient && svgElement("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1 }),
+      clock && isLabelled && drawNodeClock(format, clock, earlier.clock(id), clockOffset({ isClient })),
       text(id.length > 2 ? "id long" : "id", 0, id.length > 4 ? `…${id.slice(-3)}` : id),
       svgElement(
         "g",
         { class: "labels", "text-anchor": ["end", "middle", "start"][1 + (side ?? 0)] },
-        labels.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
+        lines.map(([name, content], index) => text(name, top + index * LINE_HEIGHT, content)),
       ),
     );
   }

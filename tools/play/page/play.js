@@ -1,6 +1,7 @@
 // The entry point of the page: connects its parts, sends the user's commands, and redraws after every change.
 
 import { Caption } from "./caption.js";
+import { forgetFolding } from "./cards.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
@@ -205,11 +206,12 @@ function currentView() {
     showsClocks,
     showsSiblings,
     showsTimers: status.gossip || playback.isWaitingForGossip,
-    showsWriteClocks: showsClocks && step?.detail === WRITE_CLOCKS,
+    showsNodeClocks: showsClocks && step?.detail !== WRITE_CLOCKS,
     showsVectors: showsClocks && (!step || step.puller !== undefined),
     showsVerdicts: !step?.isOpen,
     selected,
     plan,
+    step,
   };
 }
 
@@ -230,7 +232,10 @@ function render() {
   );
   if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
   const view = currentView();
-  const lessonStep = caption.render(view);
+  const isLesson = Boolean(view.step);
+  if (document.body.classList.contains("lesson") !== isLesson) byId("legend").open = !isLesson;
+  document.body.classList.toggle("lesson", isLesson);
+  caption.render(view);
   const isRewound = playback.rewound !== null;
   byId("stage").classList.toggle("rewound", isRewound);
   byId("stage").classList.toggle("waiting", isSlow || playback.isCrossingSlowLink);
@@ -240,11 +245,11 @@ function render() {
   versions.render(view);
   renderControls(view);
   renderWrites(view);
-  renderExplanations(view, lessonStep?.first ?? 0);
+  renderExplanations(view);
   renderStores(view);
   renderKeys(view, selectKey);
   const released = timeline.entries.findLastIndex(({ state }) => state !== WAITING);
-  script.render(view, Math.max(released, lessonStep?.last ?? -1));
+  script.render(view, Math.max(released, view.step?.last ?? -1));
   if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
@@ -288,6 +293,7 @@ function onUpdate(latest) {
     if (latest.lesson || latest.exercise) playback.showsClocks = latest.clocks;
     selectedKey = directedDetail = flash = inspector.id = versions.query = null;
     caption.reset();
+    forgetFolding();
     playback.isPaused = false;
   }
   status = latest;

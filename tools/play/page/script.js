@@ -80,10 +80,16 @@ export class ScriptList {
     }
     for (const { node } of this.rows.splice(ranges.length)) node.remove();
     if (focused) this.list.querySelector(`[data-index="${focused}"]`)?.focus({ preventScroll: true });
-    const progress = `${finished} ${lastLine}`;
-    if (progress !== this.progress && playback.rewound === null) this.list.scrollTop = this.list.scrollHeight;
+    const progress = `${finished} ${command} ${lastLine}`;
+    if (progress !== this.progress && playback.rewound === null) this.scrollDown();
     this.progress = progress;
     if (command >= 0 && command <= finished) this.announce(command);
+  }
+
+  /** Scrolls to the end, or as far as leaves the current line in view. */
+  scrollDown() {
+    const current = this.list.querySelector("[aria-current]");
+    this.list.scrollTop = current ? current.offsetTop - this.list.firstChild.offsetTop : this.list.scrollHeight;
   }
 
   /** Yields the lines of each row as {first, last, canFold}. */

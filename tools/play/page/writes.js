@@ -1,6 +1,7 @@
 // The table of the selected key's writes: their vector clocks, which are concurrent, and which one wins. In a lesson
 // that shows only timestamps, it lists those. While a question is open, it lists only clocks and timestamps.
 
+import { card } from "./cards.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
 
@@ -24,7 +25,9 @@ function summarize(writes) {
 const timestamped = (write) =>
   element("p", { class: "timestamped" }, swatch(write), element("span", {}, `timestamp: line ${write.version}`));
 
-export function renderWrites({ timeline, playback, state, format, key, showsClocks, showsSiblings, showsVerdicts }) {
+export function renderWrites(view) {
+  const { timeline, playback, state, format, key, step, showsClocks, showsNodeClocks, showsSiblings, showsVerdicts } =
+    view;
   const versions = (timeline.writes.get(key) ?? []).filter((version) => version <= playback.frame.line + 1);
   const held = new Set(state.running.flatMap((id) => state.siblings(id, key)));
   const all = versions.filter((version) => timeline.clocks.has(version)).map((version) => timeline.write(version));
@@ -32,10 +35,17 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
   if (byId("writes").hidden) return;
   const listed = all.filter(({ version }, index) => held.has(version) || index >= all.length - RECENT);
   const scope = listed.length < all.length ? `${listed.length} of ${all.length}` : "oldest first";
-  const heading = element("h2", {}, `Writes to ${shorten(key)}`, element("small", {}, scope));
-  if (!showsClocks) return update(byId("writes"), heading, listed.map(timestamped));
+  // A lesson's step is about this table if it compares timestamps, the clocks of siblings alone, or its own writes.
+  const comparesSiblings = !showsNodeClocks && state.running.some((id) => state.siblings(id, key).length > 1);
+  const isOpen = !showsClocks || comparesSiblings || (all.length > 1 && all[0].version > step?.first);
+  const show = (...body) =>
+    update(
+      byId("writes"),
+      card(view, { id: "writes", title: `Writes to ${shorten(key)}`, remark: scope, body, isOpen }),
+    );
+  if (!showsClocks) return show(listed.map(timestamped));
   const plain = listed.map((write) => ({ label: swatch(write), clock: write.clock, remark: `line ${write.version}` }));
-  if (!showsVerdicts) return update(byId("writes"), heading, format.table(plain, "timestamp"));
+  if (!showsVerdicts) return show(format.table(plain, "timestamp"));
   const areConcurrent = (a, b) => timeline.relation(Math.min(a, b), Math.max(a, b)) === "concurrent";
   const rivals = ({ version }) => all.filter((other) => areConcurrent(other.version, version));
   const rows = plain.map((row, index) => ({ ...row, remark: summarize(rivals(listed[index])) }));
@@ -51,9 +61,7 @@ export function renderWrites({ timeline, playback, state, format, key, showsCloc
       ]
     : " has replaced all the others.";
   const hasRivals = rows.some(({ remark }) => remark !== "–");
-  update(
-    byId("writes"),
-    heading,
+  show(
     format.table(rows, "concurrent with"),
     hasWon && element("p", {}, element("em", {}, shorten(value)), reason),
     hasRivals && element("p", { class: "faint" }, "Concurrent: each clock is ahead in some entry."),
