@@ -60,8 +60,8 @@ export class Playback {
   /** Whether gossip is on its way over a slow link. Servers report an exchange only when it ends, so this looks for a
    *  slow link between two servers that still differ although their timers have run out. */
   get isCrossingSlowLink() {
-    const { state, time } = this;
-    const isCrossing = (ends) => !ends.some((id) => state.timers.get(id) > time) && !state.haveSameStore(...ends);
+    const { state } = this.frame; // not `midway`, in which a put has yet to restart its timer
+    const isCrossing = (ends) => !ends.some((id) => state.timers.get(id) > this.time) && !state.haveSameStore(...ends);
     return this.#gossips && this.rewound === null && state.slowLinks().some(isCrossing);
   }
 
