@@ -114,6 +114,17 @@ def open_lesson(page: Any, play: PlayProcess, name: str) -> None:
     shown(page, len(play.until_done()))
 
 
+def skip_steps(page: Any, play: PlayProcess, name: str, count: int) -> None:
+    """Open a lesson after *count* steps, without waiting for their animation."""
+    play.post("lesson", name=name)
+    for _ in range(count):
+        play.post("go-on")
+    line = len(play.until_done())
+    page.reload()
+    page.select_option("#speed", "4")
+    shown(page, line)
+
+
 def run_step(page: Any) -> None:
     """Go to the next question of a lesson, run it, and wait for the end of its animation."""
     page.locator("#go-on:text('Next')").wait_for()

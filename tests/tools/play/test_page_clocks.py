@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from support.play_page import centre, enter, expect, open_lesson, rows, run_step, shown, texts
+from support.play_page import centre, enter, expect, open_lesson, rows, run_step, shown, skip_steps, texts
 from support.playing import PlayProcess
 
 
@@ -49,9 +49,7 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
 
 
 def test_version_vector_lags_behind_the_clock(page: Any, play: PlayProcess) -> None:
-    open_lesson(page, play, "3-concurrent-writes")
-    for _ in range(6):
-        run_step(page)
+    skip_steps(page, play, "3-concurrent-writes", 6)
     assert (clocks(page, 2), texts(page, '[data-id="2"] .value')) == (["[3, 1, 3]"], ["round [2, 1, 2]"])
     run_step(page)
     assert texts(page, ".hop") == ["server 2 pulls with the version vector [2, 1, 3]"]

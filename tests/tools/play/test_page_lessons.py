@@ -20,6 +20,7 @@ from support.play_page import (
     rows,
     run_step,
     shown,
+    skip_steps,
     texts,
 )
 from support.playing import PlayProcess
@@ -227,9 +228,7 @@ def test_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
 
 def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
     page.set_viewport_size(PHONE)
-    open_lesson(page, play, "5-chain")
-    for _ in range(4):
-        run_step(page)
+    skip_steps(page, play, "5-chain", 4)
     assert texts(page, ".bridge title") == ["Restore 2–3"]
     size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"
     assert page.locator(".server .node-clock text").first.evaluate(size) >= 11
