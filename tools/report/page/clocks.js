@@ -93,6 +93,9 @@ export function allClocks(run, number) {
   ].filter(Boolean);
 }
 
+/** Returns "S1" for server 1, and "S1′" for its second incarnation. */
+const heading = (replica) => `S${replica.replace(/, incarnation ([2-4])$/, (_, number) => "′″‴"[number - 2])}`;
+
 /** Returns a table with a column per replica. In a row with *against*, the entries that differ from it are marked. */
 function clockTable(run, corner, rows, name) {
   const counters = (clock) => {
@@ -116,7 +119,7 @@ function clockTable(run, corner, rows, name) {
   const heads = [
     element("th", { scope: "col" }, corner),
     ...replicas.map((one) =>
-      element("th", { scope: "col", title: `server ${run.replicas[one]}` }, `S${run.replicas[one]}`),
+      element("th", { scope: "col", title: `server ${run.replicas[one]}` }, heading(run.replicas[one])),
     ),
   ];
   const table = element(

@@ -79,6 +79,7 @@ def test_long_list_expands(chromium: Any, tmp_path: Path) -> None:
 
 def test_clocks_of_six_servers_are_not_clipped(chromium: Any, tmp_path: Path) -> None:
     script = "".join(f"joinServer {n}\njoinClient 1{n} {n}\nput 1{n} colour lightgreen{n}\n" for n in range(6))
+    script = script.replace("put 15", "killServer 0\njoinServer 0\nput 10 colour red\nput 15")  # a seventh column
     with opened(chromium, reported(script, tmp_path), viewport={"width": 1280, "height": 768}) as page:
         page.locator("#lines button", has_text="lightgreen5").click()
         page.click("text=all vector clocks at this moment")
