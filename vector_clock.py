@@ -359,23 +359,23 @@ class CausalOrder:
 
     def not_covered(self, writes: Sequence[_V], by: Sequence[Versioned]) -> list[_V]:
         """Return those *writes* that are none of the concurrent writes *by*, and happened before none of them."""
-        own = {}  # a `past` may lag in the entry of its own replica
+        own = {}  # these dots are entries of the merged clock: no concurrent write covers them
         for other in by:
             own[other.server, other.incarnation] = other.counter
         kept, clock = [], None
         for write in writes:
             replica = write.server, write.incarnation
-            if write.counter > own.get(replica, 0):
-                if clock is None:
-                    pasts = frozenset(map(past_of, by))
-                    clock = self._merged.get(pasts) or self._merge_clocks(pasts)
-                if write.counter > clock[replica]:
-                    kept.append(write)
+            if (covered := own.get(replica)) is None:
+                clock = clock or self._merged_clock(frozenset(map(past_of, by)))
+                covered = clock[replica]
+            if write.counter > covered:
+                kept.append(write)
         return kept
 
-    def _merge_clocks(self, pasts: frozenset[bytes]) -> _MergedClock:
-        self._clocks |= {past: _counters_of_past(past) for past in pasts if past not in self._clocks}
-        self._merged[pasts] = _MergedClock([self._clocks[past] for past in pasts])
+    def _merged_clock(self, pasts: frozenset[bytes]) -> _MergedClock:
+        if pasts not in self._merged:
+            self._clocks |= {past: _counters_of_past(past) for past in pasts if past not in self._clocks}
+            self._merged[pasts] = _MergedClock([self._clocks[past] for past in pasts])
         return self._merged[pasts]
 
 

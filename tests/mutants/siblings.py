@@ -23,8 +23,8 @@ MUTANTS = [
     Mutant(
         "a write survives the clock that counts just it",
         "vector_clock.py",
-        "write.counter > clock[",
-        "write.counter >= clock[",
+        "covered = clock[replica]",
+        "covered = clock[replica] - 1",
         violates("know of the same writes, but hold"),
     ),
     Mutant(
@@ -119,8 +119,8 @@ MUTANTS = [
     Mutant(
         "a merge ignores the dots of the other side",
         "vector_clock.py",
-        "own.get(replica, 0):",
-        "0:",
+        "own.get(replica)) is None:",
+        "None) is None:",
         fails(
             "test_vector_clock.py::test_causal_order_agrees_with_happened_before",
             "assert order.not_covered(writes, by=others) == expected",
