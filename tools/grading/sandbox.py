@@ -38,6 +38,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from rpc import module_output
 from rpc.process_table import HAS_PROC
 from tools.grading import folders, isolation
 from tools.grading.filesystem import enter_private_root
@@ -580,8 +581,6 @@ def _close_streams() -> None:
 def _execute(program: Program) -> NoReturn:
     if program.entry_point is None:
         os.execvpe(program.command[0], list(program.command), program.variables)
-    from rpc import module_output  # The Gradescope autograder has no warm runs, and lacks it.
-
     kept = {0, 1, 2, *module_output.descriptors()}
     for name in os.listdir("/dev/fd"):
         if int(name) not in kept:

@@ -25,7 +25,10 @@ _MODULES = (
     "formats/text.py",
     "formats/limits.py",
     "rpc/deadline.py",
+    "rpc/descriptors.py",
+    "rpc/module_output.py",
     "rpc/process_table.py",
+    "rpc/tagged_output.py",
 )
 
 _EPOCH = (1980, 1, 1, 0, 0, 0)
