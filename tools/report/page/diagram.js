@@ -56,7 +56,7 @@ export class Diagram {
     this.onlayout = () => {};
     scroller.addEventListener("scroll", () => this.drawSoon(), { passive: true });
     new ResizeObserver(() => {
-      if (this.measured !== this.size()) this.layOut();
+      if (this.measured !== this.size()) this.resize();
     }).observe(scroller);
   }
 
@@ -69,6 +69,16 @@ export class Diagram {
     this.drawHeads(this.heads.selectAll("svg").data([0]).join("svg"));
     this.onlayout();
     this.draw();
+  }
+
+  /** Adapts to a new size, which rescales the time axis, and keeps the anchor in place. */
+  resize() {
+    const { layout, scroller } = this;
+    const top = scroller.scrollTop;
+    const anchor = top ? this.anchor() : undefined;
+    const before = layout.y?.[anchor];
+    this.layOut();
+    if (anchor !== undefined) scroller.scrollTop = top + layout.y[anchor] - before;
   }
 
   size() {
@@ -111,14 +121,19 @@ export class Diagram {
     }
   }
 
-  /** Returns the zoom anchor: the offset of the selected event if it is visible, or of the most central one. */
-  middle() {
+  /** Returns the event that stays in place when the scale changes: the selected one if visible, or the most central. */
+  anchor() {
     const { layout, viewportHeight } = this;
     const top = this.scroller.scrollTop;
-    const isSelected = layout.y[this.selected] - top;
-    if (isSelected >= 0 && isSelected <= viewportHeight) return isSelected;
-    const nearest = d3.least(layout.marks, (number) => Math.abs(layout.y[number] - top - viewportHeight / 2));
-    return nearest === undefined ? viewportHeight / 2 : layout.y[nearest] - top;
+    const offset = layout.y[this.selected] - top;
+    if (offset >= 0 && offset <= viewportHeight) return this.selected;
+    return d3.least(layout.marks, (number) => Math.abs(layout.y[number] - top - viewportHeight / 2));
+  }
+
+  /** Returns the anchor's offset in the viewport. */
+  middle() {
+    const anchor = this.anchor();
+    return anchor === undefined ? this.viewportHeight / 2 : this.layout.y[anchor] - this.scroller.scrollTop;
   }
 
   /** Fits the whole run into the viewport. */

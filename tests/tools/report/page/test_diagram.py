@@ -321,6 +321,17 @@ def test_zoom_anchor(busy: Any) -> None:
     assert busy.evaluate("n => layout.y[n] - diagram.scroller.scrollTop", number) == pytest.approx(middle, abs=2)
 
 
+def test_resize_keeps_the_selection_in_place(busy: Any) -> None:
+    """The scale of the time axis depends on the diagram's height, which even a longer narration changes."""
+    offset = "layout.y[diagram.selected] - diagram.scroller.scrollTop"
+    use(busy, "[data-axis=time]")
+    busy.click("#next-dependency")
+    before, height = busy.evaluate(f"[{offset}, layout.height]")
+    busy.set_viewport_size({"width": 2000, "height": 1200})
+    busy.wait_for_function("height => layout.height > 1.1 * height", arg=height)
+    assert busy.evaluate(offset) == pytest.approx(before, abs=2)
+
+
 @pytest.mark.long
 def test_ten_thousand_events_stay_usable(chromium: Any, tmp_path: Path) -> None:
     script = generated("--operations", "1200", "--servers", "6", "--clients", "8", *FAULTS)
