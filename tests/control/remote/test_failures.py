@@ -534,9 +534,10 @@ def test_packets_between_hosts_are_dropped(fresh_cluster: LabCluster) -> None:
 def test_whole_run_paused(fresh_cluster: LabCluster) -> None:
     """All processes stop during a put, for longer than both --timeout and --host-timeout."""
     with start_master(fresh_cluster) as master:
+        master.do(PADDING)
         master.signal("server 1", signal.SIGSTOP)
         master.send("put 11 b 2\nput 10 c logged\n")
-        await_logged(fresh_cluster, 0, b"logged")
+        await_logged(fresh_cluster, 0, b"logged")  # only in a batch can this put overtake that of client 11
         pids = [process.pid for host in fresh_cluster.hosts for process in host.processes()]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.batches import PADDING
 from support.reports import (
     make_report,
     record,
@@ -70,7 +71,7 @@ def test_failed_gets_are_skipped(tmp_path: Path, chromium: Any) -> None:
 
 @pytest.mark.long
 def test_export_hides_answers(tmp_path: Path, chromium: Any) -> None:
-    trace = record("joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 a\nget 5 b\n", tmp_path / "trace")
+    trace = record(PADDING + "joinServer 0\njoinClient 5 0\nput 5 k v\nget 5 a\nget 5 b\n", tmp_path / "trace")
     with opened(chromium, make_report(tmp_path, trace), "?quiz") as page:
         page.locator("#details .choices button", has_text="ERR_KEY").click()
         # The server answered both gets in one batch, but the quiz has revealed only the first.
