@@ -7,6 +7,7 @@ import os
 import statistics
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -38,17 +39,21 @@ class Row(NamedTuple):
         return self.ratio >= self.goal if self.at_least else self.ratio <= self.goal
 
 
-def run_script(script: str, *options: str, prefix: tuple[str, ...] = ()) -> float:
+def run_script(script: str, *options: str, prefix: tuple[str, ...] = (), expected: str | None = None) -> float:
     """Return the seconds that a script takes, including start-up and exit. Raises RuntimeError if it fails.
 
-    *prefix* is a wrapper command that execs the master.
+    *prefix* is a wrapper command that execs the master. If *expected* is given, the script must print that.
     """
-    start = time.perf_counter()
-    command = [*prefix, *MASTER, *options]
-    done = subprocess.run(command, input=script.encode(), capture_output=True, check=False)
-    seconds = time.perf_counter() - start
+    with tempfile.TemporaryFile() as file:  # a pipe that stays open for long would release gossip
+        file.write(script.encode())
+        file.seek(0)
+        start = time.perf_counter()
+        done = subprocess.run([*prefix, *MASTER, *options], stdin=file, capture_output=True, check=False)
+        seconds = time.perf_counter() - start
     if done.returncode or done.stderr:
         raise RuntimeError(done.stderr.decode())
+    if expected is not None and done.stdout.decode() != expected:
+        raise RuntimeError("the script printed the wrong output")
     return seconds
 
 

@@ -8,7 +8,6 @@ import re
 import shutil
 import stat
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -23,13 +22,13 @@ from model import Model
 from rpc import process_table
 from storage import Storage
 from tools.dev.measure import (
-    MASTER,
     Row,
     cluster,
     cpu_seconds,
     median,
     prints,
     puts,
+    run_script,
     timed_master,
 )
 from vector_clock import Replica
@@ -157,12 +156,7 @@ def _run(script: str, servers: int) -> float:
     """Return the seconds that a script takes. Raises RuntimeError unless every store has the last put of each key."""
     last = dict(line.split()[2:] for line in script.splitlines() if line.startswith("put "))
     store = "".join(f"{key}:{value}\n" for key, value in sorted(last.items()))
-    start = time.perf_counter()
-    done = subprocess.run(MASTER, input=script, capture_output=True, text=True, check=False)
-    seconds = time.perf_counter() - start
-    if done.stderr or done.stdout != store * servers:
-        raise RuntimeError(done.stderr or "a store has the wrong contents")
-    return seconds
+    return run_script(script, expected=store * servers)
 
 
 def gossip_50() -> list[Row]:
