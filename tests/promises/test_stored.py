@@ -3,7 +3,8 @@
 stored/COMMIT/ was written by that commit, as stored/make.py describes. 914c0bb is release 0.4.0: store format 2, traces
 with vector clocks and discarded batches, and histories with causes. 11997ae is release 0.5.0: stores with siblings,
 and traces in which clients reject answers. 06606c9 is an earlier commit with its formats. fb9a8d8 is release 0.6.0,
-the last whose traces name the calls `execute` and `execute_group`. The tests work on copies.
+the last whose traces name the calls `execute` and `execute_group`. 81a2d4f is release 0.7.0, of which only the trace
+is new: it is of story.txt after 200 empty lines, so that it has batches too. The tests work on copies.
 """
 
 from __future__ import annotations
@@ -125,9 +126,22 @@ def test_trace_keeps_events_and_causes(release: Path, tmp_path: Path) -> None:
     assert (done.stderr, done.returncode) == (b"", 0)
     assert log.read_bytes() == (release / "shiviz").read_bytes()
     assert page.read_text("utf-8").startswith("<!DOCTYPE html>")
+    assert_shows_the_story(picture)
+
+
+def assert_shows_the_story(picture: Path) -> None:
     drawn = picture.read_text("utf-8")
     for text in ("put 10 colour blue", "get colour → ERR_DEP", "get size → ERR_KEY", "get colour → green"):
         assert text in drawn
+
+
+def test_trace_with_calls_named_after_commands(tmp_path: Path) -> None:
+    stored, log, picture = HERE / "stored" / "81a2d4f", tmp_path / "log", tmp_path / "picture.svg"
+    options = (f"--output={tmp_path / 'page'}", f"--shiviz={log}", f"--svg={picture}")
+    done = python("scripts/report.py", shutil.copytree(stored / "trace", tmp_path / "trace"), *options)
+    assert (done.stderr, done.returncode) == (b"", 0)
+    assert log.read_bytes() == (stored / "shiviz").read_bytes()
+    assert_shows_the_story(picture)
 
 
 @pytest.fixture(params=MOVED, ids=[folder.parent.name for folder in MOVED])
