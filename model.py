@@ -298,7 +298,7 @@ class Model:
         read = 0
         for write in missing:
             siblings = self._store[write.key]
-            if write is siblings[0]:
+            if write == siblings[0]:
                 yield from context.not_covered(siblings)
                 if (read := read + len(siblings)) >= MAX_SIBLINGS_READ:
                     return

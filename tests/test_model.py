@@ -37,6 +37,11 @@ def wire(message: Any) -> Any:
     return type(message)(*msgpack.unpackb(msgpack.packb(message)))
 
 
+def copies(writes: list[Write]) -> list[Write]:
+    """Return equal but distinct objects, as a duplicate answer or a replay of the log brings them."""
+    return unpack_delta(pack_delta(writes)).writes
+
+
 def step(receiver: UnloggedModel, sender: UnloggedModel, pull: Pull) -> list[Write]:
     """Send one request, apply the answer, and return its writes."""
     delta = pull.receive(wire(sender.answer(wire(pull.request()))))
@@ -276,7 +281,7 @@ def some_writes(draw: st.DrawFn) -> list[Write]:
 def test_apply_is_commutative(writes: list[Write], data: st.DataObject) -> None:
     one, other = replica(8), replica(9)
     one.learn(writes)
-    other.learn(data.draw(st.permutations(writes + writes[::2])))
+    other.learn(data.draw(st.permutations(writes + copies(writes[::2]))))
     assert state(one) == state(other)
 
 
@@ -287,9 +292,12 @@ def test_apply_is_idempotent(writes: list[Write]) -> None:
     m.learn(writes)
     before = state(m)
     assert not m.would_change(writes, m.context.copy())
-    m.learn(writes)
-    m.apply(m.siblings(), m.context.copy())
+    m.learn(copies(writes))
+    m.apply(copies(m.siblings()), m.context.copy())
     assert state(m) == before
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(model, "CHUNK_BYTES", 1)
+        assert sorted(pull(replica(8), m)) == sorted(m.siblings())
 
 
 def test_concurrent_writes_are_kept() -> None:
@@ -324,7 +332,7 @@ def test_clocks_alone_decide_what_is_obsolete(history: History, data: st.DataObj
     writes, pasts = history
     one, other = replica(8), replica(9)
     one.learn(writes)
-    shuffled = data.draw(st.permutations(writes + writes[::2]))
+    shuffled = data.draw(st.permutations(writes + copies(writes[::2])))
     while shuffled:
         size = data.draw(st.integers(1, 4))
         sender = replica(7)
@@ -577,6 +585,19 @@ def test_loser_never_arrives_before_its_winner(small_chunks: None) -> None:
     pull(b, losers)
     for _ in answers(a, b):
         assert b"loses" not in store(a).values()
+    assert state(a) == state(b)
+
+
+def test_pull_ends_after_a_duplicate_was_replayed(small_chunks: None) -> None:
+    """A server logs a whole answer, even if another exchange has brought some of its writes."""
+    a, b, winners, losers = replica(5), replica(2), replica(1), replica(0)
+    for number in range(3):
+        losers.write(b"%d" % number, b"loses", number + 1)
+        winners.write(b"%d" % number, b"wins", number + 20)
+    logged = winners.answer(Pull(b).request()).delta
+    b.recover([unpack_delta(logged, from_disk=True) for _ in range(2)], corrupted=False)
+    pull(b, losers)
+    pull(a, b)
     assert state(a) == state(b)
 
 

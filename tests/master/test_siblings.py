@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from daadkvs import DaadkvsError, Run
+from tools.dev import driver
 
 CONFLICT = """
 joinServer 0
@@ -76,3 +77,20 @@ def test_snapshot_shows_a_loser_only_as_a_sibling(run: Run) -> None:
     run.put(11, "cart", "both")
     resolved = run.snapshot(met["number"])
     assert ([store["id"] for store in resolved["stores"]], "siblings" in resolved) == ([1], False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("keys", "size"), [(3, 600_000), (8000, 3)])
+def test_revived_server_sends_several_chunks_of_conflicts(keys: int, size: int) -> None:
+    losers = "".join(f"put 13 k{number} {'x' * size}\n" for number in range(keys))
+    winners = "".join(f"put 11 k{number} new\n" for number in range(keys))
+    result = driver.run(
+        f"joinServer 3\njoinClient 13 3\n{losers}killServer 3\n"
+        f"joinServer 1\njoinServer 2\njoinClient 11 1\njoinClient 12 2\n{winners}stabilize\n"
+        "put 12 other x\njoinServer 0\nstabilize\n"  # server 0 gets the winners from both, and logs them twice
+        "killServer 0\njoinServer 0\n"
+        "joinServer 3\nstabilize\n"  # it gets the losers
+        f"joinServer 4\nstabilize\njoinClient 14 4\nget 14 k{keys - 1}\n",
+        "--gossip-interval=0",
+    )
+    assert (result.stdout.decode(), result.stderr, result.status) == (f"k{keys - 1}:new\n", "", 0)
