@@ -6,9 +6,12 @@ messages are delivered, and must hold back those that are stalled.
 
 from __future__ import annotations
 
+import math
+
 import msgpack
 
 import router
+from checking.simulator.ghost_state import InvariantError
 from model import Model
 from protocol.gossip_loop import GossipLoop, RedundantExchangeError
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Log, Peer, WireAnswer
@@ -16,6 +19,9 @@ from router import MembershipTable
 
 GOSSIP_INTERVAL = 1.0
 """The gossip interval of all simulated servers, in simulated seconds."""
+
+MAX_MESSAGES_PER_SERVER = 2500
+"""Far more than it takes to converge. Replication that never ends must fail a simulation, and not hang it."""
 
 
 class MemoryLog:
@@ -37,7 +43,8 @@ class MemoryLog:
 class SimulatedCluster:
     """Running servers and their links. Implements `protocol.stabilize.Servers`."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_messages: float = math.inf) -> None:
+        self.max_messages = max_messages
         self.now = 0.0
         self.peers: dict[int, Peer] = {}
         self.links = MembershipTable()
@@ -113,7 +120,9 @@ class SimulatedCluster:
         return None if answer is None else GossipAnswer.from_bytes(self.packed(answer))
 
     def packed(self, message: GossipRequest | WireAnswer | None) -> bytes:
-        """Serialize a message and count it."""
+        """Serialize a message and count it. Raises InvariantError if there have been too many."""
+        if self.messages >= self.max_messages:
+            raise InvariantError(f"replication has not ended after {self.messages} messages")
         packed: bytes = msgpack.packb(message)
         self.messages += 1
         self.bytes += len(packed)

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import router
-from checking.simulator.cluster import GOSSIP_INTERVAL, MemoryLog, SimulatedCluster
+from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER, MemoryLog, SimulatedCluster
 from formats.messages import Operation
 from protocol.gossip_loop import GossipLoop
 from protocol.peer import Exchange, GossipAnswer, GossipRequest, Peer, WireAnswer
@@ -79,7 +79,7 @@ class TimedCluster(SimulatedCluster):
     """
 
     def __init__(self, graph: router.Graph, shape: Shape = NO_SHAPE, seed: int = 0) -> None:
-        super().__init__()
+        super().__init__(len(graph) * MAX_MESSAGES_PER_SERVER)
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._numbers = 0
         self._scheduled: dict[int, float] = {}

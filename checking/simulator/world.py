@@ -11,7 +11,7 @@ from random import Random
 import router
 from checking.simulator.backups import Backup
 from checking.simulator.causality import CausalHistory
-from checking.simulator.cluster import GOSSIP_INTERVAL, SimulatedCluster
+from checking.simulator.cluster import GOSSIP_INTERVAL, MAX_MESSAGES_PER_SERVER, SimulatedCluster
 from checking.simulator.ghost_state import GhostState, InvariantError
 from checking.simulator.invariants import Invariants
 from checking.simulator.nodes import (
@@ -58,7 +58,7 @@ class World(SimulatedCluster):
 
     def __init__(self, folder: Path) -> None:
         """Start the initial cluster, with its disks in the empty directory *folder*."""
-        super().__init__()
+        super().__init__(SERVERS * MAX_MESSAGES_PER_SERVER)
         self.ghost = GhostState()
         self.invariants = Invariants(self.ghost)
         self.causality = CausalHistory(self.ghost.writes)
