@@ -30,9 +30,9 @@ holds only dot 2, but its context is {1, 2}. A partial answer might not include 
 it would claim to know k without holding it, and no replica would ever send it.
 
 If the missing writes do not fit in one answer, the answer carries a cursor from which A continues. When A reaches the
-end, it asks once more from the start, with its updated context. B keeps no state between answers, so any answer may
-safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of a pull
-depends on how much A is missing and not on the size of the store (`DotIndex`).
+end of this *pass*, it asks once more from the start, with its updated context. B keeps no state between answers, so any
+answer may safely be lost, duplicated or interrupted. B finds the missing writes through an index by dot, so the cost of
+a pull depends on how much A is missing and not on the size of the store (`DotIndex`).
 
 A losing sibling never travels before its winner, or A could show a value that B does not. It goes along with the
 winner, so that A merges each key once, or in the next pass if it doesn't fit. A partial answer may thus be empty.
@@ -411,6 +411,12 @@ class Pull:
         self._is_complete = True  # whether everything missing from `_context` has fitted in one answer
         self.done = False
         """Whether this replica has everything that the peer held when it gave its last answer."""
+
+    @property
+    def pass_was_idle(self) -> bool:
+        """Whether a pass of partial answers has just ended, and has left the context unchanged."""
+        pass_has_ended = self._cursor is None and not self._is_complete
+        return pass_has_ended and self._context == self._model.context.to_wire()
 
     def request(self) -> PullRequest:
         """Return the next request."""

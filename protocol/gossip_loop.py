@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 
-from protocol.peer import Exchange, GossipAnswer, Peer
+from protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, Peer
 
 
-class RedundantExchangeError(Exception):
+class RedundantExchangeError(ExchangeAbortedError):
     """Another exchange is fetching the same writes, and is ahead."""
 
 

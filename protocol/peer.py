@@ -88,8 +88,19 @@ class Link(NamedTuple):
     """The source of delays and losses, if the link is shaped."""
 
 
-class NotLinkedError(Exception):
+class ExchangeAbortedError(Exception):
+    """An exchange has ended unfinished, through no fault of the neighbour. Gossip or stabilize may start another."""
+
+
+class NotLinkedError(ExchangeAbortedError):
     """The two servers are not neighbours, according to at least one of them."""
+
+
+class IdlePassError(ExchangeAbortedError):
+    """A whole pass of partial answers has brought nothing new, so the next one might bring nothing either.
+
+    This is normal if the neighbour's store changed during the pass. With a bug in replication, it ends an endless pull.
+    """
 
 
 class ExchangesPausedError(Exception):
@@ -392,9 +403,11 @@ class Exchange:
         return self._pull.done
 
     def request(self) -> GossipRequest:
-        """Return the next request. Raises ExchangesPausedError."""
+        """Return the next request. Raises ExchangesPausedError or IdlePassError."""
         peer = self._peer
         peer.check_not_paused()
+        if self._pull.pass_was_idle:
+            raise IdlePassError
         server, table = peer.router.server, peer.router.table
         entries = [] if self._neighbour_epoch is None else table.since(self._neighbour_epoch)
         return GossipRequest(

@@ -11,7 +11,7 @@ parallel, in one step or, if the level is wide, in several. If a server fails, o
 something new has arrived, the pass is repeated with the current links.
 
 Correct code always converges, but changed code may not. Stabilize therefore fails after two consecutive *idle* passes,
-in which every pull completed and no context changed. One proves nothing: it may only have finished the outdated pulls
+in which no server failed and no context changed. One proves nothing: it may only have finished the outdated pulls
 of a pass that was interrupted.
 """
 
@@ -30,7 +30,7 @@ MAX_IDLE_PASSES = 2
 
 
 class NotConvergingError(Exception):
-    """Replication is broken: pulls complete, but the servers of some partitions still differ."""
+    """Replication is broken: pulls end, but the servers of some partitions still differ."""
 
     def __init__(self, partitions: Iterable[set[int]]) -> None:
         names = ", and also ".join(f"servers {listed(map(str, sorted(partition)))}" for partition in partitions)
@@ -58,7 +58,7 @@ def stabilize(servers: Servers) -> dict[int, bytes]:
 
     Raises NotConvergingError. Exceptions from *servers* propagate.
     """
-    idle_passes, before = 0, None  # the contexts before the last pass, if all its pulls completed
+    idle_passes, before = 0, None  # the contexts before the last pass, if no server failed in it
     while True:
         contexts = servers.contexts()
         if contexts is None:

@@ -28,8 +28,8 @@ from typing import Any
 import msgpack
 
 from formats.messages import PullProgress
-from protocol.gossip_loop import GossipLoop, RedundantExchangeError
-from protocol.peer import Exchange, GossipAnswer, GossipRequest, Link, NotLinkedError, Peer
+from protocol.gossip_loop import GossipLoop
+from protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, GossipRequest, Link, Peer
 from protocol.shaping import Delivery, LinkChannel
 from router import FEW_NEIGHBOURS
 from rpc import debugging, delayed_calls, module_output, tracing, transport
@@ -157,8 +157,7 @@ class Exchanges:
     def _run(self, exchange: Exchange, is_gossip: bool) -> Generator[float, None, None]:
         """Run an exchange step by step, yielding the times at which to resume.
 
-        Raises CallError, NotLinkedError, RedundantExchangeError or an error from the log. Earlier answers remain
-        applied.
+        Raises CallError, ExchangeAbortedError or an error from the log. Earlier answers remain applied.
         """
         pool = self._for_gossip if is_gossip else self._for_master
         retransmit = not is_gossip  # gossip retries the whole exchange instead
@@ -177,7 +176,7 @@ class Exchanges:
                 with self._lock:
                     self._wait_for_batch()
                     if exchange in self._cancelled:
-                        raise NotLinkedError
+                        raise ExchangeAbortedError
                     if is_gossip:
                         self._gossip.check_not_redundant(answer)
                     before = self._peer.model.clock.read().vector
@@ -221,7 +220,7 @@ class Exchanges:
         refusal = None
         while refusal is None and self._await_pull(deadline):
             ended, failure = self._pulls.step() or (None, None)
-            if ended is None or failure is None or isinstance(failure, NotLinkedError):
+            if ended is None or failure is None or isinstance(failure, ExchangeAbortedError):
                 continue
             if isinstance(failure, transport.ResourceLimitError):
                 refusal = f"can't fetch updates from server {ended.neighbour}: {failure}"
@@ -310,7 +309,7 @@ class Exchanges:
         try:
             for due in self._run(exchange, is_gossip=True):
                 self._await_delay(exchange, due)
-        except (transport.CallError, NotLinkedError, RedundantExchangeError, self._log_error):
+        except (transport.CallError, ExchangeAbortedError, self._log_error):
             self._end_gossip(exchange, has_failed=True)
         except Exception as error:
             with self._wake:
@@ -320,10 +319,10 @@ class Exchanges:
             self._end_gossip(exchange, has_failed=False)
 
     def _await_delay(self, exchange: Exchange, due: float) -> None:
-        """Wait until *due*. Raises NotLinkedError as soon as the exchange is stale."""
+        """Wait until *due*. Raises ExchangeAbortedError as soon as the exchange is stale."""
         with self._links_changed:
             if self._links_changed.wait_for(lambda: self._is_stale(exchange), max(0.0, due - time.monotonic())):
-                raise NotLinkedError
+                raise ExchangeAbortedError
 
     def _end_gossip(self, exchange: Exchange, has_failed: bool) -> None:
         """Record the end of an exchange, and wake the gossip thread in case another one with that neighbour is due."""

@@ -14,7 +14,7 @@ import router
 from checking.simulator.ghost_state import InvariantError
 from model import Model
 from protocol.gossip_loop import GossipLoop, RedundantExchangeError
-from protocol.peer import Exchange, GossipAnswer, GossipRequest, Log, Peer, WireAnswer
+from protocol.peer import Exchange, GossipAnswer, GossipRequest, IdlePassError, Log, Peer, WireAnswer
 from router import MembershipTable
 
 GOSSIP_INTERVAL = 1.0
@@ -108,7 +108,7 @@ class SimulatedCluster:
         return True
 
     def fetch(self, server: int, neighbour: int) -> None:
-        """Make a server pull everything from a neighbour."""
+        """Make a server pull everything from a neighbour. Raises IdlePassError."""
         exchange = self.peers[server].exchange(neighbour)
         while not exchange.done:
             exchange.receive(self.answer(exchange), self.now)
@@ -163,11 +163,14 @@ class SimulatedCluster:
             self.failed(server, exchange)
             return
         exchange.receive(answer, self.now)
-        if not exchange.done:
-            self.ask(server, exchange)
+        if exchange.done:
+            self.loops[server].done(exchange)
+            self.gossip(server)
             return
-        self.loops[server].done(exchange)
-        self.gossip(server)
+        try:
+            self.ask(server, exchange)
+        except IdlePassError:
+            self.failed(server, exchange)
 
     def failed(self, server: int, exchange: Exchange) -> None:
         """Fail an exchange and continue gossiping."""

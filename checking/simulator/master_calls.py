@@ -17,7 +17,7 @@ from checking.simulator.world import World
 from formats.messages import Command, Write
 from formats.wal import StorageError
 from protocol.batch import MemberAnswer, ServerBatch, SubBatch
-from protocol.peer import ExchangesPausedError
+from protocol.peer import ExchangesPausedError, IdlePassError
 from storage import cut_batch
 
 LATE, LOST_BEFORE, LOST_AFTER, STRAY = range(4)
@@ -259,6 +259,8 @@ class SimulatedStabilize:
         self._world.touched.add(server)
         try:
             self._world.fetch(server.id, neighbour.id)
+        except IdlePassError:
+            pass  # stabilize compares the contexts afterwards
         except CrashError:
             self._world.kill(server)
             return False

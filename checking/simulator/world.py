@@ -26,8 +26,7 @@ from checking.simulator.nodes import (
 from control.data_directory import DataDirectory
 from control.hybrid_clock import HybridClock
 from formats.wal import StorageError
-from protocol.gossip_loop import RedundantExchangeError
-from protocol.peer import Exchange, GossipAnswer, GossipRequest, NotLinkedError, Peer, WireAnswer
+from protocol.peer import Exchange, ExchangeAbortedError, GossipAnswer, GossipRequest, Peer, WireAnswer
 from protocol.shaping import NO_SHAPE, Delivery, LinkChannel, Shape
 from storage import Storage, folder_of
 from vector_clock import Replica, Version
@@ -374,7 +373,7 @@ class World(SimulatedCluster):
             self.loops[server.id].check_not_redundant(answer)  # if it is, the server ignores its clock too
             self.answered(server.id, exchange, answer)
             self._received(server.id, answer)
-        except (NotLinkedError, RedundantExchangeError):
+        except ExchangeAbortedError:
             self.failed(server.id, exchange)
 
     def fetch(self, server: int, neighbour: int) -> None:

@@ -230,6 +230,24 @@ def test_empty_chunk_does_not_end_an_exchange(monkeypatch: pytest.MonkeyPatch) -
     assert len(cluster.peers[2].model.siblings()) == 20
 
 
+def test_idle_pass_ends_an_exchange_until_the_next_interval(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Server 0 withholds a loser, and then replaces the winner with a put whose dot lies before the cursor."""
+    monkeypatch.setattr("model.CHUNK_BYTES", 1)
+    cluster = TimedCluster(topology("star", 4))
+    sender, receiver = cluster.peers[0], cluster.peers[3]
+    for server in (1, 2):
+        cluster.peers[server].execute([Operation(b"k", b"old", server)], 0.0)
+    cluster.pull({0: [1, 2]})
+    exchange = cluster.loops[3].in_flight[0] = receiver.exchange(0, is_gossip=True)
+    exchange.receive(cluster.answer(exchange), 0.0)
+    sender.execute([Operation(b"k", b"new", 3)], 0.0)
+    cluster.answered(3, exchange, cluster.answer(exchange))
+    assert (exchange.done, cluster.loops[3].in_flight) == (False, {})
+    assert receiver.model.clock.read() == sender.model.clock.read(), "the last answer counts, although it is empty"
+    cluster.run(until=lambda: bool(receiver.model.winners()))
+    assert (receiver.model.get(b"k").value, round(cluster.now)) == (b"new", GOSSIP_INTERVAL)
+
+
 # -- after stabilize -----------------------------------------------------------------------------------------
 
 
