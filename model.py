@@ -230,16 +230,15 @@ class Model:
         for write in writes:
             after.setdefault(write.key, []).append(write)
         for key, theirs in after.items():
-            if (mine := self._store.get(key, ())) or len(theirs) > 1:
-                self.merges += 1
-                merged = (rule or merge)(mine, theirs, order)
-                before[key], after[key] = mine, merged
-                if merged == theirs:  # an overwrite
-                    removed += mine
-                elif len(merged) < len(mine) + len(theirs):
-                    removed += set(mine).difference(merged)
-                    theirs = [*set(merged).difference(mine)]
-            added += theirs
+            mine = self._store.get(key, ())
+            if not mine and len(theirs) == 1:
+                added += theirs
+                continue
+            self.merges += 1
+            before[key], after[key] = mine, (rule or merge)(mine, theirs, order)
+            old, new = set(mine), set(after[key])
+            added += new - old
+            removed += old - new
         return plan
 
     def apply(

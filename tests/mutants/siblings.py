@@ -160,7 +160,7 @@ MUTANTS = [
     Mutant(
         "the siblings of a new key are not sorted",
         "model.py",
-        " or len(theirs) > 1:",
+        " and len(theirs) == 1:",
         ":",
         fails("test_model.py::test_only_new_keys_with_several_writes_are_merged", "assert state(a) == state(b)"),
     ),

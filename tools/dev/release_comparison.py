@@ -104,17 +104,17 @@ def workloads() -> dict[str, Workload]:
 def _replication() -> dict[str, Workload]:
     """Return workloads that spend much of their time on replicating or recovering writes."""
 
-    def workload(description: str, commands: str, cpu_goal: float, memory_goal: float | None = None) -> Workload:
+    def workload(description: str, commands: str, memory_goal: float | None = None) -> Workload:
         script = cluster(5, 5) + commands + "stabilize\n" + prints(1)
-        return Workload(description, script, cpu_goal, memory_goal, release="0.5.0")
+        return Workload(description, script, 1.15, memory_goal, release="0.7.0")
 
     rounds = (puts(10_000, 10_000, 16, 5) + "stabilize\n") * 6
     revivals = puts(30_000, 30_000, 16, 5) + "stabilize\n" + "killServer 0\njoinServer 0\n" * 6
     return {
-        "distinct-keys": workload("60,000 puts to distinct keys", puts(60_000, 60_000, 16, 5), 1.15, 1.2),
-        "overwrites": workload("6 rounds of 10,000 puts to the same 10,000 keys, and a stabilize", rounds, 0.9),
-        "five-siblings": workload("60,000 puts that cycle through 12,001 keys", puts(60_000, 12_001, 16, 5), 0.7),
-        "revivals": workload("30,000 distinct puts, a stabilize, and 6 revivals of one server", revivals, 1.3),
+        "distinct-keys": workload("60,000 puts to distinct keys", puts(60_000, 60_000, 16, 5), memory_goal=1.15),
+        "overwrites": workload("6 rounds of 10,000 puts to the same 10,000 keys, and a stabilize", rounds),
+        "five-siblings": workload("60,000 puts that cycle through 12,001 keys", puts(60_000, 12_001, 16, 5)),
+        "revivals": workload("30,000 distinct puts, a stabilize, and 6 revivals of one server", revivals),
     }
 
 
