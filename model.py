@@ -132,6 +132,15 @@ class MergePlan(NamedTuple):
     added: list[Write]
     removed: list[Write]
 
+    def without(self, keys: Collection[bytes]) -> MergePlan:
+        """Return the plan for all other keys."""
+        return MergePlan(
+            before={key: siblings for key, siblings in self.before.items() if key not in keys},
+            after={key: siblings for key, siblings in self.after.items() if key not in keys},
+            added=[write for write in self.added if write.key not in keys],
+            removed=[write for write in self.removed if write.key not in keys],
+        )
+
 
 class Model:
     """One replica. Its methods never block, and only `plan_merge` may run beside another one."""
@@ -225,20 +234,26 @@ class Model:
 
         This is most of the work of `apply`. A server does it beforehand, so that gets and puts need not wait for it.
         """
-        order = CausalOrder()
-        before, after, added, removed = plan = MergePlan({}, {}, [], [])
+        by_key: dict[bytes, list[Write]] = {}
         for write in writes:
-            after.setdefault(write.key, []).append(write)
-        for key, theirs in after.items():
+            by_key.setdefault(write.key, []).append(write)
+
+        rule = rule or merge
+        order = CausalOrder()
+        plan = MergePlan(before={}, after={}, added=[], removed=[])
+        for key, theirs in by_key.items():
             mine = self._store.get(key, ())
-            if not mine and len(theirs) == 1:
-                added += theirs
+            if not mine and len(theirs) == 1:  # a new key without a conflict
+                plan.after[key] = theirs
+                plan.added.extend(theirs)
                 continue
             self.merges += 1
-            before[key], after[key] = mine, (rule or merge)(mine, theirs, order)
-            old, new = set(mine), set(after[key])
-            added += new - old
-            removed += old - new
+            merged = rule(mine, theirs, order)
+            plan.before[key] = mine
+            plan.after[key] = merged
+            old, new = set(mine), set(merged)
+            plan.added.extend(new - old)
+            plan.removed.extend(old - new)
         return plan
 
     def apply(
@@ -253,19 +268,26 @@ class Model:
         This is idempotent and commutative: repeating or reordering deltas gives the same store. *plan* is an earlier
         result of `plan_merge`; the keys that have changed since are merged again.
         """
-        before, after, added, removed = plan or self.plan_merge(writes)
-        if outdated := {key for key in after.keys() & self._store.keys() if self._store[key] is not before.get(key)}:
+        if plan is None:
+            plan = self.plan_merge(writes)
+        outdated = self._keys_changed_since(plan)
+        if outdated:
             self.apply([write for write in writes if write.key in outdated])
-            after = {key: siblings for key, siblings in after.items() if key not in outdated}
-            added, removed = ([write for write in some if write.key not in outdated] for some in (added, removed))
-        self._store |= after
-        self._index.update(added, removed)
+            plan = plan.without(outdated)
+
+        self._store |= plan.after
+        self._index.update(plan.added, plan.removed)
         if context is not None:
             self.context.join(context)
         else:
             self.context.add_dots_of(writes)
         if clock is not None:
             self.clock.merge(clock)
+
+    def _keys_changed_since(self, plan: MergePlan) -> set[bytes]:
+        """Return the keys of a plan whose list of siblings has been created or replaced since the plan was made."""
+        held = plan.after.keys() & self._store.keys()
+        return {key for key in held if self._store[key] is not plan.before.get(key)}
 
     def would_change(self, writes: Iterable[Write], context: Context | None, clock: NodeClock | None = None) -> bool:
         """Return whether `apply` would change the store, the context or the vector clock."""
@@ -279,29 +301,44 @@ class Model:
 
     def answer(self, request: PullRequest) -> PullAnswer:
         """Answer a peer's pull: completely if everything that it is missing fits in one chunk, or else partially."""
-        theirs, clock = Context.from_wire(request.context), self.clock.read()
-        missing = self.missing_in(theirs, request.cursor and Dot.from_wire(request.cursor))
+        theirs = Context.from_wire(request.context)
+        after = None if request.cursor is None else Dot.from_wire(request.cursor)
+        clock = self.clock.read()
+
+        missing = self.missing_in(theirs, after)
         chunk = take_chunk(missing, CHUNK_BYTES)
         has_more = next(missing, None) is not None
         if request.cursor is None and not has_more:
             return PullAnswer(pack_delta(chunk, self.context.beyond(theirs), clock), None)
-        ready, unread = chunk, 0
-        if any(len(self._store[write.key]) > 1 for write in chunk):
-            rest = iter(chunk)
-            ready, unread = take_chunk(self._losers_after_winners(rest, theirs), CHUNK_BYTES), len([*rest])
-        cursor = wire_dot_of(chunk[-1 - unread]) if has_more or unread else None
+
+        ready, postponed = self._group_siblings(chunk, theirs)
+        cursor = None
+        if has_more or postponed:
+            handled = len(chunk) - len(postponed)
+            cursor = wire_dot_of(chunk[handled - 1])
         return PullAnswer(pack_delta(ready, None, clock), cursor)
+
+    def _group_siblings(self, chunk: list[Write], theirs: Context) -> tuple[list[Write], list[Write]]:
+        """Return the writes of a partial answer, and the end of the *chunk* that must wait for the next answer."""
+        has_conflicts = any(len(self._store[write.key]) > 1 for write in chunk)
+        if not has_conflicts:
+            return chunk, []
+        rest = iter(chunk)
+        ready = take_chunk(self._losers_after_winners(rest, theirs), CHUNK_BYTES)
+        return ready, list(rest)
 
     def _losers_after_winners(self, missing: Iterable[Write], context: Context) -> Iterator[Write]:
         """Yield each missing winner with its missing losers, and each missing loser whose winner *context* covers."""
         read = 0
         for write in missing:
             siblings = self._store[write.key]
-            if write == siblings[0]:
+            winner = siblings[0]
+            if write == winner:
                 yield from context.not_covered(siblings)
-                if (read := read + len(siblings)) >= MAX_SIBLINGS_READ:
+                read += len(siblings)
+                if read >= MAX_SIBLINGS_READ:
                     return
-            elif context.covers_write(siblings[0]):
+            elif context.covers_write(winner):
                 yield write
 
     def missing_in(self, context: Context, after: Dot | None = None) -> Iterator[Write]:

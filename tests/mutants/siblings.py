@@ -129,7 +129,7 @@ MUTANTS = [
     Mutant(
         "a merge undoes a put that came meanwhile",
         "model.py",
-        "if self._store[key] is not before.get(key)}",
+        "if self._store[key] is not plan.before.get(key)}",
         "if False}",
         fails("test_model.py::test_put_during_a_merge_is_kept", "assert a.siblings() == [mine, *theirs]"),
     ),
