@@ -40,3 +40,9 @@ class Mutant(NamedTuple):
     catcher: Catcher
     differential: Catcher | None = None
     """A second catcher, which compares runs of random scripts with and without batching."""
+    also: tuple[tuple[str, str], ...] = ()
+    """More pairs of right and wrong text in the same file, for a bug that takes several mistakes."""
+
+    @property
+    def edits(self) -> list[tuple[str, str]]:
+        return [(self.right, self.wrong), *self.also]

@@ -56,6 +56,27 @@ MUTANTS = [
         violates("but was sent a loser of"),
     ),
     Mutant(
+        "a replayed duplicate is not recognised as the winner",
+        "model.py",
+        "if write == winner:",
+        "if write is winner:",
+        violates("a pull from server"),
+        also=(
+            ("extend(new - old)", "extend(theirs if merged == theirs else new - old)"),
+            ("extend(old - new)", "extend(mine if merged == theirs else old - new)"),
+        ),
+    ),
+    Mutant(
+        "a pull goes on after an idle pass",
+        "protocol/peer.py",
+        "if self._pull.pass_was_idle:",
+        "if False:",
+        fails(
+            "protocol/test_gossip.py::test_idle_pass_ends_an_exchange_until_the_next_interval",
+            "assert (exchange.done, cluster.loops[3].in_flight)",
+        ),
+    ),
+    Mutant(
         "a snapshot has only the winners",
         "model.py",
         "_snapshot_deltas(self.siblings(),",

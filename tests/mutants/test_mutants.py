@@ -1,6 +1,6 @@
 """Mutation tests: every deliberate bug must be caught, by the failure that it should cause.
 
-Each mutant changes one line in a copy of the project, where a test or the simulator must then fail as the mutant says.
+Each mutant changes a few words in a copy of the project, where a test or the simulator must then fail as it says.
 Any other failure, such as a crash or a timeout, doesn't count. The simulator replays the mutant's shrunk schedule from
 tests/schedules/, and with --search it must also find the bug among a few thousand random schedules.
 """
@@ -78,9 +78,11 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @contextmanager
 def applied(mutant: Mutant, project: Path) -> Iterator[None]:
     file = project / mutant.file
-    text = file.read_text()
-    assert text.count(mutant.right) == 1
-    replace(file, text.replace(mutant.right, mutant.wrong))
+    text = mutated = file.read_text()
+    for right, wrong in mutant.edits:
+        assert mutated.count(right) == 1
+        mutated = mutated.replace(right, wrong)
+    replace(file, mutated)
     try:
         yield
     finally:
@@ -154,7 +156,8 @@ def test_every_schedule_has_a_mutant() -> None:
 
 def test_every_mutant_applies() -> None:
     """Detect quickly that the code or the test that a mutant names has changed."""
-    assert [one.name for one in MUTANTS if (ROOT / one.file).read_text().count(one.right) != 1] == []
+    quoted = [(one, right) for one in MUTANTS for right, _ in one.edits]
+    assert [one.name for one, right in quoted if (ROOT / one.file).read_text().count(right) != 1] == []
     tests = [catcher.test for one in MUTANTS for catcher in (one.catcher, one.differential) if catcher and catcher.test]
     for test in tests:
         file, name = re.split(r"::|\[", test)[:2]
