@@ -7,8 +7,8 @@ A discard only costs time, and a shorter batch is always correct, so nothing her
 - After any other discard, batches shrink to a quarter. Each full batch that commits lets them grow by a quarter.
 - If even the smallest batch is discarded, its lines run alone, which reports the error of each.
 
-At the start of a script, a few puts and gets run alone too. A hand-written script then passes through the functions
-`put` and `get`, where a reader may have added a print. In a long script, that would be several times slower.
+A batch has at least two commands, and ends after line 200; it may start earlier. A short script thus passes through the
+functions `put` and `get`, which a reader may have changed. For a long script, that would be many times slower.
 """
 
 from __future__ import annotations
@@ -21,13 +21,12 @@ MAX_LINES = 5000
 MIN_LINES = 16
 """The size below which batches do not shrink."""
 EARLY_LINES = 200
-MIN_EARLY_COMMANDS = 16
-"""The smallest batch that may start within the first `EARLY_LINES` of a script."""
+"""A script of up to this many lines has no batches."""
 
 
-def min_commands(first: int) -> int:
-    """Return how many puts and gets it takes to form a batch that starts at line *first*."""
-    return MIN_EARLY_COMMANDS if first <= EARLY_LINES else 2
+def may_form_batch(commands: int, lines: range) -> bool:
+    """Return whether these *lines*, which hold this many puts and gets, may run as a batch."""
+    return commands >= 2 and lines[-1] > EARLY_LINES
 
 
 class BatchPlanner:

@@ -17,7 +17,7 @@ from support.programs import SCHEMA
 from daadkvs import Run
 from formats.delta import pack_delta
 from formats.messages import STORE_CHUNK_BYTES
-from protocol.batch_planner import MIN_EARLY_COMMANDS
+from protocol.batch_planner import EARLY_LINES
 from tools.dev.driver import wait_until
 from vector_clock import NodeClock, Replica, VectorClock
 
@@ -83,7 +83,7 @@ def test_clocks_sessions_and_exchanges(chain: Observer) -> None:
     assert (to_0["from"], counters(to_0["vector"])) == (1, [(0, 1)])
     assert to_0["versions"] == written["clocks"][2]["versions"]
     assert clocks(chain.after("get 5 k")["sessions"]) == {(5, "k"): [(0, 1), (2, 1)]}
-    chain.run.script("put 5 a 1\nput 5 b 2\nput 6 c 3" + "\nget 6 c" * MIN_EARLY_COMMANDS)  # a batch
+    chain.run.script("put 5 a 1\nput 5 b 2\nput 6 c 3" + "\nget 6 c" * EARLY_LINES)  # a batch
     five, six = [(0, 3), (2, 1)], [(0, 1), (2, 2)]
     assert clocks(chain.after()["sessions"]) == {(5, "a"): five, (5, "b"): five, (6, "c"): six}
 

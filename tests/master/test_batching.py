@@ -58,10 +58,10 @@ def test_mixed_scripts_match_serial(pytestconfig: pytest.Config) -> None:
 
 
 @pytest.mark.parametrize(
-    ("first", "commands", "batches"), [(3, 15, 0), (3, 16, 1), (200, 15, 0), (201, 2, 1), (201, 1, 0)]
+    ("first", "commands", "batches"), [(3, 99, 0), (3, 100, 1), (198, 2, 1), (201, 2, 1), (201, 1, 0)]
 )
-def test_few_early_commands_run_alone(first: int, commands: int, batches: int, tmp_path: Path) -> None:
-    """They start in the line *first*. Comments between them don't count."""
+def test_batch_ends_after_line_200(first: int, commands: int, batches: int, tmp_path: Path) -> None:
+    """The commands start in the line *first*, and a comment follows each, which counts as a line only."""
     script = "\n" * (first - 3) + "joinServer 0\njoinClient 5 0\n" + "put 5 k v\n# next\n" * commands
     assert run(script, f"--trace={tmp_path}") == (b"", "", 0)
     assert count_batches(tmp_path) == batches
