@@ -333,7 +333,10 @@ rank = attrgetter("timestamp", "server", "incarnation", "counter")
 
 
 def happened_before(version: Versioned, other: Versioned) -> bool:
-    """Return whether one write happened before the *other*: its clock is at most the other's, and not the same."""
+    """Return whether one write happened before the *other*: its clock is at most the other's, and not the same.
+
+    Sessions use this function. Merges don't: they use `CausalOrder`, which compares whole sets of writes.
+    """
     return clock_of(version).compare(clock_of(other)) is Causality.BEFORE
 
 
