@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING, run_batched
 from support.small_cluster import CLUSTER, cluster
 
 from tools.dev.driver import (
@@ -25,7 +26,8 @@ def test_data_survives_runs(tmp_path: Path) -> None:
         for number in range(turn, 100, turn + 1):
             lines.append(f"put 5 k{number:03} {turn}")
             expected[f"k{number:03}"] = turn
-        result = run("\n".join([*lines, "stabilize", "printStore 0", "printStore 1"]), "--data-dir", str(tmp_path))
+        lines += ["stabilize", "printStore 0", "printStore 1"]
+        result = run_batched(PADDING + "\n".join(lines), "--data-dir", str(tmp_path))
         assert result.status == 0, result.stderr
         assert result.stdout == 2 * "".join(f"{key}:{expected[key]}\n" for key in sorted(expected)).encode()
 

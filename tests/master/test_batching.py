@@ -187,7 +187,7 @@ def test_client_and_server_killed_in_batch(tmp_path: Path) -> None:
     filling = "z" * 900
     for _ in range(6):
         shutil.rmtree(tmp_path / "server-0", ignore_errors=True)
-        with MasterProcess("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
+        with batching_master("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
             assert master.do("joinServer 0\njoinClient 5 0").errors == []
             client, server = master.pids()["client 5"], master.pids()["server 0"]
             size = log.stat().st_size

@@ -10,7 +10,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from support.batches import PADDING
+from support.batches import PADDING, run_batched
 from support.results import assert_errors, assert_silent
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, MasterProcess, Result, command, run
@@ -158,7 +158,7 @@ def test_fsync_policies(policy: str, tmp_path: Path) -> None:
     lines += [f"put 5 k{number % 7} {number}" for number in range(100)]
     lines += ["stabilize", "killServer 0", "joinServer 0", "killServer 1", "joinServer 1", "printStore 0"]
     options = ("--fsync", policy, "--data-dir", str(tmp_path))
-    result = run("\n".join(lines), *options)
+    result = run_batched(PADDING + "\n".join(lines), *options)
     assert_silent(result)
     assert result.stdout == "".join(f"k{number}:{100 - (99 - number) % 7 - 1}\n" for number in range(7)).encode()
     assert run("joinServer 1\nprintStore 1\n", *options) == result
