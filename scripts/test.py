@@ -22,14 +22,13 @@ import argparse
 import random
 import shlex
 import signal
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
+from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
-
-from setproctitle import setproctitle
-from tqdm import tqdm
 
 from formats.output_paths import OutputError
 from formats.text import printable
@@ -73,7 +72,9 @@ class _Setup(NamedTuple):
 def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
     """Run the search. Return 0 if nothing was found, 1 for a violation, or 2 for an error."""
     options = _parser(prog).parse_intermixed_args(argv)
-    if sys.platform == "linux":
+    if sys.platform == "linux" and find_spec("setproctitle"):
+        from setproctitle import setproctitle
+
         setproctitle("daadkvs test")  # Our arguments would match a Makefile's `pkill -f ./master`.
     signal.signal(signal.SIGTERM, _terminate)
     try:
@@ -244,8 +245,14 @@ def _prepare(options: argparse.Namespace, rules: SubmissionSettings, workers: Wo
     return program
 
 
-def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> tuple[BugSearch, bool]:
-    """Search or replay with a progress bar. Also return whether Ctrl-C ended it."""
+@contextmanager
+def _progress_bar(options: argparse.Namespace) -> Iterator[Callable[[float, str], None]]:
+    """Yield a function that shows the elapsed seconds and the current activity, if tqdm is installed."""
+    if not find_spec("tqdm"):
+        yield lambda *_: None
+        return
+    from tqdm import tqdm
+
     tqdm.monitor_interval = 0  # Its thread would accept the signals that the workers block while they clean up.
     layout = "{desc}" if options.replay or not options.time else "{percentage:3.0f}% |{bar:20}| {desc}"
     with tqdm(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
@@ -254,6 +261,12 @@ def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> 
             bar.n = min(seconds, options.time)
             bar.set_description_str(activity)
 
+        yield progress
+
+
+def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> tuple[BugSearch, bool]:
+    """Search or replay with a progress bar. Also return whether Ctrl-C ended it."""
+    with _progress_bar(options) as progress:
         search = BugSearch(runner, setup.settings, options.shrink_time, progress)
         try:
             if options.replay:
