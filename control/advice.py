@@ -14,6 +14,9 @@ _COMMAND = rb"(?i:" + b"|".join(name.encode() for name in COMMANDS) + rb")\b"
 
 _PROMPT_ONLY = "it works only at the interactive prompt"
 
+_EDITING_KEY = rb"\x1b[\[O][0-9;]*[A-DFH~]"
+"""What a terminal sends for an arrow key, Home, End or Delete."""
+
 _FIXES = (
     (rb"(```|~~~)", "remove the Markdown code fence"),
     (rb"\x1b\[", "remove the terminal colour codes"),
@@ -53,10 +56,14 @@ class Advice:
     def __init__(self) -> None:
         self._given: set[str] = set()
         self._has_warned = False
+        self.is_plain_prompt = False
+        """Whether lines are typed without the line editor, so that arrow keys become part of them."""
 
     def annotate(self, error: str, line: bytes) -> str:
         """Append a suggested fix to the error message for a line."""
         advice = suggest_fix(line)
+        if self.is_plain_prompt and re.search(_EDITING_KEY, line[:_INSPECTED_BYTES]):
+            advice = "line editing needs prompt_toolkit and an ANSI terminal"
         is_misleading = advice == _PROMPT_ONLY and not error.startswith("unknown command")  # --json has some of them
         if not advice or advice in self._given or is_misleading:
             return error
