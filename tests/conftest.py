@@ -16,13 +16,12 @@ import pytest
 
 from console import environment
 
-if missing := [name for name in (*environment.PACKAGES, "hypothesis", "jsonschema", "pyte") if not find_spec(name)]:
+if missing := [name for name in environment.PACKAGES if name not in environment.OPTIONAL and not find_spec(name)]:
     sys.exit(f"error: the tests need {', '.join(missing)}; run `make test`, or `pip install -r requirements.txt`")
 
 pytest.register_assert_rewrite("support.command_pairs")
 
-from hypothesis import Phase, settings
-from support import forking
+from support import forking, missing_packages
 from support.browser import chromium, downloads, firefox, playwright
 from support.checkouts import checkout
 from support.command_pairs import CommandPair
@@ -56,10 +55,13 @@ os.environ["PATH"] = os.pathsep.join(
 if sys.flags.optimize:
     raise pytest.UsageError("python -O and PYTHONOPTIMIZE disable the tests' assertions")
 
-settings.register_profile("default", deadline=None, derandomize=True, database=None)
-settings.load_profile("default")
-settings.register_profile("quick", max_examples=30)
-settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
+if HAS_HYPOTHESIS := bool(find_spec("hypothesis")):
+    from hypothesis import Phase, settings
+
+    settings.register_profile("default", deadline=None, derandomize=True, database=None)
+    settings.load_profile("default")
+    settings.register_profile("quick", max_examples=30)
+    settings.register_profile("unshrunk", phases=[Phase.explicit, Phase.generate])  # for mutants: any failure will do
 
 
 TESTS = Path(__file__).resolve().parent
@@ -79,7 +81,11 @@ def ordinary_signals() -> None:
             signal.signal(signum, lambda *_: None)
 
 
-LONGEST = ("tests/install/test_packaging.py", "tests/promises/test_programs.py")
+LONGEST = (
+    "tests/install/test_minimal.py::test_quick_suite",
+    "tests/install/test_packaging.py",
+    "tests/promises/test_programs.py",
+)
 
 NOT_FORKED = (
     "tests/install/",
@@ -117,13 +123,14 @@ class FailOnSkip:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Include long tests if tests were selected by keyword or by a path within tests/, and apply --fail-on-skip."""
+    """Include long tests if tests were selected by keyword or by a path within tests/, and set the rules for skips."""
     forking.servers.environment = dict(os.environ)
     paths = {(config.invocation_params.dir / argument).resolve() for argument in config.args}
     if paths.isdisjoint({TESTS, TESTS.parent}) or config.option.keyword:
         config.option.all = True
-    if not config.option.all and not config.getoption("--hypothesis-profile"):
+    if HAS_HYPOTHESIS and not config.option.all and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
+    config.pluginmanager.register(missing_packages)
     if config.option.fail_on_skip:
         config.pluginmanager.register(FailOnSkip())
 

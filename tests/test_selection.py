@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -48,8 +49,36 @@ def test_selection(project: Path, arguments: str, summary: str) -> None:
     assert ("--all adds" in printed) == ("deselected" in summary)
 
 
-def test_missing_packages_are_named(project: Path) -> None:
-    program = "import sys, pytest; sys.modules.update(pyte=None, tqdm=None); pytest.main([])"
-    done = subprocess.run([sys.executable, "-c", program], cwd=project, capture_output=True, text=True)
+def pytest_without(packages: list[str], project: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    program = f"import sys, pytest; sys.modules.update(dict.fromkeys({packages})); sys.exit(pytest.main())"
+    return subprocess.run([sys.executable, "-c", program, *arguments], cwd=project, capture_output=True, text=True)
+
+
+def test_missing_required_packages_are_named(project: Path) -> None:
+    done = pytest_without(["rpyc", "msgpack", "tqdm"], project)
     (line,) = (done.stdout + done.stderr).splitlines()
-    assert ("tqdm, pyte" in line, done.returncode) == (True, 1)
+    assert ("rpyc, msgpack;" in line, done.returncode) == (True, 1)
+
+
+IMPORTS = {
+    "skipped_file": "import support.terminal",
+    "skipped_fixture": "import pytest\n@pytest.fixture\ndef bar(): import tqdm\ndef test(bar): ...",
+    "skipped_lookup": "from tools.dev import driver\ndef test(tmp_path): assert not driver.processes(tmp_path)",
+    "wrong_module": "import control.misspelt",
+    "wrong_name": "def test(): from jsonschema import misspelt",
+    "wrong_package": "def test(): import misspelt",
+    "wrong_submodule": "def test(): import jsonschema.misspelt",
+}
+
+
+def test_only_missing_packages_are_skipped(project: Path) -> None:
+    import_module("jsonschema")  # the one that is not missing
+    arguments = ["--continue-on-collection-errors"]
+    for name, text in IMPORTS.items():  # without the prefix test_, the other runs don't collect them
+        (project / f"tests/{name}.py").write_text(text)
+        arguments.append(f"tests/{name}.py")
+    missing = ["pyte", "setproctitle", "tqdm"]
+    *_, advice, summary = pytest_without(missing, project, *arguments).stdout.splitlines()
+    assert summary.startswith("3 failed, 3 skipped, 1 error in ")
+    assert "pyte, setproctitle, tqdm; run `pip install -r requirements.txt`" in advice
+    assert "\n4 failed, 3 errors in " in pytest_without(missing, project, *arguments, "--fail-on-skip").stdout

@@ -1,8 +1,9 @@
-"""The store runs with rpyc and msgpack alone, and without the tools that are built on it."""
+"""The store runs with rpyc and msgpack alone, and without the tools that are built on it. Its tests add pytest."""
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -43,6 +44,25 @@ def test_prompt_names_the_missing_packages_once(python: str, tmp_path: Path) -> 
         assert [terminal.raw.count(name) for name in (b"prompt_toolkit", b"setproctitle", b"tqdm")] == [1, 1, 1]
 
 
+@pytest.mark.parametrize("keys", ["\x1b[A", "printStore 1\x1bOD"], ids=["up", "left"])
+def test_arrow_key_hint(python: str, tmp_path: Path, keys: str) -> None:
+    with Terminal(tmp_path, program=[python, str(tmp_path / "master.py")]) as terminal:
+        terminal.do("reset")
+        terminal.end(f"{keys}\r\x1b[31mstabilize\rexit\r")
+        arrow, colour = terminal.raw.split(b"error:")[1:]
+        assert (b"line editing needs prompt_toolkit" in arrow, b"colour codes" in colour) == (True, True)
+
+
+def test_bug_search(python: str, tmp_path: Path) -> None:
+    """It runs on a terminal, where it would show a progress bar."""
+    (tmp_path / "program").mkdir()
+    in_folder = ["sh", "-c", 'cd "$0" && exec "$@"', str(tmp_path / "program")]
+    daadkvs = [*in_folder, python, str(tmp_path / "scripts" / "subcommands.py")]
+    with Terminal(tmp_path, "test", "--master", "cat", str(SCRIPT), program=daadkvs) as terminal:
+        terminal.end("")
+        assert b"Found 1 violation in 1 script." in terminal.raw
+
+
 @pytest.mark.parametrize("options", [[], ["--orphans"]], ids=["all", "orphans"])
 def test_cleanup_without_titles(python: str, tmp_path: Path, options: list[str]) -> None:
     with MasterProcess(begin=(python, str(tmp_path / "master.py"))) as master:
@@ -59,3 +79,23 @@ def test_cleanup_without_titles(python: str, tmp_path: Path, options: list[str])
             subprocess.run(command, check=True, timeout=LIMIT_SECONDS)
             assert visitor.poll() is None
         assert ({*map(state, pids)} <= {"x", "X", "Z"}, directory.exists()) == (True, False)
+
+
+def test_quick_suite(tmp_path: Path) -> None:
+    """If a test fails only here, its subprocess probably needs a package; see support/missing_packages.py."""
+    pytest_modules = ("pytest", "_pytest", "py", "iniconfig", "packaging", "pluggy", "pygments")
+    python = small_environment(tmp_path / "small", extra_modules=pytest_modules)
+    copy = tmp_path / "checkout"
+    copy.mkdir()
+    copy_sources(copy)
+    for name in ("docs", "examples", "tests"):
+        shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True)
+    for pattern in ("Makefile", "pyproject.toml", "requirements*.txt", "*.md"):
+        for file in ROOT.glob(pattern):
+            shutil.copy2(file, copy)
+    done = subprocess.run([python, "-m", "pytest", "-rfEp"], cwd=copy, capture_output=True, text=True)
+    assert done.returncode == 0, re.sub(r"(?m)^PASSED .*\n", "", done.stdout) + done.stderr
+    passed = {ROOT / name for name in re.findall(r"(?m)^PASSED (.*?)::", done.stdout)}
+    assert passed >= {*SCRIPT.parent.glob("*.txt")}
+    assert {file.parent.name for file in passed} >= {"storage", "master"}
+    assert re.search("hypothesis.*setproctitle.*pip install -r requirements.txt", done.stdout.splitlines()[-2])

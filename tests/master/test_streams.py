@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 
 import pytest
+from support import forking
 from support.checkouts import SCRIPT
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT, command
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.long
 def with_streams(streams: str, *options: str, script: bytes = SCRIPT) -> tuple[str, int]:
     """Run a master with these shell redirections, and return its stderr and exit status."""
     argv = ["sh", "-c", f'exec "$@" {streams}', "sh", *command(*options)]
-    done = subprocess.run(argv, input=script, capture_output=True, timeout=LIMIT_SECONDS, check=False)
+    done = forking.run(argv, input=script, capture_output=True, timeout=LIMIT_SECONDS, check=False)
     assert done.stdout == b""
     return done.stderr.decode(), done.returncode
 
@@ -44,5 +44,5 @@ def test_closed_stdin_is_an_error() -> None:
 def test_scripts_report_unwritable_stdout(script: str) -> None:
     name, *options = script.split()
     argv = ["sh", "-c", 'exec "$@" >/dev/full', "sh", sys.executable, str(ROOT / "scripts" / name), *options]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    done = forking.run(argv, capture_output=True, text=True, check=False)
     assert (done.stderr, done.returncode) == (FULL, 2)

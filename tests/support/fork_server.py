@@ -20,8 +20,6 @@ import termios
 from contextlib import suppress
 from importlib import import_module
 
-import setproctitle
-
 
 def reap() -> None:
     """Collect the children that have exited."""
@@ -85,7 +83,10 @@ def main() -> None:
     for name in sys.argv[2:]:
         import_module(name)
     del sys.path[0]
-    setproctitle.getproctitle()  # it can find the space for titles only while the environment is unchanged
+    with suppress(ModuleNotFoundError):
+        from setproctitle import getproctitle
+
+        getproctitle()  # it can find the space for titles only while the environment is unchanged
     gc.freeze()
     channel, *streams = serve()
     sys.orig_argv = fork(channel, streams)

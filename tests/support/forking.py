@@ -23,6 +23,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
+from importlib import import_module
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
@@ -176,6 +177,8 @@ def Popen(command: Sequence[Any], *, terminal: bool = False, preload: Sequence[s
     Any other Python program is forked too if *preload* names the modules to import for it.
     """
     argv, environment = list(map(os.fsdecode, command)), options.get("env") or os.environ
+    if str(ROOT / "scripts" / "simulate.py") in argv:
+        import_module("hypothesis")  # the program needs it, so the test is skipped without it
     can_fork = options.keys() <= {"stdin", "stdout", "stderr", "text", "cwd", "env"}
     can_fork = can_fork and options.get("stderr") != subprocess.STDOUT
     server = servers.find(argv, environment, preload or _modules_of(argv, terminal)) if can_fork else None

@@ -13,12 +13,14 @@ import termios
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from importlib import import_module
 from pathlib import Path
 from types import TracebackType
 
 import pyte
 import pytest
 
+from console.environment import OPTIONAL
 from support import forking
 from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, send_signal, wait_until
 
@@ -54,6 +56,8 @@ class Terminal:
         program: list[str] | None = None,
     ) -> None:
         """Start the master, or *program* if one is given."""
+        for package in OPTIONAL:  # the prompt looks different without them
+            import_module(package)
         self.fd, child_fd = pty.openpty()
         self.resize(ROWS, COLUMNS)
         self.screen = pyte.Screen(COLUMNS, ROWS)

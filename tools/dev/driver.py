@@ -16,16 +16,19 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
-from rpc.process_table import commands, started
+from rpc.process_table import commands, descendants, started
 from rpc.process_table import states as states  # re-exported
 
 ROOT = Path(__file__).resolve().parents[2]
 LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
 """The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
 workload, which takes half a minute alone and several times that beside other tests. Mutants that hang lower it."""
+
+_HAS_TITLES = find_spec("setproctitle") is not None
 
 
 class Result(NamedTuple):
@@ -207,7 +210,18 @@ class MasterProcess:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.pids()  # learns the run's directory
+        if _HAS_TITLES:
+            self.pids()  # learns the run's directory
+            self._stop()
+            wait_until(lambda: not self.pids(), f"the end of {self.pids()}")
+            assert self.run_directory is None or not Path(self.run_directory).exists()
+        else:  # this misses the orphans of a master that has already died
+            pids, directory = descendants(self.process.pid), run_directory(self.process.pid)
+            self._stop()
+            wait_until(lambda: all(state(pid) in "xXZ" for pid in pids), f"the end of {pids}")
+            assert directory is None or not directory.exists()
+
+    def _stop(self) -> None:
         try:
             if self.process.poll() is None:
                 self.end()
@@ -218,10 +232,6 @@ class MasterProcess:
             for stream in (self.process.stdin, self.process.stdout, self.process.stderr):
                 if stream is not None:
                     stream.close()
-        left = self.pids()
-        if self.run_directory is not None:
-            wait_until(lambda: not self.pids(), f"the end of {left}")
-            assert not Path(self.run_directory).exists()
 
 
 def run_directory(master: int) -> Path | None:
@@ -262,7 +272,12 @@ def send_signal(pid: int, signum: int, name: str) -> None:
 
 
 def titles(*pids: int) -> dict[int, str]:
-    """Return the command lines of these processes (default: all), by pid."""
+    """Return the command lines of these processes (default: all), by pid.
+
+    Raises ModuleNotFoundError without setproctitle, because a search for a title would silently find nothing.
+    """
+    if not _HAS_TITLES:
+        raise ModuleNotFoundError("No module named 'setproctitle'", name="setproctitle")
     return {pid: " ".join(words).strip() for pid, words in commands(*pids).items()}
 
 
