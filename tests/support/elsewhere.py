@@ -3,7 +3,7 @@
 /proc can be hidden from `open` and directory listings, but not from `os.stat` and `os.readlink`.
 """
 
-# That Python imports a copy of this file at start-up, so use only the standard library here.
+# That Python imports a copy of this file at start-up, so import only the standard library at the top.
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ import socket
 import sys
 import sysconfig
 import venv
+from importlib import import_module
 from pathlib import Path
 from types import ModuleType
 
@@ -33,6 +34,10 @@ LINUX_ONLY: dict[ModuleType, tuple[str, ...]] = {
 
 def environment(folder: Path, hides_proc: bool = True) -> Path:
     """Create the environment in *folder* and return its Python. Pass hides_proc=False for a minimal Linux build."""
+    from console.environment import OPTIONAL
+
+    for package in OPTIONAL:  # without them, programs would leave this environment for .venv
+        import_module(package)
     venv.create(folder, symlinks=True)
     paths = {"base": str(folder), "platbase": str(folder)}
     packages = Path(sysconfig.get_path("purelib", "venv", paths))
