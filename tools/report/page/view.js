@@ -99,9 +99,9 @@ export class View {
     diagram.selected = number;
     this.stores.about = new Set(about.filter((write) => write !== null));
     diagram.followed = follow ? this.stores.about : new Set();
+    this.setCurrent(number); // before scrolling: the stores and the narration take their height from the diagram
     diagram.goTo(number);
     if (near && diagram.crowded) diagram.zoomInto(number);
-    this.setCurrent(number);
     this.onselect(number);
   }
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from support.pages import axe
-from support.reports import mark, reported, size
+from support.reports import boxes, mark, reported, size
 from support.timelines import CARTS
 
 from tools.dev.browser import opened
@@ -44,6 +44,16 @@ def test_siblings_from_conflict_to_resolution(carts: Path, chromium: Any) -> Non
         assert texts(page, ".siblings .dropped button") == ["egg", "jam"]
         assert "resolves the conflict" in page.inner_text(".siblings p")
         assert texts(page, "#table td") == ["jam+egg", "egg (older) jam (sibling)", "egg (older) jam (sibling)"]
+
+
+@pytest.mark.long
+def test_selection_stays_in_view_when_siblings_enlarge_the_stores(tmp_path: Path, chromium: Any) -> None:
+    script = "".join(f"joinServer {n}\njoinClient 1{n} {n}\nput 1{n} colour shade{n}\n" for n in range(6))
+    script += "stabilize\nput 10 colour gold\ncreateConnection 10 1\nbreakConnection 10 0\nget 10 colour\n"
+    with opened(chromium, reported(script, tmp_path, "--gossip-interval", "0"), viewport=size("laptop")) as page:
+        assert "ERR_DEP" in page.inner_text("#narration")
+        (frame,), (ring,) = boxes(page, "#diagram"), boxes(page, "#diagram .ring")
+        assert frame["top"] < ring["top"] < ring["bottom"] < frame["bottom"]
 
 
 @pytest.mark.long
