@@ -30,9 +30,8 @@ def test_concurrent_writes_lesson(page: Any, play: PlayProcess) -> None:
     red = int(rows(page, ".conflict")[1].split()[-1])
     assert rows(page, ".conflict")[1:] == [f"red 1 0 0 line {red}", f"green 0 1 0 line {red + 1}"]
     assert texts(page, ".conflict mark") == ["1", "0", "0", "1"] * 2
-    assert (
-        texts(page, ".result") == ["Concurrent: green wins by its later timestamp, and red is kept as a sibling."] * 2
-    )
+    verdict = "Concurrent: green beats red by its later timestamp, and red is kept as a sibling."
+    assert texts(page, ".result") == [verdict] * 2
     assert texts(page, ".server .siblings") == ["sibling: red [1, 0, 0]"] * 2
     run_step(page)
     replaced = ("green", "red")

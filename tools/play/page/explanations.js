@@ -51,11 +51,12 @@ function meeting(view, { held, incoming }) {
       name(winner),
       ` (line ${winner.version}) is later than `,
       name(loser),
-      ` (line ${loser.version}), and wins.`,
+      ` (line ${loser.version}), and beats it.`,
     );
   }
   const isConflict = view.timeline.relation(loser.version, winner.version) === "concurrent";
-  const kept = [name(winner), " wins by its later timestamp, and ", name(loser), " is kept as a sibling."];
+  const beats = [name(winner), " beats ", name(loser)]; // not "wins": a third write may beat both
+  const kept = [...beats, " by its later timestamp, and ", name(loser), " is kept as a sibling."];
   if (!view.showsClocks) {
     if (isConflict) return result("concurrent", strong("Conflict"), ": neither write knew of the other. ", kept);
     return result("ordered", name(winner), " overwrites ", name(loser), ".");
