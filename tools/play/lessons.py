@@ -39,7 +39,7 @@ WITH_DISKS = ("4-revival",)
 """These lessons and their exercises show each server's disk."""
 
 WITH_GOSSIP = ("9-outcomes",)
-"""The answers of these lessons hold with gossip too. The page switches it off when it opens any other."""
+"""These lessons and their exercises also work with gossip. The page switches it off when it opens any other."""
 
 
 class Exercise(NamedTuple):

@@ -299,3 +299,17 @@ def test_opening_a_lesson_switches_gossip_off_unless_it_allows_gossip(page: Any)
         page.click(f"dialog button:text-is('{title}')")
         expect(page, "#topic", title)
         assert page.is_checked("#gossip") == gossips
+
+
+def test_opening_an_exercise_or_its_solution_switches_gossip_off(page: Any) -> None:
+    page.click("#gossip")
+    page.locator("#gossip[aria-checked=true]").wait_for()
+    page.click("#lessons")
+    page.get_by_label("Exercise 1 of Session guarantees").click()
+    expect(page, "#verdict", "Not solved")
+    assert not page.is_checked("#gossip")
+    page.click("#gossip")
+    page.locator("#gossip[aria-checked=true]").wait_for()
+    page.get_by_role("button", name="solution").click()
+    expect(page, "#verdict", "sample solution")
+    assert not page.is_checked("#gossip")

@@ -8,6 +8,8 @@ const GESTURES =
   "Click a dotted line to restore it. Drag a client to another server. Click a line of the script to go back to it. " +
   "Click a message to see its contents. In a lesson, PageDown, → and Space go forward; PageUp and ← go back.";
 
+const LESSON_REQUESTS = ["lesson", "exercise", "solution"]; // each has the `name` of a lesson
+
 export class Dialogs {
   dialog = byId("dialog");
   error = element("p", { class: "error", role: "alert" });
@@ -32,7 +34,8 @@ export class Dialogs {
   /** Sends a request, and closes the dialog unless it fails. */
   async submit(path, body) {
     try {
-      if (path === "lesson" && !this.withGossip.includes(body.name)) await request("gossip", { on: false });
+      const needsGossipOff = LESSON_REQUESTS.includes(path) && !this.withGossip.includes(body.name);
+      if (needsGossipOff) await request("gossip", { on: false });
       await request(path, body);
       this.dialog.close();
       if (path === "lesson") byId("narration").focus(); // on the Lessons button, Space would open the dialog again

@@ -62,7 +62,7 @@ const caption = new Caption({
   selectKey,
   showFirstLesson: () => dialogs.replaceScript("lesson", { name: dialogs.lessons[0][0] }),
   showLessons: () => dialogs.showLessons(),
-  showSolution: () => dialogs.replaceScript("solution"),
+  showSolution: () => dialogs.replaceScript("solution", { name: status.name }),
 });
 
 // -- actions --------------------------------------------------------------------------------------------------
