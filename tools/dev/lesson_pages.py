@@ -11,7 +11,7 @@ import re
 import shutil
 import textwrap
 from collections.abc import Iterable, Iterator
-from itertools import accumulate, groupby
+from itertools import accumulate, groupby, pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -48,6 +48,14 @@ MAX_REPEATS = 8
 
 MAX_OUTPUTS = 10
 """The possible outputs of a script are listed only if there are no more than this."""
+
+MARK_LEGENDS = {
+    "killed": "A red cross marks where a server is killed, and the next triangle where it restarts.",
+    "error": "A red square is an error.",
+    "warning": "A brown square is a warning.",
+    "conflict": "Two purple diamonds mark a conflict: the server keeps concurrent writes as siblings.",
+    "resolved": "A purple Y marks a write that replaces the siblings.",
+}
 
 NumberedLines = list[tuple[int, str]]
 
@@ -157,7 +165,7 @@ def _reproducible_order(timeline: RunTimeline) -> list[int]:
 
 def render_page(lesson: LessonRun) -> str:
     """Return a lesson's page as Markdown."""
-    sections = (_steps, _what_happened, _outcomes, _verdict, _exercises, _try_it)
+    sections = (_steps, _what_happened, _outcomes, _verdict, _exercises, _try_it, _next_lesson)
     return "\n\n".join(block for section in sections for block in section(lesson)) + "\n"
 
 
@@ -255,13 +263,7 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
         yield measurements.table()
         return
     yield f"![The space-time diagram of this run]({lesson.name}.svg)"
-    yield _paragraph(
-        "Each vertical line is a process, and time runs downwards. A solid arrow is a request, and a dashed arrow is "
-        "its reply. Green arrows carry writes between servers or, if dashed, only a clock. During a partition, each "
-        "side has its own colour."
-    )
-    if any(event.conflicts for event in lesson.timeline.events):
-        yield "Purple marks a conflict: two diamonds where a server keeps siblings, a Y where a write replaces them."
+    yield _paragraph(" ".join(_legend(lesson.timeline)))
     labels = [f"server {label}" for label in lesson.timeline.replicas.values()]
     servers = "; ".join(labels) if any("," in label for label in labels) else listed(labels)
     rules = "" if lesson.name == CLOCKS_LESSON else f" [Lesson 3]({CLOCKS_LESSON}.md) has the rules."
@@ -276,6 +278,21 @@ def _what_happened(lesson: LessonRun) -> Iterator[str]:
             "such links."
         )
     yield from _clocks(lesson.timeline)
+
+
+def _legend(timeline: RunTimeline) -> Iterator[str]:
+    """Explain the lines and marks that occur in this run's diagram."""
+    kinds = {event.conflict_mark or event.kind for event in timeline.events}
+    yield "Each vertical line is a process, and time runs downwards."
+    yield "A solid blue arrow is a request, and a dashed blue arrow is its reply."
+    yield "Green arrows carry writes between servers."
+    if "stable" in kinds:
+        yield "A horizontal dashed green line is not a message: it marks the end of a `stabilize`."
+    if any(len(sides) > 1 for _, sides in timeline.partitions):
+        yield "Coloured bands show a partition, with one colour for each side."
+    if any(asked.verdict == "ERR_DEP" for operation in timeline.operations for asked in operation.asked):
+        yield "A red circle marks an answer that the client rejects as too old."
+    yield from (sentence for kind, sentence in MARK_LEGENDS.items() if kind in kinds)
 
 
 def _clocks(timeline: RunTimeline) -> Iterator[str]:
@@ -336,16 +353,25 @@ def _try_it(lesson: LessonRun) -> Iterator[str]:
     if lesson.name not in UNLISTED:
         yield "To [watch the lesson in the browser](../play.md) and have your solutions to its exercises checked:"
         yield _fenced([f"./daadkvs play {lesson.name}"], "sh")
+    removal = REMOVE_DISK.search(lesson.script)
+    master = f"./master --gossip-interval 0{' --data-dir DIR' if removal else ''}"
     yield _paragraph(
-        f"At the prompt of `./master --gossip-interval 0`, `step {lesson.name}` runs the script line by line, and "
-        "`why` explains each `ERR_DEP`. You can also paste the commands from this page."
+        f"At the prompt of `{master}`, `step {lesson.name}` runs the script line by line, and `why` explains each "
+        "`ERR_DEP`. You can also paste the commands from this page."
     )
-    if lesson.timeline is not None:
+    if removal:
+        yield _paragraph(
+            f"Use a new directory as `DIR`, and delete `DIR/{removal[1]}` from another terminal when told to. At the "
+            "end, type `report` for an [HTML report](../trace.md)."
+        )
+    elif lesson.timeline is not None:
         yield "To run the script, check it, and write an [HTML report](../trace.md) to `lesson/report.html`:"
         yield _fenced([f"make lesson SCRIPT=examples/{lesson.name}.txt"], "sh")
-    for folder in REMOVE_DISK.findall(lesson.script):
-        yield _paragraph(
-            "That run keeps its disk, so it has no `ERR_DEP`. To lose the disk, type the script at the prompt of "
-            f"`./master --gossip-interval 0 --data-dir DIR`, delete `DIR/{folder}` when told to, and finish with "
-            "`report`."
-        )
+
+
+def _next_lesson(lesson: LessonRun) -> Iterator[str]:
+    successors = dict(pairwise(script.stem for script in scripts()))
+    if name := successors.get(lesson.name):
+        yield f"**Next lesson:** [{catalogue()[name].title}]({name}.md)"
+    else:
+        yield "This is the last lesson. **Next:** [the protocol](../protocol.md), which explains how the store works."

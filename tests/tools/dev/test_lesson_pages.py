@@ -14,6 +14,7 @@ import pytest
 from control.grammar import COMMANDS
 from tools.dev.driver import ROOT
 from tools.dev.lesson_pages import PAGES, render_diagram, render_page, run_lesson, scripts
+from tools.report import svg
 
 pytestmark = pytest.mark.long
 
@@ -70,6 +71,31 @@ def test_diagram_has_every_command(script: Path) -> None:
     shown = iter(texts)
     for command in commands:
         assert any(re.match(re.escape(drawn).replace("…", ".*"), command) and drawn for drawn in shown), command
+
+
+@pytest.mark.parametrize("script", TRACED, ids=lambda path: path.stem)
+def test_caption_explains_exactly_what_is_drawn(script: Path) -> None:
+    caption = " ".join((PAGES / f"{script.stem}.md").read_text("utf-8").partition("## What happened")[2].split())
+    picture = (PAGES / f"{script.stem}.svg").read_text("utf-8")
+    markup = {
+        "only a clock": f'stroke="{svg.GREEN}" stroke-width="1" ',
+        "dashed green line": f'stroke="{svg.GREEN}" stroke-dasharray',
+        "bands": "<title>partition",
+        "red circle": f'{svg.CIRCLE}" fill="{svg.RED}"',
+        "red square": f'{svg.SQUARE}" fill="{svg.RED}"',
+        "brown square": f'{svg.SQUARE}" fill="{svg.BROWN}"',
+        "red cross": "is dead",
+        "diamonds": svg.TWO_DIAMONDS,
+        "purple Y": svg.WYE,
+    }
+    assert {name for name in markup if name in caption} == {name for name in markup if markup[name] in picture}
+
+
+def test_each_lesson_links_to_the_next_in_the_contents() -> None:
+    names = re.findall(r"\(lessons/(.+?)\)", (ROOT / "docs" / "contents.md").read_text("utf-8"))
+    assert len(names) == len(SCRIPTS)
+    for name, following in zip(names, [*names[1:], "../protocol.md"], strict=True):
+        assert f"]({following})" in (PAGES / name).read_text("utf-8").splitlines()[-1]
 
 
 @pytest.mark.skipif(not (ROOT / ".venv" / "ready").exists(), reason="needs .venv: make")
