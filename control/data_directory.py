@@ -71,8 +71,21 @@ class DataDirectory:
             self._lock = Lock(path / "lock")
             if not self._lock.acquire():
                 raise StorageError(f"{path}: in use by another master")
+            if self._is_lock_foreign():
+                self.close()
+                raise StorageError(f"{path / 'lock'}: not a Daadkvs lock file; move it, or use another directory")
         except OSError as error:
             raise StorageError(f"{error.filename or path}: {error.strerror}") from error
+
+    def _is_lock_foreign(self) -> bool:
+        """Check whether DIR/lock is a user's file. Beside a clock or a store it is ours, even if it is corrupt."""
+        if os.path.lexists(self.path / "clock") or any(self.path.glob("server-*")):
+            return False
+        try:
+            int(self._lock.read() or 0)
+        except ValueError:
+            return True
+        return False
 
     def close(self) -> None:
         """Unlock the directory."""

@@ -95,11 +95,25 @@ def test_incarnation_offsets_ascend(tmp_path: Path) -> None:
     assert offsets == sorted(set(offsets))
 
 
-@pytest.mark.parametrize("last", [b"junk", b"-5", b"%d" % (OFFSET_LIMIT - 1), b"9" * 90])
+@pytest.mark.parametrize("last", [b"-5", b"%d" % (OFFSET_LIMIT - 1), b"9" * 90])
 def test_incarnations_are_exact_as_doubles(tmp_path: Path, last: bytes) -> None:
     (tmp_path / "lock").write_bytes(last)
     year_2100 = 4_102_444_800_000_000
     assert 0 <= DataDirectory(tmp_path).next_incarnation_offset() < 2**53 - year_2100
+
+
+def test_foreign_lock_file_is_kept(tmp_path: Path) -> None:
+    (tmp_path / "lock").write_text("joinServer 0\n")
+    with pytest.raises(StorageError, match="/lock: not a Daadkvs lock file"):
+        DataDirectory(tmp_path)
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"lock": "joinServer 0\n"}
+
+
+@pytest.mark.parametrize("beside", ["clock", "server-0"])
+def test_corrupt_lock_file_is_reused(tmp_path: Path, beside: str) -> None:
+    (tmp_path / "lock").write_text("junk")
+    (tmp_path / beside).touch()
+    assert DataDirectory(tmp_path).next_incarnation_offset() == int((tmp_path / "lock").read_text())
 
 
 def test_clock_io_errors(tmp_path: Path) -> None:
