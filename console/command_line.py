@@ -106,7 +106,9 @@ def parse(version: str) -> Arguments:
     for word in sys.argv[1:]:
         if word[:1] in LONG_DASHES and not os.path.lexists(word):
             parser.error(f"{word} begins with a long dash; options begin with -- or -")
-    arguments = parser.parse_args(namespace=Arguments())
+    # argparse takes only the first run of file names, and parse_intermixed_args mishandles `--` in several Pythons.
+    arguments, rest = parser.parse_known_args(namespace=Arguments())
+    arguments.scripts += parser.parse_args(rest).scripts
     if arguments.timeout < SHORTEST_TIMEOUT_SECONDS:
         parser.error(f"argument --timeout: must be at least {SHORTEST_TIMEOUT_SECONDS:g}")
     try:

@@ -43,6 +43,7 @@ def test_conflicting_options(options: tuple[str, ...], why: str) -> None:
     "options",
     [
         ("--nonsense",),
+        ("-", "--quiet", "-", "--nonsense"),
         ("--gossip-interval",),
         ("--gossip-interval", "-1"),
         ("--gossip-interval", "soon"),
@@ -80,6 +81,23 @@ def test_deleted_working_directory(option: str, tmp_path: Path) -> None:
         "joinServer 0\n", option, "here", prefix=("sh", "-c", f'cd "{gone}" && rmdir "{gone}" && exec "$@"', "sh")
     )
     assert (result.stdout, result.stderr, result.status) == (b"", "error: here: No such file or directory\n", 2)
+
+
+@pytest.mark.parametrize(
+    ("argv", "scripts"),
+    [
+        ("a --quiet b", "a b"),
+        ("a --timeout 5 - --quiet b c", "a - b c"),
+        ("a --quiet tour", "a tour.txt"),
+        ("--quiet -- -a --json", "-a --json"),
+        ("a --quiet -- --json", "a --json"),
+        ("a --quiet b -- -c", "a b -c"),
+    ],
+)
+def test_options_between_scripts(argv: str, scripts: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.argv", ["master.py", *argv.split()])
+    parsed = command_line.parse("0")
+    assert ([Path(name).name for name in parsed.scripts], parsed.quiet, parsed.json) == (scripts.split(), True, False)
 
 
 def test_every_option_is_documented() -> None:
