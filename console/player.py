@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import select
+import shutil
 import stat
+import tempfile
 from io import FileIO
 from typing import Literal, Protocol
 
@@ -62,7 +64,7 @@ class Player:
         """Open the script. Raises OSError."""
         self._console = console
         self.name = name
-        self._file = _open(name)
+        self._file = _private_copy(_open(name))
         self._format_line = line_formatter(console.terminal_fd)
         self._script = Script(self._file.fileno(), f"{name}: line", self._show)
         self._line = b""
@@ -177,3 +179,18 @@ def _open(name: str) -> FileIO:
         os.close(fd)
         raise OSError(0, "is a directory" if stat.S_ISDIR(mode) else "is not a regular file")
     return FileIO(fd)
+
+
+def _private_copy(original: FileIO) -> FileIO:
+    """Exchange an open script for a temporary copy, which later edits can't reach. Keep the original if that fails."""
+    try:
+        with tempfile.TemporaryFile() as temporary:
+            shutil.copyfileobj(original, temporary)
+            temporary.flush()
+            file = FileIO(os.dup(temporary.fileno()))
+    except OSError:
+        file = original
+    else:
+        original.close()
+    file.seek(0)
+    return file

@@ -153,6 +153,25 @@ def test_ctrl_c_pauses_run(tmp_path: Path) -> None:
         assert [line for line in terminal.do("run") if ">" in line] == ["  2 > nonsense", "  3 > nonsense"]
 
 
+def test_paused_script_ignores_later_edits(tmp_path: Path) -> None:
+    text = "joinServer 0\njoinClient 5 0\nget 5 k\n"
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type(f"step {write_script(tmp_path, text)}\r")
+        terminal.until(lambda: terminal.line == STEP_QUESTION, "the question")
+        terminal.type(ESCAPE)
+        terminal.until_prompt(2)
+        write_script(tmp_path, f"# a new comment\n{text}")
+        assert terminal.do("run") == ["  1 > joinServer 0", "  2 > joinClient 5 0", "  3 > get 5 k", "k:ERR_KEY"]
+
+
+def test_script_runs_if_it_cannot_be_copied(tmp_path: Path) -> None:
+    script = write_script(tmp_path, "# first\n" + "# Play: not shown\n" * 10_000 + "# last\n")
+    limited = ["sh", "-c", 'ulimit -f 100 && exec "$@"', "sh", *command()]
+    with Terminal(tmp_path, program=limited) as terminal:
+        assert terminal.do(f"run {script}") == ["  1 # first", "10002 # last"]
+
+
 def test_long_comments_wrap(tmp_path: Path) -> None:
     script = write_script(tmp_path, f"# {'all of this is said ' * 10}\n")
     with Terminal(tmp_path) as terminal:
