@@ -589,9 +589,12 @@ def _absolute_path(path: str | os.PathLike[str]) -> str:
 
 
 def _program(*path: str) -> list[str]:
-    """Build the command that starts one of our programs. In a checkout, prefer the interpreter in .venv."""
+    """Build the command that starts one of our programs.
+
+    In a checkout, prefer a .venv that make has set up. The program itself restarts into any other that it can use.
+    """
     venv_python = os.path.join(_HERE, ".venv", "bin", "python")
-    use_venv = _APP == _HERE and os.access(venv_python, os.X_OK)
+    use_venv = _APP == _HERE and os.access(venv_python, os.X_OK) and os.path.exists(f"{_HERE}/.venv/ready")
     return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
 
 

@@ -50,8 +50,9 @@ IS_CHECKOUT = os.path.exists(os.path.join(_ROOT, "daadkvs.py"))
 def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = False) -> None:
     """Restart the program, if necessary, so that it has *packages* and ignores Python's environment variables.
 
-    A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred, since a
-    system Python may have other versions. Exits with an error if a package that is not `OPTIONAL` can't be found.
+    A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred if it has
+    the required ones, since a system Python may have other versions. Exits with an error if a package that is not
+    `OPTIONAL` can't be found.
 
     *name* is the caller's `__name__`. Neither a module that was merely imported nor one that `is_hosted` is restarted.
     *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
@@ -62,12 +63,12 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     if name != "__main__":
         return
     if sys.version_info < OLDEST:
-        _leave_old_python()
+        _leave_old_python(packages)
     if is_hosted():
         _join_host(packages)
         return
     if packages and sys.prefix == sys.base_prefix:
-        _restart_in_venv()  # first, because whatever is imported here must be imported again
+        _restart_in_venv(packages)  # first, because whatever is imported here must be imported again
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
@@ -82,7 +83,7 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a Ctrl-C must not show a traceback
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # deliver a Ctrl-C that arrived during start-up
     if _missing(packages):
-        _restart_in_venv()
+        _restart_in_venv(packages)
         _require(packages)
 
 
@@ -142,18 +143,53 @@ def _memory_is_low() -> bool:
     return False
 
 
-def _leave_old_python() -> "NoReturn":
-    _restart_in_venv()
+def _leave_old_python(packages: "Iterable[str]") -> "NoReturn":
+    _restart_in_venv(packages)
     remedy = _MAKE if IS_CHECKOUT else advice()
     _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], remedy))
 
 
-def _restart_in_venv() -> None:
-    """Restart the program with .venv's Python, unless that is missing or already running."""
+def _restart_in_venv(packages: "Iterable[str]") -> None:
+    """Restart the program with .venv's Python, if that can run it and is not running already."""
     python = os.path.join(_VENV, "bin", "python")
     here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, python))
-    if here != there and os.access(python, os.X_OK) and not is_hosted():
+    if here == there or not os.access(python, os.X_OK) or is_hosted():
+        return
+    folders = _venv_package_folders(python)
+    found = {name.partition("-")[0] for folder in folders for name in _names_in(folder)}  # or NAME-1.0.dist-info
+    if folders and all(package in found or package in OPTIONAL for package in packages):
         _restart(python)
+
+
+def _venv_package_folders(python: str) -> "list[str]":
+    """Find where .venv's *python* looks for packages, without starting it. Return [] if it is too old."""
+    library, real_python = os.path.join(_VENV, "lib"), os.path.realpath(python)
+    minor = _minor_version(os.path.basename(real_python))  # after an upgrade, lib/ has the previous version's folder
+    folders = [
+        os.path.join(library, name, "site-packages")
+        for name in _names_in(library)
+        if _minor_version(name) >= OLDEST[1] and minor in (0, _minor_version(name))
+    ]
+    if folders and sys.prefix == sys.base_prefix and real_python == os.path.realpath(sys.executable):
+        try:
+            with open(os.path.join(_VENV, "pyvenv.cfg"), "rb") as settings:
+                if b"include-system-site-packages = true" in settings.read():
+                    folders += sys.path
+        except OSError:
+            return []  # without this file, Python ignores .venv/lib
+    return folders
+
+
+def _minor_version(name: str) -> int:
+    """Return 13 for a name such as python3.13 or python3.13t, and 0 for one without a version."""
+    return int("".join(filter(str.isdecimal, name.partition("3.")[2][:2])) or 0)
+
+
+def _names_in(folder: str) -> "list[str]":
+    try:
+        return os.listdir(folder)
+    except OSError:
+        return []
 
 
 def is_about_dependency(error: ImportError) -> bool:

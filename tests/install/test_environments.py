@@ -5,12 +5,14 @@ from __future__ import annotations
 import ast
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
+from support.interpreters import both_pythons, small_environment
 
 from tools.dev.driver import ROOT, MasterProcess
 
@@ -150,3 +152,37 @@ def test_venv_wins_over_user_packages(checkout: Path, tmp_path: Path) -> None:
     (message,) = done.stderr.decode().splitlines()
     found = re.match(r"error: the package (\w+) in (.*) is incompatible: ", message)
     assert found and found[2] == f"{site}/{found[1]}/__init__.py"
+
+
+@pytest.mark.parametrize("fault", ["no msgpack", "too old", "upgraded"])
+def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str) -> None:
+    (checkout / ".venv").unlink()
+    python = Path(small_environment(checkout / ".venv"))
+    (library,) = checkout.glob(".venv/lib/*")
+    if fault == "no msgpack":
+        (library / "site-packages" / "msgpack").unlink()
+    elif fault == "too old":
+        library.rename(library.with_name("python3.9"))
+        python.unlink()
+        shutil.copy(shutil.which("false"), python)
+    else:
+        library.rename(library.with_name("python3.99"))
+    own = small_environment(tmp_path / "own")
+    assert_runs([own, "master.py"], checkout, {})
+    subprocess.run([own, "-c", "import daadkvs\nwith daadkvs.Run(): pass"], cwd=checkout, check=True)
+
+
+@both_pythons
+def test_venv_needs_no_stamp(checkout: Path, is_other: bool) -> None:
+    (checkout / ".venv").unlink()
+    small_environment(checkout / ".venv", is_other)
+    assert_runs([bare_python(), "master.py"], checkout, {})
+
+
+def test_venv_may_inherit_packages(checkout: Path, tmp_path: Path) -> None:
+    (checkout / ".venv").unlink()
+    small_environment(checkout / ".venv")
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", "--system-site-packages", checkout / ".venv"])
+    (package,) = checkout.glob(".venv/lib/*/site-packages/msgpack")
+    os.renames(package, tmp_path / ".local" / package.relative_to(checkout / ".venv"))
+    assert_runs([bare_python(), "master.py"], checkout, {"HOME": str(tmp_path)})
