@@ -1,5 +1,6 @@
 # make          create ./master and ./daadkvs, which work from any directory
-# make run      show the tour line by line; SCRIPT=path runs another script, SCRIPT=- reads standard input
+# make run      show the tour line by line; SCRIPT=path runs another script, SCRIPT=- reads standard input;
+#               ARGS="--data-dir data" passes options to the master
 # make play     open a live cluster in the browser; ARGS=2-sessions opens a lesson
 # make test     run the quick tests; ARGS=--all runs all of them, ARGS="tests/test_model.py -k pull" a selection
 # make coverage run the quick tests and list the branches that they miss, subprocesses included; ARGS as for make test
@@ -25,8 +26,10 @@ export words := $(value ARGS)
 unexport PYTHON SCRIPT LESSON ARGS CDPATH $(filter-out PYTHON,$(filter PYTHON%,$(.VARIABLES)))
 IN_VENV := .venv/bin/python -E
 INSTALL := PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes
-STALE := $(shell { cmp -s requirements.txt .venv/ready && $(IN_VENV) -c 'import setproctitle'; } 2>/dev/null || echo stale)
-STALE_DEV := $(shell cmp -s requirements-dev.txt .venv/dev || echo stale)
+
+# A stamp is a copy of the requirements file that was installed. It is stale if that has changed, or a package is gone.
+INSTALLED := $(shell { .venv/bin/python -I tools/dev/installed.py requirements.txt requirements-dev.txt; } 2>/dev/null || true)
+if_stale = $(if $(filter $1,$(INSTALLED)),$(shell cmp -s $1 $2 || echo stale),stale)
 
 commands: master daadkvs
 	@echo "./master is ready: ./master < script" >&2
@@ -41,7 +44,7 @@ master daadkvs: .venv/ready scripts/master.sh
 
 run: master daadkvs
 	@printf 'running %s\n' "$$script" >&2
-	@$(IN_VENV) master.py $(if $(findstring file,$(origin SCRIPT)),--show) -- "$$script"
+	@eval "set -- $$words" && $(IN_VENV) master.py $(if $(findstring file,$(origin SCRIPT)),--show) "$$@" -- "$$script"
 
 play: master daadkvs
 	@eval "set -- $$words" && exec $(IN_VENV) scripts/play.py "$$@"
@@ -103,10 +106,10 @@ clean:
 	rm -rf .venv master daadkvs lesson book .coverage .hypothesis .mypy_cache .ruff_cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
 
-.venv/ready: $(STALE)
+.venv/ready: $(call if_stale,requirements.txt,.venv/ready)
 	@sh scripts/setup.sh
 
-.venv/dev: .venv/ready $(STALE_DEV)
+.venv/dev: .venv/ready $(call if_stale,requirements-dev.txt,.venv/dev)
 	@echo "installing development tools into .venv …" >&2
 	@$(INSTALL) -r requirements-dev.txt >&2
 	@cp requirements-dev.txt $@

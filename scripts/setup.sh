@@ -1,8 +1,13 @@
 #!/bin/sh
-# Recreates .venv with the packages in requirements.txt. `make` runs this in the checkout.
-# The variable `python` selects the interpreter; the default is the first suitable one.
+# Installs requirements.txt into .venv, which it creates or replaces if necessary. `make` runs this in the checkout.
+# The variable `python` selects the interpreter for a new .venv; the default is the first suitable one.
 set -eu
 unset PYTHONHOME PYTHONPATH # -E does not apply to the subprocesses of venv and pip
+
+fail() {
+    echo "error: $*" >&2
+    exit 2
+}
 
 unsuitable() { # prints what is wrong with a Python; nothing if it is suitable
     "$1" -E -c '
@@ -20,34 +25,73 @@ for module in ("venv", "ensurepip", "ssl"):
 ' 2>/dev/null || echo "it cannot be run"
 }
 
-chosen=
-reasons=
-if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.13 python3.12 python3.11 python3.14 python3.15; fi
-for candidate; do
-    reason=$(unsuitable "$candidate")
-    if [ -z "$reason" ]; then
-        chosen=$candidate
-        break
+reason_to_replace() { # prints nothing if pip can install into .venv without changing anything outside it
+    if [ -L .venv ]; then
+        echo "it is a symlink"
+        return
     fi
-    if [ -n "${python-}" ] || command -v "$candidate" >/dev/null; then
-        reasons="$reasons${reasons:+; }$candidate: $reason"
-    fi
-done
-if [ -z "$chosen" ]; then
-    echo "error: Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})" >&2
-    exit 2
-fi
+    .venv/bin/python -E -c '
+import os, sys
+
+if sys.version_info < (3, 11):
+    os.write(3, ("its Python is %d.%d" % sys.version_info[:2]).encode())
+elif not os.path.samefile(sys.prefix, ".venv"):
+    os.write(3, b"it is not a virtual environment")
+' 3>&1 >/dev/null 2>&1 || echo "its Python cannot be run" # not stdout, where a user's package may print at start-up
+}
+
+choose_python() { # sets `chosen`
+    reasons=
+    if [ -n "${python-}" ]; then set -- "$python"; else set -- python3 python3.13 python3.12 python3.11 python3.14 python3.15; fi
+    for chosen; do
+        reason=$(unsuitable "$chosen")
+        if [ -z "$reason" ]; then return; fi
+        if [ -n "${python-}" ] || command -v "$chosen" >/dev/null; then
+            reasons="$reasons${reasons:+; }$chosen: $reason"
+        fi
+    done
+    fail "Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
+}
+
+install_packages() {
+    .venv/bin/python -I -c 'import pip' 2>/dev/null || .venv/bin/python -I -m ensurepip --default-pip >/dev/null ||
+        fail ".venv has no pip, and ensurepip could not add it (on Debian and Ubuntu, install python3-venv)"
+    PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes \
+        -r requirements.txt >&2 || fail "pip could not install requirements.txt into .venv"
+    .venv/bin/python -I tools/dev/installed.py requirements.txt | grep -q requirements.txt ||
+        fail "pip did not install the packages into .venv; check its configuration and the PIP_* variables"
+    cp requirements.txt .venv/ready
+}
 
 # Zip downloads and Git for Windows lose the executable bits.
-chmod +x $(grep -l '^#!' master.py scripts/*.py scripts/*.sh)
+grep -ls '^#!' master.py scripts/*.py scripts/*.sh | while IFS= read -r program; do
+    [ -x "$program" ] || chmod +x "$program"
+done
 
-echo "setting up .venv …" >&2
-if [ -L .venv ]; then rm .venv; fi # don't clear the target of a symlink
-"$chosen" -I -m venv --clear .venv >&2
-PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes \
-    -r requirements.txt >&2
-if ! .venv/bin/python -I -c 'import msgpack, rpyc, setproctitle' 2>/dev/null; then
-    echo "error: pip did not install the packages into .venv; check its configuration and the PIP_* variables" >&2
-    exit 2
+trap 'exit 2' HUP INT TERM # so that the EXIT trap runs
+problem=$(reason_to_replace)
+if [ -z "$problem" ]; then
+    echo "installing requirements.txt into the existing .venv …" >&2
+    install_packages
+    exit
 fi
-cp requirements.txt .venv/ready
+
+# An environment can't be built elsewhere and moved in, so the old one is set aside until the new one is complete.
+old=.venv.old-$$
+if [ -e .venv ] || [ -L .venv ]; then
+    action="replacing .venv, because $problem"
+    if mv .venv "$old" 2>/dev/null; then
+        trap 'rm -rf .venv && mv "$old" .venv' EXIT
+    elif [ -L .venv ] || [ -n "$(ls -A .venv)" ]; then # an empty mount point can stay
+        fail ".venv must be replaced, because $problem, but it cannot be moved; empty or remove it"
+    fi
+else
+    action="setting up .venv"
+    trap 'rm -rf .venv' EXIT
+fi
+choose_python
+echo "$action …" >&2
+"$chosen" -I -m venv .venv >&2
+install_packages
+trap - EXIT
+rm -rf "$old"

@@ -116,7 +116,7 @@ def test_make_run(tmp_path: Path) -> None:
     """The tour is shown with its comments. Other scripts print only their answers."""
     script = tmp_path / "script"
     script.write_text("joinServer 0\njoinClient 5 0\nget 5 k\n")
-    make = ["make", "--no-print-directory", "-C", str(ROOT), "run"]
+    make = ["make", "--no-print-directory", "-C", str(ROOT), "run", "ARGS="]  # not those of `make test`
     if not (ROOT / ".venv" / "ready").exists():
         pytest.skip("needs .venv: make")
     tour = subprocess.run(make, capture_output=True, text=True, check=True).stdout

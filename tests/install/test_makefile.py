@@ -7,6 +7,9 @@ import shutil
 import signal
 import subprocess
 import time
+import venv
+import zipfile
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -70,13 +73,21 @@ def test_args_keeps_quoting(checkout: Path) -> None:
     assert "valid: " in done.stdout
 
 
+@needs_venv
+def test_run_passes_args(checkout: Path) -> None:
+    done = make(checkout, "run", "SCRIPT=-", "ARGS=--data-dir 'my $5'", stdin=SCRIPT.decode())
+    assert (done.returncode, (checkout / "my $5" / "server-0").is_dir()) == (0, True)
+
+
 FAKE = """#!/bin/sh
-# Imitates a Python for the calls that make uses: $1 -c 'program', -I -m venv and -I -m pip.
+# Imitates a Python for the calls that make uses: $1 -c 'program', -I -m venv, -I -m pip and -I installed.py.
 printf '%s %s\\n' "${0##*/}" "$*" >> "$CALLS"
 case $* in
 *'-m venv'*) rm -rf .venv && mkdir -p .venv/bin && cp "$0" .venv/bin/python ;;
-*' -m '* | *' master.py'* | *'import msgpack'* | *'import setproctitle'*) ;;
-*) exec REAL "$1" -c "import sys; PRETENCE; $3" ;;
+*' -m pip install '*) [ ! -e offline ] ;;
+*' -m '* | *' master.py'* | *'import pip'*) ;;
+*installed.py*) shift 2 && echo "$@" ;;
+*) exec REAL "$1" -c "import sys; sys.prefix = '.venv'; PRETENCE; $3" ;;
 esac
 """
 
@@ -209,9 +220,9 @@ def test_changed_requirements(set_up: Machine) -> None:
     later = time.time() + 5
     os.utime(requirements, (later, later))
     assert set_up.master() == (f"error: {requirements} has changed; run `make` to update .venv\n", 2)
-    assert (set_up.make().returncode, set_up.set_up_by()) == (0, ["python3"])
+    assert (set_up.make().returncode, set_up.added(), set_up.set_up_by()) == (0, ["requirements.txt"], [])
     os.utime(requirements, (later + 5, later + 5))  # newer, but unchanged
-    assert (set_up.make().returncode, set_up.set_up_by()) == (0, [])
+    assert (set_up.make().returncode, set_up.added()) == (0, [])
 
 
 def test_dev_tools_are_installed_on_demand(set_up: Machine) -> None:
@@ -226,7 +237,73 @@ def test_dev_tools_are_installed_on_demand(set_up: Machine) -> None:
     with (set_up.checkout / "requirements.txt").open("a") as file:
         file.write("# one more\n")
     assert set_up.make("check").returncode == 0
-    assert (set_up.added(), set_up.set_up_by()) == (["requirements.txt", "requirements-dev.txt"], ["python3"])
+    assert (set_up.added(), set_up.set_up_by()) == (["requirements.txt", "requirements-dev.txt"], [])
+
+
+@pytest.mark.parametrize(
+    ("pretence", "reason"),
+    [
+        (TOO_OLD, "its Python is 3.10"),
+        ("sys.exit(1)", "its Python cannot be run"),
+        ("sys.prefix = '/usr'", "it is not a virtual environment"),
+        ("pass", "it is a symlink"),
+    ],
+)
+def test_venv_is_replaced_only_on_success(machine: Machine, tmp_path: Path, pretence: str, reason: str) -> None:
+    folder, target = machine.checkout / ".venv", tmp_path / "target"
+    target.mkdir()
+    if "symlink" in reason:
+        folder.symlink_to("../target")
+    machine.add("python3")
+    os.renames(machine.add("old", pretence), folder / "bin" / "python")
+    (folder / "mine").touch()
+    in_target = sorted(target.rglob("*"))
+    (machine.checkout / "offline").touch()
+    assert (machine.make().returncode, (folder / "mine").exists()) == (2, True)
+    (machine.checkout / "offline").unlink()
+    done = machine.make()
+    assert (done.returncode, errors(done)[0]) == (0, f"replacing .venv, because {reason} …")
+    assert not (folder / "mine").exists()
+    assert ([*machine.checkout.glob(".venv*")], sorted(target.rglob("*"))) == ([folder], in_target)
+
+
+def test_failed_first_make_leaves_no_venv(machine: Machine) -> None:
+    """The next make would keep it, even if PYTHON names another interpreter."""
+    machine.add("python3")
+    (machine.checkout / "offline").touch()
+    assert (machine.make().returncode, [*machine.checkout.glob(".venv*")]) == (2, [])
+
+
+def pinned_wheel(folder: Path, name: str) -> str:
+    """Write the wheel of an empty package, and return its line for a requirements file."""
+    path = folder / f"{name}-1-py3-none-any.whl"
+    with zipfile.ZipFile(path, "w") as wheel:
+        wheel.writestr(f"{name}-1.dist-info/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: 1\n")
+        wheel.writestr(f"{name}-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        wheel.writestr(f"{name}-1.dist-info/RECORD", "")
+    return f"{name.lower().replace('_', '-')}==1 --hash=sha256:{sha256(path.read_bytes()).hexdigest()}\n"
+
+
+def test_own_venv_is_completed_and_repaired(checkout: Path, tmp_path: Path) -> None:
+    """With a real pip, in an environment that starts without one, like that of `uv venv`."""
+    (checkout / ".venv").unlink()
+    venv.create(checkout / ".venv", symlinks=True)
+    (packages,) = checkout.glob(".venv/lib/*/site-packages")
+    (packages / "mine.py").touch()
+    (checkout / "requirements.txt").write_text(pinned_wheel(tmp_path, "For_Tests") + "other==1 ; os_name == 'nt'\n")
+    (checkout / "requirements-dev.txt").write_text(pinned_wheel(tmp_path, "linter"))
+    done = make(checkout, PIP_NO_INDEX="1")
+    assert done.returncode == 2
+    assert errors(done)[-1].startswith("error: pip could not install requirements.txt")
+
+    index = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(tmp_path)}
+    assert make(checkout, ".venv/dev", **index).returncode == 0
+    assert make(checkout, "--question", ".venv/dev").returncode == 0
+    for name, target in (("linter", ".venv/dev"), ("For_Tests", "commands")):
+        record = packages / f"{name}-1.dist-info"
+        shutil.rmtree(record)
+        assert (make(checkout, target, **index).returncode, record.exists()) == (0, True)
+    assert (packages / "mine.py").exists()
 
 
 def test_executable_bits_are_restored(machine: Machine) -> None:
@@ -236,6 +313,7 @@ def test_executable_bits_are_restored(machine: Machine) -> None:
     assert programs
     for path in programs:
         path.chmod(0o644)
+    (machine.checkout / "scripts" / "my harness.py").write_text("#!/usr/bin/env python3\n")
     machine.add("python3")
     assert machine.make("run").returncode == 0
     assert machine.make().returncode == 0
@@ -256,7 +334,7 @@ def test_autocrlf_changes_no_file(tmp_path: Path) -> None:
 
 def test_misdirected_pip_is_reported(machine: Machine) -> None:
     path = machine.add("python3")
-    path.write_text(path.read_text().replace("*'import msgpack'*", "nothing"))
+    path.write_text(path.read_text().replace('echo "$@"', "true"))
     done = machine.make()
     assert done.returncode == 2
     assert errors(done)[-1].startswith("error: pip did not install the packages into .venv")
