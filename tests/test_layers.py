@@ -9,6 +9,8 @@ from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
+from support.product import PACKAGES, ROOT_MODULES, SCRIPTS, tracked_modules
 from support.sources import FOLDERS
 
 from tools.dev.driver import ROOT
@@ -36,11 +38,12 @@ OBSERVERS = ("tools.report", "checking")
 
 PROCESSES = ("server", "client", "watchdog", "control.cluster")
 
-PRODUCT = sorted(
+FILES = sorted(
     path.relative_to(ROOT)
     for folder in (".", *FOLDERS)
     for path in (ROOT / folder).glob("*.py" if folder == "." else "**/*.py")
 )
+"""Everything that can be imported, including a user's own files."""
 
 
 def name_of(path: Path) -> str:
@@ -51,7 +54,7 @@ def source(path: Path) -> str:
     return (ROOT / path).read_text()
 
 
-MODULES = {name_of(path): path for path in PRODUCT}
+MODULES = {name_of(path): path for path in FILES}
 
 
 def imported_by(path: Path) -> Iterator[str]:
@@ -65,14 +68,26 @@ def imported_by(path: Path) -> Iterator[str]:
             names = [f"{node.module}.{alias.name}" for alias in node.names]
         for name in names:
             while name and name not in MODULES:
-                name = f"scripts.{name}" if f"scripts.{name}" in MODULES else name.rpartition(".")[0]
+                name = name.rpartition(".")[0]
             if name:
                 yield name
 
 
 @cache
 def imports() -> dict[str, set[str]]:
-    return {name: set(imported_by(path)) for name, path in MODULES.items()}
+    """Map each module of the product to those that it imports.
+
+    The product is the entry points, the tracked files in its packages, and everything that they import.
+    """
+    entry_points = [*ROOT_MODULES, *PACKAGES, *(f"scripts/{name}" for name in (*SCRIPTS, "subcommands.py"))]
+    tracked = [path for path in tracked_modules() if path.parts[0] in PACKAGES]
+    pending = {name_of(Path(path)) for path in (*entry_points, *tracked)}
+    found: dict[str, set[str]] = {}
+    while pending:
+        name = pending.pop()
+        found[name] = set(imported_by(MODULES[name]))
+        pending |= found[name] - found.keys()
+    return found
 
 
 RANKS = {name: rank for rank, line in enumerate(LAYERS) for name in line.split()}
@@ -83,8 +98,17 @@ def rank(module: str) -> int:
 
 
 def test_each_module_has_a_layer() -> None:
-    found = {name.partition(".")[0] for name in MODULES}
+    found = {name.partition(".")[0] for name in imports()}
     assert found == RANKS.keys()
+
+
+@pytest.mark.long
+def test_each_tracked_module_is_declared() -> None:
+    """A new root module or package needs a layer, and an entry in pyproject.toml."""
+    if not (tracked := tracked_modules()):
+        pytest.skip("needs a clone")
+    importable = {path.parts[0] for path in tracked if name_of(path) in MODULES}
+    assert importable == {*ROOT_MODULES, *PACKAGES}
 
 
 def test_imports_run_downwards_only() -> None:
@@ -104,10 +128,8 @@ def test_observers_import_no_process() -> None:
 
 
 def test_source_does_not_import_tests() -> None:
-    found = {
-        str(path) for path in PRODUCT if re.search(r"^ *(from|import) (support|tests)\b", source(path), re.MULTILINE)
-    }
-    assert found == set()
+    pattern = re.compile(r"^ *(from|import) (support|tests)\b", re.MULTILINE)
+    assert {name for name in imports() if pattern.search(source(MODULES[name]))} == set()
 
 
 def test_history_checker_is_independent_of_the_store() -> None:

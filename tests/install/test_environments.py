@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 from support.interpreters import both_pythons, small_environment
+from support.product import SCRIPTS
 
 from tools.dev.driver import ROOT, MasterProcess
 
@@ -76,7 +77,7 @@ def test_python_options_have_no_effect(options: list[str], user_modules: Path) -
 
 
 @needs_venv
-@pytest.mark.parametrize("script", sorted(path.name for path in (ROOT / "scripts").glob("*.py") if os.access(path, 1)))
+@pytest.mark.parametrize("script", SCRIPTS)
 def test_scripts_ignore_variables(script: str, user_modules: Path) -> None:
     for python, variables in ((sys.executable, VARIABLES), (bare_python(), BARE)):
         done = subprocess.run(
@@ -124,7 +125,7 @@ def test_old_python_restarts_or_reports(checkout: Path) -> None:
     assert_runs([*argv, str(checkout / "master.py")], checkout, {})
     (checkout / ".venv").unlink()
     message = "Daadkvs needs Python 3.11 or later, not 3.9; run `make` to set up .venv and ./master"
-    programs = [path for path in (checkout / "scripts").glob("*.py") if os.access(path, os.X_OK)]
+    programs = [checkout / "scripts" / name for name in SCRIPTS]
     for program in (checkout / "master.py", *programs):
         done = subprocess.run([*argv, str(program)], capture_output=True, text=True, check=False)
         assert (done.stdout, done.stderr, done.returncode) == ("", f"error: {message}\n", 2), program

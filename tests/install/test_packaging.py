@@ -18,7 +18,8 @@ from pathlib import Path
 import pytest
 from support.examples import assert_examples_work
 from support.playing import played
-from support.sources import FOLDERS, copy_sources
+from support.product import PACKAGES, ROOT_MODULES
+from support.sources import copy_sources
 from support.terminal import Terminal
 
 import master
@@ -75,8 +76,8 @@ def wheel_files(wheel: Path) -> set[str]:
 
 @pytest.mark.long
 def test_wheel_has_exactly_the_product(wheel: Path) -> None:
-    paths = [*ROOT.glob("*.py"), *ROOT.glob("examples/**/*.txt")]
-    paths += [path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.is_file()]
+    paths = [*(ROOT / name for name in ROOT_MODULES), *ROOT.glob("examples/**/*.txt")]
+    paths += [path for folder in PACKAGES for path in (ROOT / folder).rglob("*") if path.is_file()]
     names = {str(path.relative_to(ROOT)) for path in paths if path.suffix != ".pyc"}
     elsewhere = ("scripts/", "outcomes/", "tools/dev/", "daadkvs.py", "console/py.typed")
     product = {f"daadkvs/app/{name}" for name in names if not name.startswith(elsewhere)}
@@ -120,7 +121,7 @@ def test_wheel_is_self_contained(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         files = {name.removeprefix("daadkvs/app/"): archive.read(name) for name in archive.namelist()}
     modules = {name.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for name in files}
-    ours = {*FOLDERS, *(path.stem for path in ROOT.glob("*.py"))}
+    ours = {*PACKAGES, *(name.removesuffix(".py") for name in ROOT_MODULES)}
     missing = set()
     for name, source in files.items():
         for node in ast.walk(ast.parse(source)) if name.endswith(".py") else ():

@@ -9,7 +9,7 @@ from pathlib import Path
 from tools.dev.driver import ROOT
 
 FOLDERS = sorted(path.parent.name for path in ROOT.glob("*/__init__.py"))
-"""The packages of the product."""
+"""The packages in the checkout, including a user's own, which changed code may import."""
 
 
 def link(path: str, to: str) -> None:
@@ -25,7 +25,7 @@ def copy_sources(folder: Path) -> None:
 
     Compiled modules are copied too: compiling them again would take longer than most tests.
     """
-    for source in ROOT.glob("*.py"):
+    for source in filter(Path.is_file, ROOT.glob("*.py")):  # an editor's lock may be a dangling symlink
         shutil.copy2(source, folder)
     unfinished = shutil.ignore_patterns("*.pyc.*")  # another process is about to rename these
     for source in [*ROOT.glob("__pycache__"), *(ROOT / name for name in FOLDERS)]:
