@@ -7,10 +7,11 @@ import re
 from pathlib import Path
 
 import pytest
+from support.batches import PADDING
 from support.scripts import FAULTS, generated
 from support.timelines import traced
 
-from rpc.tracing import read_run
+from rpc.tracing import count_batches, read_run
 from tools.report.shiviz import SHIVIZ_PARSER, shiviz
 
 pytestmark = pytest.mark.long
@@ -18,7 +19,8 @@ pytestmark = pytest.mark.long
 
 def test_log_meets_shiviz_rules(tmp_path: Path) -> None:
     """Each host counts its events from 1 without a gap, and knows only existing events, as ShiViz requires."""
-    traced(generated("--operations", "150", *FAULTS), tmp_path)
+    traced(PADDING + generated("--operations", "150", *FAULTS), tmp_path)
+    assert count_batches(tmp_path)
     parser, delimiter, log = "\n".join(shiviz(read_run(tmp_path))).split("\n", 2)
     assert (parser, delimiter) == (SHIVIZ_PARSER, "")
     numbers: dict[str, int] = {}
