@@ -247,7 +247,7 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
     *progress* is called after each stream.
     """
     limits = grammar.MAX_KEY, grammar.MAX_VALUE, grammar.MAX_LINE
-    read_bytes = line_reader.READ_BYTES
+    usual_read_bytes = line_reader.READ_BYTES
     rng = random.Random(seed)
     deadline = time.monotonic() + seconds
     done = 0
@@ -264,7 +264,7 @@ def fuzz(lines: int, seed: int, seconds: float = float("inf"), progress: Callabl
             progress(f"{done:,} lines")
     finally:
         set_limits(*limits)
-        line_reader.READ_BYTES = read_bytes
+        line_reader.READ_BYTES = usual_read_bytes
     return done
 
 
