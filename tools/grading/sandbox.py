@@ -19,6 +19,9 @@ counts all of a user's threads and doesn't apply to root, so it only slows a for
 count reserved memory, of which Java takes a fraction of the machine's, and RLIMIT_FSIZE counts the holes of sparse
 files, which .NET needs. Without /proc (on macOS), only time, output and disk space are limited.
 
+The forked processes send reports to the worker over a pipe, which closes when the program is executed. An OSError in
+them is a failed start. Any other exception is a bug of ours, which the worker raises.
+
 Time counts only while the worker runs, since a paused worker neither sends input nor reads output.
 """
 
@@ -33,6 +36,7 @@ import shutil
 import signal
 import stat
 import time
+import traceback
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -89,6 +93,9 @@ _THREADS_PER_PROCESS = 16
 
 _MAX_SHARED = 20
 """How many shared folders init reports, so that its message fits into one atomic write."""
+
+_MAX_FRAMES, _MAX_ERROR_LENGTH = 10, 500
+"""How much of a bug's traceback is reported, for the same reason."""
 
 _STDERR_TAIL_BYTES = 64 << 10
 _OMISSION = b"\n[... omitted, because stderr exceeded the output limit ...]\n"
@@ -393,6 +400,9 @@ class _RunningProgram:
                     self._shared = tuple(report["shared"])
                 elif "forked" in report:
                     self._forked = True
+                elif "bug" in report:
+                    stack = "".join(traceback.format_list(report["frames"]))
+                    raise RuntimeError(f"a process of the sandbox failed:\n{stack}{report['bug']}")
                 else:
                     self._finish(**report)
         return bool(data)
@@ -512,9 +522,13 @@ def _become_program(program: Program, rlimits: Mapping[int, int], streams: Seque
             limit = limit if hard == resource.RLIM_INFINITY else min(limit, hard)
             resource.setrlimit(kind, (limit, limit))
         os.chdir(program.cwd)
-        _execute(program)
+        _execute(program, reports)
     except OSError as error:
         _report(reports, ending="failed", status=error.errno or 1)
+    except BaseException as error:  # The worker adds the lines of source, which may be out of reach here.
+        stack = traceback.walk_tb(error.__traceback__)
+        frames = [(frame.f_code.co_filename, line, frame.f_code.co_name, None) for frame, line in stack]
+        _report(reports, bug=f"{type(error).__name__}: {error}"[:_MAX_ERROR_LENGTH], frames=frames[-_MAX_FRAMES:])
     finally:
         os._exit(127)
 
@@ -578,10 +592,10 @@ def _close_streams() -> None:
         os.close(fd)
 
 
-def _execute(program: Program) -> NoReturn:
+def _execute(program: Program, reports: int) -> NoReturn:
     if program.entry_point is None:
         os.execvpe(program.command[0], list(program.command), program.variables)
-    kept = {0, 1, 2, *module_output.descriptors()}
+    kept = {0, 1, 2, reports, *module_output.descriptors()}
     for name in os.listdir("/dev/fd"):
         if int(name) not in kept:
             with suppress(OSError):  # The listing's own descriptor is already closed.

@@ -191,6 +191,8 @@ class Workers:
 
     def _shares_network(self) -> bool:
         ((_, result),) = self.run([Job(None, ("/bin/sh", "-c", ""), None, None, Input(()), Limits())])
+        if result.ending == "lost" and (failure := failure_of_run(result)):
+            raise GraderError(failure)
         self._shared.clear()
         return NETWORK in result.shared
 
@@ -263,7 +265,7 @@ def serve(fd: int, parent: int, temporary: Iterable[str]) -> NoReturn:
             while os.getppid() == parent:
                 pickle.dump(workspace.run(pickle.load(stream)), stream)
                 stream.flush()
-    except Exception:
+    except BaseException:
         traceback.print_exc()
         shut_down(status=1)
     finally:

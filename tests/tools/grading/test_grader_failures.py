@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import subprocess
 import sys
+import zipfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -13,6 +15,7 @@ from pathlib import Path
 import pytest
 from support import cases
 from support.grades import SCRIPT, SHELL, UNSHARE, Files, grade, hand_in, require_namespaces, zipped
+from support.sources import copy_sources, edit
 
 import scripts.grade
 from tools.dev.driver import LIMIT_SECONDS, ROOT
@@ -121,3 +124,51 @@ def test_bug_has_status_2(tests: Path, monkeypatch: pytest.MonkeyPatch, capfd: p
     monkeypatch.setattr(sys, "stdout", io.BytesIO())  # It refuses text.
     assert scripts.grade.main([str(tests), "--init"]) == 2
     assert "TypeError" in capfd.readouterr().err
+
+
+SANDBOX = {
+    "trial": "    os.environ.clear()",
+    "init": "    isolation.mount_proc()",
+    "program": "        os.execvpe(",
+}
+
+
+def run_changed(folder: Path, place: str, statement: str, tool: str, *options: str) -> subprocess.CompletedProcess[str]:
+    """Run a tool in a folder with a correct submission, after adding a statement to a copy of the sandbox."""
+    if place != "program":
+        require_namespaces()
+    copy_sources(hand_in(folder / "copy", {}))
+    line = SANDBOX[place]
+    edit(folder / "copy/tools/grading/sandbox.py", line, line.replace(line.strip(), f"{statement}; {line.strip()}"))
+    command = [sys.executable, str(folder / "copy" / "scripts" / f"{tool}.py"), *options]
+    cwd = hand_in(folder / "submission", {"master": SHELL})
+    return subprocess.run(command, cwd=cwd, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+
+
+@pytest.mark.parametrize(
+    ("place", "command"),
+    [
+        ("trial", "grade ../tests --master ../copy/master.py"),
+        ("program", "grade ../tests --submissions ../submission --jobs 1"),
+        ("init", "test --jobs 1"),
+    ],
+)
+def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Path) -> None:
+    done = run_changed(tmp_path, place, "1 / 0", *command.split())
+    assert (done.returncode, "a bug in Daadkvs" in done.stderr, "1 / 0; " in done.stderr) == (2, True, True), done
+
+
+def test_bug_in_the_packed_sandbox(tests: Path, tmp_path: Path) -> None:
+    run_changed(tmp_path, "program", "1 / 0", "autograder", str(tests), "-o", "../packed.zip")
+    with zipfile.ZipFile(tmp_path / "packed.zip") as packed:
+        packed.extractall(tmp_path / "source")
+    (tmp_path / "source" / "interpreter").write_text(sys.executable)  # as setup.sh would
+    variables = {"AUTOGRADER_ROOT": str(tmp_path), "PATH": os.defpath}
+    subprocess.run(["sh", tmp_path / "source" / "run_autograder"], env=variables, timeout=LIMIT_SECONDS, check=True)
+    assert "a bug in Daadkvs" in json.loads((tmp_path / "results" / "results.json").read_text())["output"]
+
+
+@pytest.mark.parametrize("statement", ["os.close(-1)", "os.kill(os.getpid(), signal.SIGSYS)"])
+def test_refused_trial_means_no_namespaces(statement: str, tests: Path, tmp_path: Path) -> None:
+    done = run_changed(tmp_path, "trial", statement, "grade", str(tests), "--master=./master", "--fail-under=100")
+    assert (done.returncode, done.stderr, "the runs shared" in done.stdout) == (0, "", True)
