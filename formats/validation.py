@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Sequence
 from functools import reduce, wraps
 from operator import call
@@ -54,11 +55,13 @@ def checker(hint: Any) -> Check:
     """Build a predicate that checks a decoded value against the type *hint*.
 
     `int` means 0 to 2**63 - 1, the range of ids, counters and timestamps. `float` means seconds: any number from 0 to a
-    million. The other simple hints are bool, str, bytes, None and string literals. They can be nested in lists, tuples,
-    named tuples, dicts and unions. Lists and tuples are interchangeable, because msgpack has only lists and RPyC passes
-    only tuples by value.
+    million. The other simple hints are bool, str, bytes, None, Any and string literals. They can be nested in lists,
+    tuples, named tuples, dicts and unions. Lists and tuples are interchangeable, because msgpack has only lists and
+    RPyC passes only tuples by value.
     """
     hint = _unnamed(hint)
+    if hint is Any:
+        return lambda _: True
     if hint is int:
         return lambda value: type(value) is int and 0 <= value <= MAX_NUMBER
     if hint is float:
@@ -83,6 +86,27 @@ def checker(hint: Any) -> Check:
         count = len(checks)
         return lambda value: type(value) in (list, tuple) and len(value) == count and all(map(call, checks, value))
     raise TypeError(f"unsupported type hint: {hint}")
+
+
+def arguments_checker(method: Callable[..., Any]) -> Check:
+    """Build a predicate for a bound method's positional arguments. A parameter without a hint accepts any value."""
+    hints = get_type_hints(method)
+    checks: list[Check] = []
+    required = 0
+    is_extra: Check | None = None
+    for name, parameter in inspect.signature(method).parameters.items():
+        if parameter.kind is parameter.VAR_POSITIONAL:
+            is_extra = checker(hints.get(name, Any))
+        elif parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD):
+            checks.append(checker(hints.get(name, Any)))
+            required += parameter.default is parameter.empty
+
+    def accepts(args: Any) -> bool:
+        if type(args) is not tuple or len(args) < required or not all(map(call, checks, args)):
+            return False
+        return all(map(is_extra, args[len(checks) :])) if is_extra else len(args) <= len(checks)
+
+    return accepts
 
 
 def _either(first: Check, second: Check) -> Check:

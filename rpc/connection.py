@@ -16,14 +16,14 @@ It differs from a stock connection in these ways:
 from __future__ import annotations
 
 import errno
+import inspect
 import os
 import select
 import socket
 import time
 from abc import abstractmethod
 from collections.abc import Callable
-from types import GenericAlias
-from typing import Any, NoReturn, get_type_hints
+from typing import Any, NoReturn
 
 import rpyc
 from rpyc.core import brine, consts
@@ -31,6 +31,7 @@ from rpyc.core.channel import Channel as RpycChannel
 from rpyc.core.stream import Stream
 
 from formats import validation
+from formats.wal import printable
 from rpc import debugging, module_output, tracing
 from rpc.deadline import TimeBudget
 
@@ -350,6 +351,10 @@ _SERVICE = 0
 _ALLOWED_REQUESTS = (consts.HANDLE_CALLATTR, consts.HANDLE_CLOSE, consts.HANDLE_PING)
 
 
+class ProtocolError(ValueError):
+    """A message could not be handled, usually because the peer doesn't speak RPyC."""
+
+
 class Reply:
     """The slot that receives the result of a call."""
 
@@ -372,6 +377,7 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
     def __init__(self, sock: socket.socket, service: Service) -> None:
         """Offer *service* on a connected socket."""
         self._closed = True  # RPyC's destructor reads this, even if the next line fails
+        self._method = ""  # the one that the current request calls, if any
         self.stream = SocketStream(sock)
         super().__init__(service, Channel(self.stream, compress=False))
         self._request_callbacks[_CLOSE_REASON] = _raise_close_reason
@@ -384,29 +390,63 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
     def call(self, name: str, args: tuple[Any, ...]) -> Reply:
         """Send a call of the peer's method *name*. Raises EOFError, or TypeError for an unserializable argument."""
         reply = Reply()
-        self._async_request(consts.HANDLE_CALLATTR, (_SERVICE, name, args), reply)
+        try:
+            self._async_request(consts.HANDLE_CALLATTR, (_SERVICE, name, args), reply)
+        except TypeError:
+            if brine.dumpable(args):
+                raise
+            raise TypeError(f"exposed_{name} was called with {_describe_unsendable(args)}") from None
         return reply
 
     def receive(self, timeout: float | None) -> bool:
         """Handle one request or reply, and return whether one arrived within *timeout* seconds.
 
         This replaces RPyC's `serve`, which coordinates threads that share a connection and times out by the wall
-        clock. Raises EOFError, CallInterruptedError.
+        clock. Raises EOFError, ProtocolError, CallInterruptedError.
         """
         if not self.stream.poll(timeout):
             return False
         data = self.stream.take_message()
         self._recvlock.acquire()  # `_dispatch` releases it
-        self._dispatch(data)
+        try:
+            self._dispatch(data)
+        except (EOFError, MemoryError):
+            raise
+        except Exception as error:  # RPyC's decoder raises many kinds
+            raise ProtocolError(str(error)) from error
         return True
 
     def close(self) -> None:
         """Close the connection without RPyC's closing handshake, which could block."""
         self._cleanup(_anyway=False)
 
+    def _dispatch_request(self, seq: Any, request: Any) -> None:
+        """Answer a decoded request. RPyC sends the errors in it to the peer, so only sending the answer can fail."""
+        self._method = ""
+        try:
+            super()._dispatch_request(seq, request)
+        except Exception as error:
+            is_echo = type(seq) is not int or not self._method  # the peer has chosen what can't be sent
+            if not is_echo and not isinstance(error, EOFError):
+                debugging.report_bug(error)
+            raise
+
+    def _send(self, kind: int, seq: Any, boxed: Any) -> None:
+        """Serialize and send a message. A result that can't be serialized is a bug, and is answered with an error."""
+        try:
+            super()._send(kind, seq, boxed)
+        except TypeError:
+            if kind != consts.MSG_REPLY or not self._method or brine.dumpable(boxed):
+                raise
+            place = self._local_root.locate(self._method)
+            error = TypeError(f"exposed_{self._method} ({place}) returned {_describe_unsendable(boxed)}")
+            debugging.report_bug(error)
+            super()._send(consts.MSG_EXCEPTION, seq, _boxed_error(error))
+
     def _handle_callattr(self, obj: Any, name: str, args: tuple[Any, ...], kwargs: Any = ()) -> Any:
         if obj not in (_SERVICE, self._local_root) or kwargs or type(name) is not str:
             raise TypeError("only methods of the service can be called, by position")
+        self._method = name
         return self._local_root.called(name, args)
 
     def _box(self, obj: Any) -> tuple[int, Any]:
@@ -434,8 +474,19 @@ class Connection(rpyc.Connection):  # type: ignore[misc]
         return RemoteError(text if name == MemoryError.__name__ else f"{str(name)[:MAX_ERROR_TEXT]}: {text}")
 
 
+def _describe_unsendable(value: Any) -> str:
+    """Name the type within *value* that RPyC can't serialize, and say what it can."""
+    while type(value) is tuple:
+        value = next(item for item in value if not brine.dumpable(item))
+    return (
+        f"a value of type {type(value).__name__}, which can't be sent; "
+        "use bytes, str, numbers, bool, None and plain tuples of these, or pack it with msgpack"
+    )
+
+
 def _boxed_error(error: BaseException) -> tuple[Any, ...]:
-    return (type(error).__module__, type(error).__name__), (describe_error(error)[:MAX_ERROR_TEXT],), (), ""
+    text = printable(describe_error(error)[:MAX_ERROR_TEXT])  # RPyC needs UTF-8
+    return (type(error).__module__, type(error).__name__), (text,), (), ""
 
 
 class ClosedByPeerError(EOFError):
@@ -466,7 +517,7 @@ _is_stamp = validation.checker(tracing.Stamp)
 class Service(rpyc.Service):  # type: ignore[misc]
     """The base class of RPC services. Peers can call the methods whose names start with `exposed_`.
 
-    Arguments are checked against the method's annotations, which `validation.checker` must understand.
+    Arguments are checked against the method's annotations, if it has any, which `validation.checker` must understand.
     """
 
     _parameters: dict[str, validation.Check] = {}  # noqa: RUF012 - each class makes its own
@@ -476,10 +527,8 @@ class Service(rpyc.Service):  # type: ignore[misc]
         cls._parameters = dict(cls._parameters)
         for name, method in vars(cls).items():
             if name.startswith("exposed_"):
-                hints = get_type_hints(method)
-                hints.pop("return", None)
-                expected = GenericAlias(tuple, tuple(hints.values()))
-                cls._parameters[name.removeprefix("exposed_")] = validation.checker(expected)
+                bound = method.__get__(cls, cls)  # its signature has no `self`
+                cls._parameters[name.removeprefix("exposed_")] = validation.arguments_checker(bound)
 
     def called(self, name: str, args: tuple[Any, ...]) -> Any:
         """Run the exposed method *name* and return its result. Raises TypeError for an invalid call.
@@ -493,6 +542,11 @@ class Service(rpyc.Service):  # type: ignore[misc]
         tracing.called("called", name, args[0])
         answer = self._invoke(name, args[1:])
         return tracing.stamp("answer", name), answer
+
+    def locate(self, name: str) -> str:
+        """Return the file and line of the exposed method *name*."""
+        code = inspect.unwrap(getattr(self, f"exposed_{name}")).__code__
+        return f'"{code.co_filename}", line {code.co_firstlineno}'
 
     def _invoke(self, name: str, args: tuple[Any, ...]) -> Any:
         try:
@@ -508,8 +562,8 @@ class Service(rpyc.Service):  # type: ignore[misc]
     def _invalid_call(self, name: str) -> Exception:
         """Return the error for a call that fits no method. Its traceback ends here, so a note says where to look."""
         if name in self._parameters:
-            error, code = TypeError(f"{name}: wrong arguments"), getattr(self, f"exposed_{name}").__code__
-            error.add_note(f'They must match the annotations in "{code.co_filename}", line {code.co_firstlineno}.')
+            error = TypeError(f"{name}: wrong arguments")
+            error.add_note(f"They must match the parameters and the annotations in {self.locate(name)}.")
         else:
             error = TypeError("there is no such method")
             error.add_note(f"{type(self).__name__} has no exposed_{name[:MAX_ERROR_TEXT]}.")

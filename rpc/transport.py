@@ -20,7 +20,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from rpc import module_output, tracing
+from rpc import debugging, module_output, tracing
 from rpc.addresses import (
     accept_only,
     allow_master,
@@ -39,6 +39,7 @@ from rpc.connection import (
     ClosedByPeerError,
     Connection,
     Listener,
+    ProtocolError,
     RemoteError,
     Reply,
     ResourceLimitError,
@@ -144,8 +145,10 @@ def serve(sock: socket.socket, service: Service) -> None:
             close_with_reason(sock, error)
         finally:
             connection.close()
-    except Exception:
+    except (EOFError, OSError, ProtocolError):
         pass  # the connection was closed, or the peer doesn't speak RPyC
+    except Exception as error:
+        debugging.report_bug(error)
 
 
 def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[], None]]:
