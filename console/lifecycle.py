@@ -22,12 +22,13 @@ if TYPE_CHECKING:
 
 def run(commands: Commands, version: str) -> int:
     """Run a master that has these *commands*, and return its exit status."""
+    module_output.note_open_files(environment.is_hosted())
     signals.reset()
     streams.fill_closed_streams()
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
     arguments = command_line.parse(version)
     debugging.install_hooks()
-    if not module_output.IS_UNDER_PDB:
+    if not module_output.is_under_pdb():
         sys.stdout = tagged_output.stream
         sys.stdin = sys.stdin if os.isatty(0) else debugging.NoInput()  # pdb must not read the script
     try:

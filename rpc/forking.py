@@ -125,7 +125,9 @@ def _detach(name: str, run_directory: str, keep: Iterable[int], new_session: boo
     null = os.open(os.devnull, os.O_RDWR)
     for standard in (0, 1):
         os.dup2(null, standard)
-    kept = sorted({2, *keep, *_inherited, *module_output.descriptors(), max(possible_descriptors()) + 1})
+    given = {2, *keep, *_inherited}
+    module_output.replace_foreign(null, given)
+    kept = sorted({*given, *module_output.descriptors(), max(possible_descriptors()) + 1})
     for low, high in pairwise(descriptor for descriptor in kept if descriptor >= 2):
         os.closerange(low + 1, high)
     if setproctitle is not None:

@@ -12,27 +12,32 @@ import select
 import signal
 import sys
 import time
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 import master
 from control.hosts import load_roles
+from rpc import module_output
 
 
 def preload() -> None:
     """Preload the modules that a master and its child processes need."""
     load_roles()
+    module_output.note_open_files()
 
 
 def run_master(options: Sequence[str]) -> NoReturn:
     """Run a master with these options in a forked process, then exit."""
-    status: object = 2
+    status: object = 1
     try:
         sys.argv = ["master.py", *options]
         status = master.main()
     except SystemExit as end:
         status = end.code
+    except Exception:
+        traceback.print_exc()
     finally:
         os._exit(status if isinstance(status, int) else 1)
 
@@ -139,5 +144,7 @@ def _run_child(job: ScriptJob, run_master: Callable[[], NoReturn]) -> NoReturn:
         run_master()
     except OSError as error:
         os.write(2, f"error: {error.filename}: {error.strerror}\n".encode("utf-8", "surrogateescape"))
+    except Exception:
+        traceback.print_exc()
     finally:
         os._exit(2)

@@ -15,6 +15,7 @@ import os
 import select
 import signal
 import time
+import traceback
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import quote
@@ -26,7 +27,7 @@ from control.run_directory import RunDirectory, check_length
 from formats.files import Lock, make_folder
 from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
-from rpc import process_table, tls, tracing, transport
+from rpc import debugging, module_output, process_table, tagged_output, tls, tracing, transport
 from rpc.descriptors import raise_descriptor_limit
 from rpc.forking import inherit
 from rpc.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
@@ -143,16 +144,30 @@ class AgentService(ForkService):
 def main(config: bytes, folder: str) -> NoReturn:
     """Run an agent in *folder* with an encoded `AgentConfig`. Print its greeting, or an error, to stdout."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    agent = None
+    tagged_output.process = "agent"
+    has_greeted = False
     try:
+        roles = _load_roles()
+        module_output.note_open_files()
         agent = _Agent(AgentConfig.from_bytes(config), folder)
         _report(agent.greeting())
-        agent.serve()
+        has_greeted = True
+        agent.serve(roles)
     except BaseException as error:
-        if agent is None:
+        if has_greeted:
+            debugging.report_bug(error)
+        else:
             _report({"error": _describe(error), "in use": isinstance(error, _DirectoryLockedError)})
     finally:
         os._exit(0)
+
+
+def _load_roles() -> Roles:
+    with module_output.importing():  # here, because the master imports this module too
+        import client
+        import watchdog
+
+    return {"watchdog": watchdog.main, "client": client.main}
 
 
 class _DirectoryLockedError(StorageError):
@@ -160,6 +175,10 @@ class _DirectoryLockedError(StorageError):
 
 
 def _describe(error: BaseException) -> str:
+    """Describe a failed start in one line. A bug gets its place, since the user doesn't see an agent's stderr."""
+    if not isinstance(error, OSError | StorageError | MemoryError):
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        return f'{type(error).__name__}: {transport.describe_error(error)} ("{frame.filename}", line {frame.lineno})'
     named = f"{error.filename}: {error.strerror}" if isinstance(error, OSError) and error.filename else None
     return named or transport.describe_error(error) or type(error).__name__
 
@@ -226,12 +245,8 @@ class _Agent:
         largest, _ = largest_timestamp(self._stores)
         return {"address": self._listener.address, "stores": str(self._stores), "largest timestamp": largest}
 
-    def serve(self) -> None:
+    def serve(self, roles: Roles) -> None:
         """Serve the master until the run is over, and then clean up."""
-        import client  # here, because the master imports this module too
-        import watchdog
-
-        roles = {"watchdog": watchdog.main, "client": client.main}
         self._service = AgentService(roles, self._run.path, self._address_prefix, self._stores)
         prepare_to_fork()
         timeout = END_TIMEOUT_SECONDS
