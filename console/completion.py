@@ -62,11 +62,11 @@ def unquote_file_name(typed: str) -> str:
 def matching_files(typed: str) -> list[str]:
     """List the paths that start with the typed text. Directories end with a slash."""
     folder, _, prefix = typed.rpartition("/")
-    directory = os.path.expanduser(folder + "/" if "/" in typed else ".")
     try:
+        directory = os.path.expanduser(folder + "/" if "/" in typed else ".")
         with os.scandir(directory) as entries:
             names = [entry.name + "/" * entry.is_dir() for entry in entries if entry.name.startswith(prefix)]
-    except OSError:
+    except (OSError, ValueError):  # ValueError is for a null character
         return []
     visible = [name for name in names if prefix or not name.startswith(".")]
     return [typed[: len(typed) - len(prefix)] + name for name in sorted(visible)[:MAX_FILES]]

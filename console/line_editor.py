@@ -37,6 +37,7 @@ from prompt_toolkit.styles import Style
 from console.completion import Suggestion, hint, split
 from console.terminal import pending_bytes, wait_for_debugger
 from formats.text import read_stream
+from rpc import debugging
 
 HISTORY_LINES = 2000
 HISTORY_LINE_BYTES = 4096
@@ -268,7 +269,8 @@ class _WordCompleter(Completer):
         words, typed = split(document.text_before_cursor)
         try:
             suggested = self._suggest(words, typed)
-        except Exception:  # a bug here must not interrupt typing
+        except Exception as error:  # a bug here must not interrupt typing
+            debugging.report_bug(error)
             return
         for word, note, has_more in suggested:
             if word.startswith(typed) or (not words and word.lower().startswith(typed.lower())):
@@ -294,7 +296,8 @@ class _HintProcessor(Processor):
         elif document.is_cursor_at_the_end and not app.is_done:
             try:
                 hints = hint(document.text)
-            except Exception:  # a bug here must not interrupt typing
+            except Exception as error:  # a bug here must not interrupt typing
+                debugging.report_bug(error)
                 hints = []
             for text, current in hints:
                 fragments.append(("class:hint.current" if current else "class:hint", self._bracket(text)))

@@ -58,7 +58,9 @@ class ProgressBar:
             self._due = now + BAR_REFRESH_SECONDS
             try:
                 text = _format_bar(self._commands, min(position, self._size), self._size, now - self._started)
-            except Exception:
+            except Exception as error:  # the script runs on without a bar
+                if not isinstance(error, ImportError):  # tqdm is optional
+                    debugging.report_bug(error)
                 self.end()
                 return
             self._drawn = True
@@ -128,7 +130,7 @@ class WaitIndicator:
             self._thread = threading.Thread(target=self._watch, daemon=True)
             try:
                 self._thread.start()
-            except Exception:  # without a thread, the command runs without an indicator
+            except (RuntimeError, MemoryError):  # without a thread, the command runs without an indicator
                 self._thread = None
                 return
         with self._condition:
@@ -172,7 +174,8 @@ class WaitIndicator:
     def _draw(self) -> None:
         try:
             awaited = self._awaited()
-        except Exception:  # the main thread may be changing the cluster; the indicator is not worth an error
+        except Exception as error:  # a bug here must not end the indicator
+            debugging.report_bug(error)
             awaited = ""
         text = f"waiting for {awaited}" if awaited else "waiting"
         text = f"{text} … Ctrl-C gives up"[: max(1, self._columns() - MARGIN)]

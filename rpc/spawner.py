@@ -26,6 +26,7 @@ import signal
 import socket
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from itertools import islice
 from typing import Literal, NoReturn
 
@@ -148,10 +149,10 @@ def _main(
     poller = select.poll()
     poller.register(fd, select.POLLIN)
     try:
-        while True:
-            poller.poll()
-            on_readable()
-    except EOFError:
+        with suppress(EOFError):
+            while True:
+                poller.poll()
+                on_readable()
         service.shut_down(remove_folders)
     except Exception as error:  # report it before the kill
         debugging.report_bug(error)

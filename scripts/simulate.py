@@ -29,6 +29,7 @@ import argparse
 import itertools
 import math
 import time
+import traceback
 from pathlib import Path
 
 from checking.simulator import exhaustive, measurements
@@ -90,7 +91,9 @@ def replay(path: Path) -> int:
     try:
         run_in_memory(schedule, lambda step: print(step, flush=True))
     except Exception as error:
-        print(f"{type(error).__name__}: {error}")
+        print(f"{type(error).__name__}: {error}", flush=True)
+        if not isinstance(error, InvariantError):
+            traceback.print_exc()
         return 1
     print("all invariants held")
     return 0

@@ -107,4 +107,4 @@ def test_any_letter_case(name, spelt):
 
 
 def test_unknown_home_directory() -> None:
-    assert matching_files("~no-such-user/") == []
+    assert matching_files("~no-such-user/") == matching_files("~\0/") == []

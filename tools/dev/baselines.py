@@ -8,6 +8,7 @@ import struct
 import subprocess
 import sys
 import time
+import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -59,7 +60,11 @@ def _two_hops() -> Iterator[socket.socket]:
                     for key, value in cast(list[list[bytes]], _receive(last)):
                         store[key] = value
                     _send(last, True)
-        except BaseException:
+        except (EOFError, ConnectionError):
+            pass  # the measurement is over
+        except Exception:
+            traceback.print_exc()
+        finally:
             os._exit(0)
     for sock in (near, far, last):
         sock.close()
