@@ -21,10 +21,10 @@ from string import Template
 
 from formats.output_paths import OutputError, check_outputs
 from scripts.shared import at_least, called, make_parser, run_main
-from tools.grading.case import Case
 from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
-from tools.grading.scoring import total_points
-from tools.grading.suite import ASSIGNMENT, FILE, read_suite
+from tools.grading.judging.case import Case
+from tools.grading.judging.suite import ASSIGNMENT, FILE, read_suite
+from tools.grading.results.scoring import total_points
 
 _GRADESCOPE_MINUTES = (10, 20, 40)
 """Timeouts that an assignment on Gradescope can have."""

@@ -25,11 +25,11 @@ from pathlib import Path
 from formats.output_paths import OutputError, check_outputs
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
-from tools.grading.explain import explain
 from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests
-from tools.grading.sandbox import Limits
-from tools.grading.scoring import total_points
-from tools.grading.suite import SuiteError, read_suite
+from tools.grading.judging.suite import SuiteError, read_suite
+from tools.grading.results.explain import explain
+from tools.grading.results.scoring import total_points
+from tools.grading.running.sandbox import Limits
 
 MIB = 1 << 20
 

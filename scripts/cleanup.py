@@ -22,7 +22,7 @@ from control.cleanup import Cleanup
 from control.run_directory import search_paths
 from scripts.shared import make_parser
 from scripts.subcommands import PROGRAMS
-from tools.grading.scratch import remove_abandoned
+from tools.grading.running.scratch import remove_abandoned
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:

@@ -38,20 +38,10 @@ from formats.output_paths import OutputError, check_outputs
 from formats.text import printable
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
-from tools.grading.case import Case
-from tools.grading.downloads import find_submissions
-from tools.grading.explain import explain
-from tools.grading.feedback import is_feedback_page, page_paths, write_pages
-from tools.grading.gradebook import Gradebook
-from tools.grading.grader_failures import exit_message
-from tools.grading.locator import AMBIGUOUS, PROGRAMS
-from tools.grading.marksheet import Marksheet
-from tools.grading.reporters import FORMATS, text, write
-from tools.grading.roster import RosterError, read_roster
-from tools.grading.sandbox import Limits, user_problem
-from tools.grading.scoring import CaseResult, Grader, SubmissionResult, collect, total_points
-from tools.grading.settings import normalize_name
-from tools.grading.submissions import (
+from tools.grading.intake.downloads import find_submissions
+from tools.grading.intake.locator import AMBIGUOUS, PROGRAMS
+from tools.grading.intake.roster import RosterError, read_roster
+from tools.grading.intake.submissions import (
     Fault,
     Submission,
     SubmissionError,
@@ -60,8 +50,26 @@ from tools.grading.submissions import (
     choose_python,
     prepare,
 )
-from tools.grading.suite import FILE, SUFFIXES, Suite, SuiteError, describe_unused_output, read_suite, write_template
-from tools.grading.workers import Workers
+from tools.grading.judging.case import Case
+from tools.grading.judging.settings import normalize_name
+from tools.grading.judging.suite import (
+    FILE,
+    SUFFIXES,
+    Suite,
+    SuiteError,
+    describe_unused_output,
+    read_suite,
+    write_template,
+)
+from tools.grading.results.explain import explain
+from tools.grading.results.feedback import is_feedback_page, page_paths, write_pages
+from tools.grading.results.gradebook import Gradebook
+from tools.grading.results.marksheet import Marksheet
+from tools.grading.results.reporters import FORMATS, text, write
+from tools.grading.results.scoring import CaseResult, Grader, SubmissionResult, collect, total_points
+from tools.grading.running.grader_failures import exit_message
+from tools.grading.running.sandbox import Limits, user_problem
+from tools.grading.running.workers import Workers
 
 MIB = 1 << 20
 

@@ -36,16 +36,16 @@ from scripts.shared import at_least, between, make_parser, run_main
 from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
-from tools.grading.case import Case
-from tools.grading.grader_failures import exit_message
-from tools.grading.guarantees import Kind
-from tools.grading.patterns import as_setting
-from tools.grading.sandbox import Limits
-from tools.grading.settings import CaseSettings, SettingError, SubmissionSettings
+from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
+from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.patterns import as_setting
+from tools.grading.judging.settings import CaseSettings, SettingError, SubmissionSettings
+from tools.grading.judging.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
+from tools.grading.running.grader_failures import exit_message
+from tools.grading.running.sandbox import Limits
+from tools.grading.running.workers import Workers
 from tools.grading.short_scripts import short_scripts
-from tools.grading.submissions import Submission, SubmissionError, choose_python, prepare
-from tools.grading.suite import ASSIGNMENT, SuiteError, read_case, read_settings, read_suite
-from tools.grading.workers import Workers
 
 _STRICT = {
     "check": "outputs",

@@ -21,12 +21,12 @@ from formats.commands import Command
 from scripts.assignment import main
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 from tools.grading.bug_search.portable import MARKER
-from tools.grading.case import Case
 from tools.grading.hidden_tests import hidden_scripts
-from tools.grading.marking import mark
-from tools.grading.scoring import CaseResult, total_points
-from tools.grading.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
-from tools.grading.suite import ASSIGNMENT, read_settings, read_suite
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import mark
+from tools.grading.judging.script_rules import MAX_KEY_LENGTH, MAX_VALUE_LENGTH, ScriptRules, first_problem
+from tools.grading.judging.suite import ASSIGNMENT, read_settings, read_suite
+from tools.grading.results.scoring import CaseResult, total_points
 
 
 def assignment(folder: Path, *options: str) -> Sequence[Case]:

@@ -16,7 +16,7 @@ from support.grades import SCRIPT, hand_in, require_namespaces
 from rpc import process_table
 from rpc.deadline import Deadline
 from tools.dev.driver import LIMIT_SECONDS, ROOT
-from tools.grading.interpreters import shell_command
+from tools.grading.intake.interpreters import shell_command
 
 OPTIONS = ["--tests", "suite", "--scripts", "0", "--shrink-time", "0"]
 

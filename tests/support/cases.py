@@ -8,11 +8,11 @@ from submissions.variants import Plain
 
 from checking.outcomes.plan import make_plan
 from tools.grading.bug_search.portable import Commands
-from tools.grading.case import Case
-from tools.grading.marking import Mark, mark
-from tools.grading.sandbox import RunResult
-from tools.grading.settings import CaseSettings
-from tools.grading.suite import make_case
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import Mark, mark
+from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.suite import make_case
+from tools.grading.running.sandbox import RunResult
 
 SCRIPT = b"""\
 joinServer 0

@@ -13,8 +13,8 @@ from rpc import process_table
 from tools.dev.driver import ROOT
 from tools.dev.measure import MASTER, Row, TimedMaster, alternate, cluster, prints, puts, restart_script
 from tools.dev.scale_benchmarks import has_memory_for_1000_servers
-from tools.grading.isolation import become_subreaper
-from tools.grading.process_tree import has_children
+from tools.grading.running.isolation import become_subreaper
+from tools.grading.running.process_tree import has_children
 
 SHORT_RUN_SECONDS = 6.0
 """Runs with less CPU time are repeated more often, because a moment of load can change one by a third."""

@@ -24,11 +24,11 @@ from typing import NamedTuple
 
 from formats.commands import Command
 from tools.grading.bug_search.portable import Commands
-from tools.grading.scoring import total_points
-from tools.grading.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
-from tools.grading.settings import GENERATED_TAG, CaseSettings
+from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
+from tools.grading.judging.settings import GENERATED_TAG, CaseSettings
+from tools.grading.judging.suite import FILE, make_case, read_settings, read_suite
+from tools.grading.results.scoring import total_points
 from tools.grading.short_scripts import partitioned_scripts
-from tools.grading.suite import FILE, make_case, read_settings, read_suite
 from tools.grading.wrong_stores import Bug, detects
 
 MAX_HIDDEN_TESTS = 1_000

@@ -13,7 +13,7 @@ from string import ascii_letters, digits
 
 from formats.commands import Command, CommandName
 from tools.grading.bug_search.portable import Commands, make_portable
-from tools.grading.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS, ScriptRules
+from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS, ScriptRules
 
 _MAX_LINES = 50
 """A script starts no further action once it is this long."""

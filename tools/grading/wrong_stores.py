@@ -12,11 +12,11 @@ from enum import Enum, auto
 from typing import NamedTuple, assert_never
 
 from formats.commands import Command
-from tools.grading.case import Case
-from tools.grading.guarantees import ERR_DEP, ERR_KEY
-from tools.grading.output import ParsedOutput
-from tools.grading.readings import check_output
-from tools.grading.script_rules import ScriptRules
+from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import ERR_DEP, ERR_KEY
+from tools.grading.judging.output import ParsedOutput
+from tools.grading.judging.readings import check_output
+from tools.grading.judging.script_rules import ScriptRules
 
 
 class Bug(Enum):

@@ -21,10 +21,10 @@ from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, like_docker, 
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
-from tools.grading.interpreters import base_python
-from tools.grading.sandbox import Limits
-from tools.grading.settings import GENERATED_TAG, SubmissionSettings
-from tools.grading.suite import read_suite
+from tools.grading.intake.interpreters import base_python
+from tools.grading.judging.settings import GENERATED_TAG, SubmissionSettings
+from tools.grading.judging.suite import read_suite
+from tools.grading.running.sandbox import Limits
 
 IS_ROOT = os.geteuid() == 0
 

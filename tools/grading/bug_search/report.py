@@ -9,11 +9,11 @@ from pathlib import Path
 from formats.output_paths import check_outputs
 from formats.text import printable
 from tools.grading.bug_search.search import STDIN_HINT, Finding
-from tools.grading.feedback import failure_page
-from tools.grading.guarantees import Kind
-from tools.grading.output import ParsedOutput, read_lines
-from tools.grading.patterns import resemble_answers
-from tools.grading.verdict import check_run
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.output import ParsedOutput, read_lines
+from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.verdict import check_run
+from tools.grading.results.feedback import failure_page
 
 _MAX_RAW_LINES = 12
 _MAX_WIDTH = 60

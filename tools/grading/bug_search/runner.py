@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from formats.text import printable
-from tools.grading.case import Case
-from tools.grading.grader_failures import GraderError, failure_of_run
-from tools.grading.guarantees import Kind, RunViolation
-from tools.grading.marking import Mark, check_guarantees, compare_output
-from tools.grading.sandbox import Limits, RunResult
-from tools.grading.scoring import make_job
-from tools.grading.submissions import Submission
-from tools.grading.workers import Workers
+from tools.grading.intake.submissions import Submission
+from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.marking import Mark, check_guarantees, compare_output
+from tools.grading.results.scoring import make_job
+from tools.grading.running.grader_failures import GraderError, failure_of_run
+from tools.grading.running.sandbox import Limits, RunResult
+from tools.grading.running.workers import Workers
 
 _TIMEOUT_FACTOR = 3
 """How much more time a run gets when it is repeated after a timeout."""

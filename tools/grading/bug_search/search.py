@@ -16,8 +16,8 @@ from formats.text import printable
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.runner import Trial, TrialRunner, evaluate
 from tools.grading.bug_search.shrinker import shrink
-from tools.grading.case import Case
-from tools.grading.crashes import (
+from tools.grading.judging.case import Case
+from tools.grading.judging.crashes import (
     crash_of,
     ended_with_input,
     environment_cause,
@@ -25,12 +25,12 @@ from tools.grading.crashes import (
     notes_of_stderr,
     shows_failure,
 )
-from tools.grading.expected import ExpectationError
-from tools.grading.guarantees import Kind, RunViolation
-from tools.grading.output import ParsedOutput, read_lines
-from tools.grading.patterns import candidate_patterns, resemble_answers
-from tools.grading.settings import CaseSettings
-from tools.grading.suite import make_case
+from tools.grading.judging.expected import ExpectationError
+from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.output import ParsedOutput, read_lines
+from tools.grading.judging.patterns import candidate_patterns, resemble_answers
+from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.suite import make_case
 
 _FAILURES_IN_A_ROW = 3
 _REPETITIONS = 10

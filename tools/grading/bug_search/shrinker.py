@@ -7,7 +7,7 @@ from itertools import combinations, permutations
 
 from formats.commands import Command, CommandName
 from tools.grading.bug_search.portable import MARKER, Commands, make_portable
-from tools.grading.script_rules import CLIENT_IDS, SERVER_IDS
+from tools.grading.judging.script_rules import CLIENT_IDS, SERVER_IDS
 
 _Candidates = Iterator[Iterable[Command]]
 

@@ -17,15 +17,15 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from formats.text import listed, printable
-from tools.grading.attention import concerns
-from tools.grading.case import Case
-from tools.grading.grader_failures import diagnose
-from tools.grading.reporters import failure_details, summary
-from tools.grading.sandbox import Limits
-from tools.grading.scoring import CaseResult, Grader
-from tools.grading.settings import SubmissionSettings
-from tools.grading.submissions import Fault, Submission, choose_python, prepare
-from tools.grading.workers import Workers
+from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
+from tools.grading.judging.case import Case
+from tools.grading.judging.settings import SubmissionSettings
+from tools.grading.results.attention import concerns
+from tools.grading.results.reporters import failure_details, summary
+from tools.grading.results.scoring import CaseResult, Grader
+from tools.grading.running.grader_failures import diagnose
+from tools.grading.running.sandbox import Limits
+from tools.grading.running.workers import Workers
 
 PREPARED = "prepared.json"
 """The file in the zip that holds the cases, rules and limits."""

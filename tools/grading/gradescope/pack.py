@@ -13,11 +13,11 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from tools.grading.case import Case
 from tools.grading.gradescope.autograder import PREPARED
-from tools.grading.sandbox import Limits
-from tools.grading.settings import SubmissionSettings
-from tools.grading.workers import ROOT
+from tools.grading.judging.case import Case
+from tools.grading.judging.settings import SubmissionSettings
+from tools.grading.running.sandbox import Limits
+from tools.grading.running.workers import ROOT
 
 _MODULES = (
     "tools/grading/**/*.py",

@@ -15,11 +15,11 @@ from rpc.process_table import HAS_PROC
 from tools.grading.bug_search.report import describe
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
-from tools.grading.settings import CaseSettings
+from tools.grading.intake.submissions import Submission
+from tools.grading.judging.settings import CaseSettings
+from tools.grading.judging.suite import make_case
+from tools.grading.running.workers import Workers
 from tools.grading.short_scripts import short_scripts
-from tools.grading.submissions import Submission
-from tools.grading.suite import make_case
-from tools.grading.workers import Workers
 
 pytestmark = pytest.mark.skipif(not HAS_PROC, reason="the sandbox requires Linux")
 

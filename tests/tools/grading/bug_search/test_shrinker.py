@@ -11,8 +11,8 @@ from support.cases import guarantee_case, run_variant
 
 from tools.grading.bug_search.portable import Commands
 from tools.grading.bug_search.shrinker import shrink
-from tools.grading.marking import check_guarantees
-from tools.grading.script_rules import first_problem
+from tools.grading.judging.marking import check_guarantees
+from tools.grading.judging.script_rules import first_problem
 from tools.grading.short_scripts import short_scripts
 
 

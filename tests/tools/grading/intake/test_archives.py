@@ -1,0 +1,66 @@
+"""Unpacking stays within the target folder and the size limit."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    hand_in,
+    tarred,
+    zipped,
+)
+
+from tools.grading.intake.archives import ArchiveError, Unpacker
+
+both_formats = pytest.mark.parametrize("pack", [zipped, tarred])
+
+
+def unpack(tmp_path: Path, data: bytes, unpacker: Unpacker | None = None, name: str = "target") -> Path:
+    (tmp_path / "kvs.zip").write_bytes(data)
+    (unpacker or Unpacker()).unpack(tmp_path / "kvs.zip", tmp_path / name)
+    return tmp_path / name
+
+
+@both_formats
+@pytest.mark.filterwarnings("ignore:Duplicate name")
+def test_nothing_leaves_the_target(tmp_path: Path, pack) -> None:
+    outside = hand_in(tmp_path / "outside", {"old": "old"})
+    names = ["../outside/a", "..\\outside\\b", f"{outside}/c", "folder/d", "file"]
+    links = {"folder": str(outside), "file": f"{outside}/old", "up": "..", "here": ".", "chain": "here/.."}
+    links |= {"parent": str(outside), "parent/link": "x"}
+    target = unpack(tmp_path, pack(dict.fromkeys(names, "new"), links))
+    assert [(path.name, path.read_text()) for path in outside.iterdir()] == [("old", "old")]
+    assert [path.name for path in target.iterdir() if path.is_symlink()] == ["here"]
+
+
+@both_formats
+def test_size_limit_spans_archives(tmp_path: Path, pack) -> None:
+    data, unpacker = pack({"big": bytes(600_000)}), Unpacker(max_bytes=1 << 20)
+    unpack(tmp_path, data, unpacker, "first")
+    with pytest.raises(ArchiveError, match="more than 1 MiB"):
+        unpack(tmp_path, data, unpacker, "second")
+    assert not [*(tmp_path / "second").iterdir()]
+
+
+@both_formats
+def test_file_count_limit(tmp_path: Path, pack) -> None:
+    with pytest.raises(ArchiveError, match="more than 2 files"):
+        unpack(tmp_path, pack(dict.fromkeys("abc", "")), Unpacker(max_files=2))
+
+
+@both_formats
+def test_truncated_archive(tmp_path: Path, pack) -> None:
+    data = pack({"master.py": str([*range(9_000)])})
+    with pytest.raises(ArchiveError, match="can't be unpacked"):
+        unpack(tmp_path, data[: len(data) // 2])
+
+
+def test_hard_links_and_fifos(tmp_path: Path) -> None:
+    source = hand_in(tmp_path / "source", {"a": "text"})
+    os.link(source / "a", source / "b")
+    os.mkfifo(source / "pipe")
+    target = unpack(tmp_path, Path(shutil.make_archive(str(source), "tar", source)).read_bytes())
+    assert {path.name: path.is_file() and path.read_text() for path in target.iterdir()} == {"a": "text", "b": "text"}

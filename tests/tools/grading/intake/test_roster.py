@@ -1,0 +1,202 @@
+"""Reading class lists and matching their students with submissions."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    CORRECT,
+    SCRIPT,
+    SHELL,
+    grade,
+    hand_in,
+    zipped,
+)
+
+from tools.grading.intake.downloads import find_submissions
+from tools.grading.intake.owners import match_students
+from tools.grading.intake.roster import RosterError, read_roster
+from tools.grading.intake.submissions import Submission
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+
+
+@pytest.mark.long
+def test_every_student_is_listed(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nZoë,team\nEve,eve\nAnn,ann.zip\nMax,\nJo,team\n"})
+    folder = hand_in(
+        tmp_path / "in", {"ann.zip": zipped({"master.py": CORRECT}), "guest.py": CORRECT, "team.py": CORRECT}
+    )
+    options = ["--class", tmp_path / "class.csv", "--csv", tmp_path / "marks.csv"]
+    done = grade(tests, "--submissions", *folder.iterdir(), *options)
+    assert done.returncode == 0
+    assert done.stderr == f"warning: {tmp_path}/class.csv: no row matches the submission 'guest'\n"
+    assert done.stdout.endswith("Needs your attention:\n  guest: it matches no row of the class list\n")
+    assert (tmp_path / "marks.csv").read_text("utf-8-sig").splitlines() == [
+        "submission,score,one,problem",
+        "(points),1.0,1.0,",
+        "Zoë,1.0,1.0,",
+        "Eve,0,0,nothing was handed in",
+        "Ann,1.0,1.0,",
+        "Max,0,0,nothing was handed in",
+        "Jo,1.0,1.0,",
+        "guest,1.0,1.0,",
+    ]
+
+
+@pytest.mark.long
+def test_ambiguous_row(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nAnn Lee,ann\n"})
+    folder = hand_in(tmp_path / "in", {"ann.py": CORRECT, "ann.sh": SHELL})
+    done = grade(tests, "--submissions", *sorted(folder.iterdir()), "--class", tmp_path / "class.csv")
+    assert done.returncode == 0
+    assert "\n  Ann Lee: several submissions match this student: ann.py and ann.sh\n" in done.stdout
+    assert done.stdout.endswith("  ann.sh: it is not certain whose submission this is\n")
+
+
+def matches(tmp_path: Path, content: str | bytes, *submissions: Submission) -> list[tuple[str, int | str | None]]:
+    """List each student with the index of their submission, "?" if that is uncertain, or None if there is none."""
+    roster = read_roster(hand_in(tmp_path, {"class.csv": content}) / "class.csv")
+    found = match_students(roster, submissions).items()
+    return [(student.name, "?" if match.doubt else match.submission) for student, match in found]
+
+
+def owners(tmp_path: Path, content: str, *files: str) -> list[int | str | None]:
+    """Match files by their names, as `matches` does, and leave out the students' names."""
+    folder = hand_in(tmp_path / "in", dict.fromkeys(files, CORRECT))
+    submissions = find_submissions([folder / file for file in files], tmp_path)
+    return [owner for _, owner in matches(tmp_path, content, *submissions)]
+
+
+@pytest.mark.parametrize(
+    ("cell", "owner"),
+    [
+        ("ann.zip", 0),
+        ("Ann", 0),
+        ("ann ", 0),
+        ("ANN.tar.gz", 0),
+        ("ann.lee", None),
+        ("Bob", 2),
+        ("BOB", "?"),
+        ("zoë", 3),
+    ],
+)
+def test_loose_matching(tmp_path: Path, cell: str, owner: int | str | None) -> None:
+    submissions = map(Submission, ("ann", "bob", "Bob", "zoe\u0308"))
+    assert matches(tmp_path, f"submission,name\n{cell},X\n", *submissions) == [("X", owner)]
+
+
+def test_team_with_two_spellings_needs_attention(tests: Path, tmp_path: Path) -> None:
+    hand_in(tmp_path, {"class.csv": "name,submission\nAnn,al\nAl,AL\n", "al.py": CORRECT})
+    stdout = grade(tests, "--submissions", tmp_path / "al.py", "--class", tmp_path / "class.csv").stdout
+    assert stdout.count("1 of 1 points") == stdout.count("AL and al in the class list were taken for one team's") == 2
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("delimiter", ",;\t")
+def test_spreadsheet_exports(tmp_path: Path, encoding: str, delimiter: str) -> None:
+    text = "Distributed systems, spring\r\n\r\nid| Name |SUBMISSION\r\n||\r\n1|Zoë Š|zoe\r\n\r\n2|Eve\r\n"
+    content = text.replace("|", delimiter).encode(encoding)
+    assert matches(tmp_path, content, Submission("zoe")) == [("Zoë Š", 0), ("Eve", None)]
+
+
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        ("leeann_102_900_a.py", [None, 0, None]),
+        ("team_one_102_900_a.py", [None, 0, None]),
+        ("leeann_102_900_2025_a.py", [None, 0, None]),
+        ("शर्माराम_103_900_a.py", [None, None, 0]),
+        ("JD.py", [None, None, 0]),
+        ("jd@example.com.py", [None, None, 0]),
+        ("शर्मा, राम.py", [None, None, 0]),
+        ("Lee, Ann.py", ["?", "?", None]),
+        ("leeann_103_900_a.py", [None, None, "?"]),  # The name contradicts the id.
+        ("team_101_102_900_a.py", ["?", None, None]),  # The group may be called team_101.
+        ("102.py", ["?", "?", None]),  # One student's SIS id is another's Canvas id.
+        ("101.py", [0, None, None]),
+        ("Ann Lee_101_assignsubmission_file_a.py", [None, None, None]),
+        ("anon_10001_900_a.py", [None, None, None]),
+    ],
+)
+def test_canvas_owner(tmp_path: Path, file: str, expected: list[int | str | None]) -> None:
+    rows = "Lee,Ann,101,102,al1\nLee,Ann,102,,al2\nशर्मा,राम,103,,jd@example.com\nDoe,Jo,10001,,doe\n"
+    assert owners(tmp_path, "LastName,FirstName,ID,SIS User ID,SIS Login ID\n" + rows, file) == [*expected, None]
+
+
+@pytest.mark.parametrize(
+    ("teams", "folder", "expected"),
+    [
+        (["T_1", "T_1", "T_2"], "T 1_3", [0, 0, None]),
+        (["Ann & Bob", "Ann & Bob", "Red"], "Ann amp; Bob_3", [0, 0, None]),
+        (["Lab 1-11", "Lab 11-1", "C#"], "Lab 1-11_3", [0, None, None]),
+        (["C++", "C#", "c#"], "C#_1", [None, 0, None]),
+        (["a > b", "I <3 KVS", "a < b"], "a gt; b_9", [0, None, None]),
+        (["a > b", "I <3 KVS", "a < b"], "I _9", [None, 0, None]),
+        (["T_1", "T 1", "T1"], "T 1_9", ["?", "?", None]),
+        (["A* Team", "A Team", "Why?"], "A_ Team_9", [0, None, None]),
+        (["A* Team", "Why", "Why?"], "Why__9", [None, None, 0]),
+        (["Team 1.", "Team 1.", "Team 2."], "Team 1_3", [0, 0, None]),
+        (["C++", "Go", "Go"], "C#_9", ["?", None, None]),
+        (["Red", "Red", "Blue"], "Green_3", [None, None, None]),
+        (["Red", "Red", "Blue"], "Blue-Cy ONeil_3", [None, None, 0]),
+        (["Default group", "Red", "Red"], "Default group", [0, None, None]),
+        (["", "", ""], "Green_3", [None, None, None]),
+        (["", "", ""], "Participant_3", [None, None, 0]),
+        (["", "", ""], "Doe, Zoe_1", [0, None, None]),
+    ],
+)
+def test_moodle_owner(tmp_path: Path, teams: list[str], folder: str, expected: list[int | str | None]) -> None:
+    rows = "Participant 1,Zoë Doe,{},\nParticipant 2,Bob Roy,{},\nParticipant 3,Cy O'Neil,{},\n".format(*teams)
+    file = f"{folder}_assignsubmission_file_master.py"
+    assert owners(tmp_path, "Identifier,Full name,Group,Grade\n" + rows, file) == expected
+
+
+@pytest.mark.parametrize(
+    ("teams", "names", "expected"),
+    [
+        (["Team 1", "Team 1", "Team 2"], ["team-1", "Team2"], [0, 0, 1]),
+        (["A* Team", "R&D", "Lab 1-11"], ["a_team", "rd", "lab111"], [0, 1, 2]),
+        (["Lab 1-11", "Lab 11-1", "Red"], ["lab111"], ["?", "?", None]),
+        (["Lab 1-11", "Lab 11-1", "Red"], ["lab111", "Lab 1-11"], [1, "?", None]),
+        (["Lab 1-11", "Red", "Red"], ["lab-11-1"], ["?", None, None]),
+        (["Team 1", "Red", "Red"], ["team-1", "team_1"], ["?", None, None]),
+        (["Team 1", "Red", "Red"], ["team-1", "team 1"], [1, None, None]),
+        (["", "", ""], ["3", "ann"], [1, None, 0]),
+        (["Team 3", "Team 3", "Red"], ["3"], [None, None, "?"]),
+    ],
+)
+def test_loosely_named_submissions(
+    tmp_path: Path, teams: list[str], names: list[str], expected: list[int | str | None]
+) -> None:
+    rows = "Participant 1,Ann,{},\nParticipant 2,Bob,{},\nParticipant 3,Cy,{},\n".format(*teams)
+    assert owners(tmp_path, "Identifier,Full name,Group,Grade\n" + rows, *(f"{name}.py" for name in names)) == expected
+
+
+def test_long_cell(tmp_path: Path) -> None:
+    content = "Identifier,Full name,Grade,Online text\nParticipant 1,Ann,," + "x" * 200_000
+    assert owners(tmp_path, content, "Ann.py") == [0]
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("login,student\nann,Ann\n", "needs columns named submission and name"),
+        (zipped({"xl/workbook.xml": ""}), "export the class list as CSV"),
+        ('submission,name\nann,"Ann\nbob,Bob\n', "a quotation mark in row 2 is never closed"),
+        ("submission,name\n" + "a,b\n" * 100_000, "more than 100,000 lines"),
+    ],
+    ids=["columns", "xlsx", "open quote", "many rows"],
+)
+def test_unusable_list(tmp_path: Path, content: str | bytes, message: str) -> None:
+    with pytest.raises(RosterError, match=message):
+        matches(tmp_path, content)
+
+
+def test_oversized_list_is_one_error(tests: Path) -> None:
+    done = grade(tests, "--submissions", tests, "--class", "/dev/zero")
+    assert (done.returncode, done.stderr) == (2, "error: /dev/zero: the file is larger than the limit of 16 MiB\n")

@@ -1,0 +1,68 @@
+"""Dividing an output into answers for the guarantee checker."""
+
+from __future__ import annotations
+
+import pytest
+from support.cases import CORRECT, marked
+
+from tools.grading.judging import readings
+from tools.grading.judging.guarantees import Kind
+
+START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
+
+
+@pytest.mark.parametrize("stores", [b"printStore 0\nprintStore 1", b"printStore 1\nprintStore 0"])
+def test_either_store_may_be_the_empty_one(stores: bytes) -> None:
+    script = START + b"breakConnection 0 1\nput 5 x a\n" + stores
+    assert [marked(b"x:a\n" * n, script=script, check="guarantees").correct for n in range(3)] == [False, True, False]
+
+
+def test_exponentially_many_readings() -> None:
+    """Any 6 of the 12 stores may be the empty ones. A later violation is still found."""
+    script = START + b"put 5 x a\n" + b"killServer 1\njoinServer 1\nprintStore 1\n" * 12 + b"get 5 x"
+    assert marked(b"x:a\n" * 7, script=script, check="guarantees").correct
+    (violation,) = marked(b"x:a\n" * 6 + b"x:ERR_KEY", script=script, check="guarantees").violations
+    assert violation.kind is Kind.READ_YOUR_WRITES
+
+
+def test_merged_reading_keeps_the_undisputed_answers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readings, "_MAX_READINGS", 0)  # merge after every answer
+    script = START + b"joinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
+    (violation,) = marked(b"x:b\nx:a\n", script=script, check="guarantees").violations
+    assert violation.kind is Kind.MONOTONIC_READS
+
+
+def test_truncated_value() -> None:
+    script = START + b"put 5 x " + b"a" * 2000 + b"\nget 5 x"
+    (violation,) = marked(b"x:" + b"a" * 1022, script=script, check="guarantees").violations
+    assert violation.message.endswith("only the first 1,022 of the value's 2,000 characters.")
+
+
+@pytest.mark.parametrize(("first", "unanswered"), [(b"Client 5 x:a", 5), (b"x: a", 0)])
+def test_first_malformed_line_is_marked(first: bytes, unanswered: int) -> None:
+    """Reading fails only later, at the well-formed y:b."""
+    script = START + b"put 5 x a\nget 5 x\nput 5 y b\nget 5 x\nget 5 x\nprintStore 0"
+    (violation,) = marked(first + b"\nx:a\ny:b\n", script=script, check="guarantees").violations
+    assert (violation.output_line, violation.unanswered) == (1, unanswered)
+
+
+def test_answers_without_keys() -> None:
+    settings = {"check": "guarantees", "pattern": "^(?P<value>.*)$"}
+    assert marked(b"red\nbig\nbig\nred\nERR_KEY\nred", **settings).correct
+    assert marked(b"red\nbig\nbig\nERR_KEY\nred", **settings).violations[0].kind is Kind.CONVERGENCE
+
+
+@pytest.mark.parametrize(
+    ("output", "message"),
+    [
+        (b"a:red\n", "Line 9 (get 6 b) has no answer of the form key:value; the output ends before it."),
+        (b"a:red\nb=big\n", "the next output is 'b=big'."),
+        (CORRECT + b"b:big\n", "more answers than the script asks for, such as 'b:big'."),
+        (CORRECT + b"bye\n", "a line that is not an answer: 'bye'."),
+        (CORRECT + b"old:value\n", "The script has no key old; is a data file left over from an earlier run?"),
+        (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
+    ],
+)
+def test_wrong_format_is_one_violation(output: bytes, message: str) -> None:
+    (violation,) = marked(output, check="guarantees").violations
+    assert violation.kind is Kind.FORMAT and violation.message.endswith(message)

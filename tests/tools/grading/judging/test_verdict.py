@@ -1,0 +1,84 @@
+"""Checking a run that hung, crashed or printed in the wrong place."""
+
+from __future__ import annotations
+
+import signal
+from itertools import islice
+
+import pytest
+from submissions.variants import Plain
+from support.cases import CORRECT, SCRIPT, case, guarantee_case, run_variant
+
+from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.verdict import check_run
+from tools.grading.running.sandbox import RunResult
+from tools.grading.short_scripts import short_scripts
+
+CASE = case(check="guarantees")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("ending", "status"), [("time", 0), ("memory", 0), ("ended", -signal.SIGSEGV)])
+def test_output_that_is_cut_off_violates_nothing(ending: str, status: int) -> None:
+    for script in islice(short_scripts(3), 4):
+        test = guarantee_case(script, durable=True, client_cache=False)
+        output = run_variant(Plain(), test).stdout
+        for size in range(min(len(output), 50)):
+            (violation,) = check_run(test, RunResult(output[:size], b"", ending, status)).violations
+            assert violation.kind in (Kind.HANG, Kind.CRASH)
+
+
+def test_store_that_is_cut_off_violates_nothing() -> None:
+    test = case(b"joinServer 0\njoinClient 5 0\nput 5 x v1\nput 5 y v22\nprintStore 0", check="guarantees")
+    for size in range(len(b"x:v1\ny:v22\n")):
+        (hang,) = check_run(test, RunResult(b"x:v1\ny:v22"[:size], b"", "time")).violations
+        assert hang.unanswered == 5
+
+
+def test_wrong_answer_before_a_hang_is_reported() -> None:
+    violations = check_run(CASE, RunResult(b"a:ERR_KEY\n", b"", "time")).violations
+    assert [violation.kind for violation in violations] == [Kind.HANG, Kind.READ_YOUR_WRITES]
+
+
+@pytest.mark.parametrize(("lines", "unanswered"), [(0, 7), (1, 9), (2, 10), (3, 10), (4, 11), (5, 12)])
+def test_hang_names_the_first_unanswered_line(lines: int, unanswered: int) -> None:
+    verdict = check_run(CASE, RunResult(b"".join(CORRECT.splitlines(True)[:lines]), b"", "time"))
+    (hang,) = verdict.violations
+    assert hang.unanswered == unanswered and f"Line {unanswered} (" in hang.message
+    assert not verdict.answers_correct
+
+
+@pytest.mark.parametrize(("rest", "ending"), [(b"", "of its input."), (b"\nstabilize", "is stuck after line 12.")])
+def test_program_that_does_not_exit(rest: bytes, ending: str) -> None:
+    verdict = check_run(case(SCRIPT + rest, check="guarantees"), RunResult(CORRECT, b"", "time", may_buffer=True))
+    (hang,) = verdict.violations
+    assert "It printed every answer, but did not exit" in hang.message and hang.message.endswith(ending)
+    assert verdict.answers_correct and not hang.unanswered
+
+
+@pytest.mark.parametrize(
+    ("script", "output", "may_buffer", "hint"),
+    [
+        (SCRIPT, b"", True, True),
+        (SCRIPT, b"", False, False),
+        (SCRIPT, b"a:red\n", True, False),
+        (b"joinServer 0", b"", True, False),
+    ],
+)
+def test_flushing_is_mentioned_if_it_could_be_the_cause(
+    script: bytes, output: bytes, may_buffer: bool, hint: bool
+) -> None:
+    run = RunResult(output, b"", "time", may_buffer=may_buffer)
+    (hang,) = check_run(case(script, check="guarantees"), run).violations
+    assert ("flush" in hang.message) == hint
+
+
+@pytest.mark.parametrize("answer", ["a:red", "12:00:01 result: a = red"])
+def test_answers_on_stderr(answer: str) -> None:
+    (violation,) = check_run(CASE, RunResult(b"", f"put 5 a red\n{answer}\nbye".encode(), "ended")).violations
+    assert violation.message.endswith(f"belong on stdout, but it printed '{answer}' on stderr. End of stderr: bye")
+
+
+def test_log_line_leaves_the_answers_correct() -> None:
+    verdict = check_run(CASE, RunResult(CORRECT + b"bye\n", b"", "ended"))
+    assert verdict.answers_correct and [violation.output_line for violation in verdict.violations] == [7]

@@ -1,0 +1,126 @@
+"""What the teacher is told about marks that may mislead."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from support import cases
+from support.grades import CORRECT, SCRIPT, grade, hand_in
+
+from tools.grading.intake.submissions import Submission
+from tools.grading.judging.marking import mark
+from tools.grading.judging.suite import read_suite
+from tools.grading.results.attention import concerns
+from tools.grading.results.scoring import CaseResult
+from tools.grading.running.sandbox import RunResult
+
+ALL_OR_NOTHING = [{"check": "guarantees"}, {"credit": "script"}]
+
+
+def assess(run: RunResult, **settings: object) -> tuple[CaseResult, list[str]]:
+    case = cases.case(**settings)
+    result = CaseResult(case, 1, (mark(case, run),), 0)
+    return result, [*concerns(Submission("ann"), [result])]
+
+
+@pytest.mark.parametrize("settings", ALL_OR_NOTHING)
+@pytest.mark.parametrize(
+    ("run", "cause"),
+    [
+        (RunResult(cases.CORRECT, b"", "time", cut_off=True), "timed out"),
+        (RunResult(b"listening\n" + cases.CORRECT, b"", "ended"), "'listening'"),
+    ],
+    ids=["no exit", "log line"],
+)
+def test_zero_for_correct_answers(run: RunResult, cause: str, settings: dict[str, str]) -> None:
+    result, (concern,) = assess(run, **settings)
+    assert result.score == 0 and result.shown.notes[0].startswith("All answers are correct.")
+    assert concern.startswith("all answers were correct in case") and cause in concern
+    assert assess(run)[1] == []  # Correct lines count by default.
+    wrong = run._replace(stdout=run.stdout.replace(b"a:red", b"a:ERR_KEY", 1))
+    assert assess(wrong, **settings)[1] == []
+
+
+@pytest.mark.parametrize("settings", [{}, *ALL_OR_NOTHING])
+@pytest.mark.parametrize(
+    "output", [cases.CORRECT.replace(b":", b": "), b"> > " + cases.CORRECT.replace(b"\n", b"\n> ")]
+)
+def test_points_lost_to_the_format(output: bytes, settings: dict[str, str]) -> None:
+    result, (concern,) = assess(RunResult(output, b"", "ended"), **settings)
+    assert result.score < 1
+    assert concern.startswith("only its output format was wrong in case") and result.shown.suggested_pattern in concern
+    assert assess(RunResult(output.replace(b"red", b"ERR_KEY", 1), b"", "ended"), **settings)[1] == []
+
+
+@pytest.mark.long
+def test_expected_output_with_unknown_suffix(tmp_path: Path) -> None:
+    files = {
+        "one.exp": "a:b\n",
+        "one.txt.sol": "b\n",
+        "one.md": "Tests a:b.\n",
+        "one.txt.bak": SCRIPT,
+        "x.exp": "a:b\n",
+    }
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, **files})
+    done = grade(tests, "--master", "echo a:b")
+    attention = done.stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert done.returncode == 0
+    assert [line.partition(": not used")[0] for line in attention] == [f"  {tests}/one.exp", f"  {tests}/one.txt.sol"]
+
+
+@pytest.mark.parametrize("starved", [False, True])
+def test_failure_on_a_busy_machine(starved: bool) -> None:
+    for ending in ("time", "ended"):
+        _, found = assess(RunResult(b"", b"", ending, starved=starved))
+        assert found == ["it failed case while the machine was busy, so grade it again"] * starved
+    assert assess(RunResult(cases.CORRECT, b"", "ended", starved=starved))[1] == []
+
+
+def test_interrupted_store_is_not_explained_as_a_bug() -> None:
+    script = b"joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 a x\nput 5 b y\nstabilize\nprintStore 0\nprintStore 1"
+    result = mark(cases.case(script), RunResult(b"a:x\nb:y\na:x\nb:", b"", "time", seconds=9, cut_off=True))
+    (difference,) = result.differences
+    assert difference.why == ("The program was killed here, so this answer may be incomplete.",)
+    assert result.notes == ("It timed out after 9 s and was killed.",)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_required", [False, True])
+def test_program_without_processes(tmp_path: Path, is_required: bool) -> None:
+    settings = "[defaults]\n" + "separate_processes = true\n" * is_required
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "tests.toml": settings})
+    folder = hand_in(tmp_path / "in", {"fake.py": CORRECT, "real.py": f"import os\nos.system('true')\n{CORRECT}"})
+    results, _, attention = grade(tests, "--submissions", *folder.iterdir()).stdout.partition("Needs your attention:\n")
+    assert results.count("1 of 1 points") == 2
+    assert [line.partition(",")[0] for line in attention.splitlines()] == [
+        "  fake: it never started another process"
+    ] * is_required
+
+
+@pytest.mark.long
+def test_compile_error_is_shown_once(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "#: check = 'guarantees'\n" + SCRIPT})
+    done = grade(tests, "--submissions", hand_in(tmp_path / "ann", {"master.py": "def f(:"}), "--feedback", tmp_path)
+    assert done.stdout.count("SyntaxError") == (tmp_path / "ann.html").read_text().count("SyntaxError") == 1
+    assert "two  0/1  the same error as in one\n" in done.stdout
+
+
+@pytest.mark.long
+def test_empty_script_earns_nothing(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": "# to do\n\n"})
+    done = grade(tests, "--master", "true")
+    assert (done.returncode, done.stderr) == (
+        0,
+        f"warning: {tests}/two.txt: the script has no commands, so it was skipped\n",
+    )
+    assert "0 of 1 points" in done.stdout
+
+
+@pytest.mark.parametrize("outputs", [{}, {"one.out": "a:b\n"}])
+@pytest.mark.parametrize("check", ["outputs", "guarantees"])
+def test_script_that_needs_a_free_choice(tmp_path: Path, check: str, outputs: dict[str, str]) -> None:
+    script = f"#: check = '{check}'\n" + SCRIPT.replace("put", "killServer 0\njoinServer 0\nput")
+    suite = read_suite(hand_in(tmp_path, {"one.txt": script, **outputs}))
+    assert len(suite.cases) == 1
+    assert [" line 6 " in warning for warning in suite.warnings] == [True] * (check == "guarantees")

@@ -1,0 +1,82 @@
+"""Explanations of wrong answers."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tools.grading.judging.marking import mark
+from tools.grading.judging.suite import read_suite
+from tools.grading.results.explain import explain
+from tools.grading.running.sandbox import RunResult
+
+SERVERS = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
+
+STORES = SERVERS + "put 5 b big\nput 5 a red\nstabilize\nbreakConnection 0 1\nput 5 a blue\nprintStore 1\nget 6 a\n"
+
+PARTITIONED = (
+    "Client 5 wrote a = red in line 6; it reached server 1 from server 0 during stabilize in line 7.",
+    "Client 5 wrote a = blue in line 9, but that write had not reached server 1, which was cut off from the servers "
+    "that had it.",
+)
+"""Why server 1 has a different colour than server 0."""
+
+CONFLICT = '#: conflicts = "any, but everywhere the same"\n' + SERVERS
+CONFLICT += "breakConnection 0 1\nput 5 k a\nput 6 k c\ncreateConnection 0 1\nstabilize\nget 5 k\nget 6 k\nget 5 k\n"
+
+
+def why(folder: Path, script: str, output: str, ending: str = "ended") -> list[tuple[str, ...]]:
+    """Return the explanation of each difference."""
+    (folder / "script.txt").write_text(script)
+    (case,) = read_suite(folder).cases
+    return [difference.why for difference in mark(explain(case), RunResult(output.encode(), b"", ending)).differences]
+
+
+@pytest.mark.long
+def test_value_names_its_writer(tmp_path: Path) -> None:
+    (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:blue\n")
+    assert reasons == ("Server 1 had red, written by client 5 in line 6.",)
+
+
+@pytest.mark.long
+def test_only_differing_keys_are_explained(tmp_path: Path) -> None:
+    assert why(tmp_path, STORES, "a:blue\nb:big\na:red\n") == [PARTITIONED]
+    assert why(tmp_path, STORES, "b:big\na:red\na:red\n") == [
+        ("These lines are correct, but a store must be sorted by key.",)
+    ]
+
+
+def test_wrong_err_dep(tmp_path: Path) -> None:
+    (reasons,) = why(tmp_path, STORES, "a:red\nb:big\na:ERR_DEP\n")
+    assert reasons[0] == "ERR_DEP requires that the client has written or read a newer value than its servers have."
+
+
+@pytest.mark.long
+def test_free_conflicts_do_not_cite_the_last_put(tmp_path: Path) -> None:
+    reasons = why(tmp_path, CONFLICT, "k:a\nk:c\nk:a\n")
+    assert reasons == [("This value of k is possible, but it contradicts other answers for that key.",)]
+
+
+@pytest.mark.long
+def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
+    script = SERVERS + "put 5 a red\nget 5 a\nprintStore 1\nkillServer 0\nget 6 a\n"
+    script = script.replace("put 5 a red", "breakConnection 0 1\nput 5 a red")
+    assert why(tmp_path, script, "a:red\n", "time") == [
+        ("The store is empty here, but no later output shows that the program got this far.",),
+        (),
+    ]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("got", "difference"),
+    [
+        ("a: red", "U+0020 (space) instead of U+0072 (latin small letter r)"),
+        ("a:r\u0435d", "U+0435 (cyrillic small letter ie) instead of U+0065 (latin small letter e)"),
+        ("a:red\u200b", "U+200B (zero width space) instead of the end of the line"),
+        ("a:\x1bred", "U+001B (a control character) instead of U+0072 (latin small letter r)"),
+    ],
+)
+def test_invisible_differences_are_named(tmp_path: Path, got: str, difference: str) -> None:
+    assert why(tmp_path, STORES, f"a:red\nb:big\n{got}\n") == [(f"The first difference is {difference}.",)]

@@ -1,0 +1,193 @@
+"""Writing grades back into Canvas and Moodle exports."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from support.grades import (
+    CORRECT,
+    SCRIPT,
+    grade,
+    hand_in,
+    zipped,
+)
+
+from tools.grading.intake.roster import RosterError, read_roster
+from tools.grading.results.gradebook import Gradebook
+
+
+@pytest.fixture
+def tests(tmp_path: Path) -> Path:
+    return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+
+
+CANVAS = """\
+Student,ID,SIS User ID,SIS Login ID,Section,Quiz (70),Store (71),Current Score
+,,,,,,Manual Posting,
+    Points Possible,,,,,5.00,20.00,(read only)
+"Doe, Jo",104,007,jdoe,A,4.00,{correct},80.00
+"Lee, Ann",105,008,alee,A,,{missing},
+"Ambiguous, Al",106,009,al,A,,,
+"Excused, Eve",107,010,eve,A,,EX,
+"Graded, Gus",108,011,gus,A,,12.00,
+"""
+
+MOODLE = """\
+\ufeffIdentifier,Full name,Email address,Status,Grade,Maximum Grade,Last modified (grade),Feedback comments\r
+Participant 11,Zoë Doe,zoe@example.com,Submitted for grading,{correct},"100,00",-,"Good, thanks"\r
+Participant 12,Ann Lee,ann@example.com,No submission,{missing},"100,00",-,\r
+"""
+
+
+def filled(tests: Path, template: str, download: dict[str, str], *options: str) -> tuple[str, str]:
+    """Grade a download, and return the filled gradebook and stdout."""
+    folder = hand_in(tests.parent, {"in.csv": template.format(correct="", missing=""), "all.zip": zipped(download)})
+    files = ["--submissions", folder / "all.zip", "--class", folder / "in.csv", "--gradebook", folder / "out.csv"]
+    stdout = grade(tests, *files, *options).stdout
+    return (folder / "out.csv").read_bytes().decode(), stdout
+
+
+@pytest.mark.long
+def test_canvas_round_trip(tests: Path) -> None:
+    uploads = ("doejo_104_900_master.py", "al_106_901_a.py", "al_106_902_b.py", "eve_107_903_master.py")
+    written, stdout = filled(tests, CANVAS, dict.fromkeys(uploads, CORRECT), "--column", "store")
+    assert "scaled from 1 to 20 points" in stdout
+    assert "  Excused, Eve: it was graded, but the cell is EX (gradebook unchanged)\n" in stdout
+    assert written == CANVAS.format(correct="20.00", missing="")
+
+
+@pytest.mark.long
+def test_replaced_grades_are_listed(tests: Path) -> None:
+    export = "Student,ID,Store (7)\nPoints Possible,,20.00\nAnn,101,12.5\nBob,102,20\nCy,103,\nDi,104,B+\n"
+    uploads = ("ann_101_900_master.py", "bob_102_901_master.py", "cy_103_902_master.py", "di_104_903_master.py")
+    written, stdout = filled(tests, export, dict.fromkeys(uploads, CORRECT))
+    assert written.count(",20.00\n") == 5
+    assert stdout.partition("Needs your attention:\n")[2].splitlines() == [
+        "  Ann: the gradebook had 12.5, which was replaced by 20.00",
+        "  Di: the gradebook had B+, which was replaced by 20.00",
+    ]
+
+
+@pytest.mark.long
+def test_moodle_round_trip(tests: Path) -> None:
+    written, _ = filled(tests, MOODLE, {"Zoë Doe_11_assignsubmission_file/master.py": CORRECT})
+    assert written == MOODLE.format(correct='"100,00"', missing='"0,00"')
+
+
+@pytest.mark.parametrize(
+    ("content", "column", "message"),
+    [
+        (CANVAS, None, r"--column; it has 'Quiz \(70\)' and 'Store \(71\)'"),
+        (CANVAS, "Current Score", "choose one assignment"),
+        ("Student,ID\n", None, "it has no assignment"),
+        ("Identifier,Grade,Scale\n", None, "must be graded in points"),
+        ("Identifier,Grade,Grade,Maximum Grade\n", None, "2 columns named Grade"),
+        ("submission,name\n", None, "needs a Canvas gradebook"),
+    ],
+    ids=["several", "unknown", "none", "scale", "twice", "plain"],
+)
+def test_no_column_to_fill(tmp_path: Path, content: str, column: str | None, message: str) -> None:
+    with pytest.raises(RosterError, match=message):
+        Gradebook(read_roster(hand_in(tmp_path, {"in.csv": content}) / "in.csv"), 1, column)
+
+
+def test_no_zeros_while_a_submission_is_unmatched(tests: Path) -> None:
+    written, stdout = filled(tests, MOODLE, {"Ann Lee_99_assignsubmission_file/master.py": CORRECT})
+    assert "  Ann Lee: no work was found, but a submission that matches no row may be" in stdout
+    assert written == MOODLE.format(correct="", missing="")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("file", "missing"), [("team1_104_900_master.py", ""), ("jdoe.py", "0.00")])
+def test_canvas_group_member_gets_no_zero(tests: Path, tmp_path: Path, file: str, missing: str) -> None:
+    """Only a bulk download can hide a group's other members."""
+    hand_in(tmp_path, {"in.csv": CANVAS.format(correct="", missing=""), file: CORRECT})
+    options = ["--class", tmp_path / "in.csv", "--gradebook", tmp_path / "out.csv", "--column", "71", "--quiet"]
+    done = grade(tests, "--submissions", tmp_path / file, *options)
+    assert done.returncode == 0
+    assert ("\n  Lee, Ann: " in done.stderr) == (not missing)
+    written = (tmp_path / "out.csv").read_text()
+    assert f"alee,A,,{missing},\n" in written and "gus,A,,12.00,\n" in written
+
+
+@pytest.mark.parametrize(
+    ("platform", "maximum", "half"),
+    [
+        ("Moodle", "100.000", "50.00"),
+        ("Moodle", "100,00000", "50,00"),
+        ("Moodle", "15", "7.50"),
+        ("Moodle", "1,000.00", None),
+        ("Moodle", "", None),
+        ("Canvas", "1,000.00", "500.00"),
+        ("Canvas", "1.000,00", "500,00"),
+        ("Canvas", "1\u202f000,00", "500,00"),
+        ("Canvas", "2.5", "1.25"),
+        ("Canvas", "1.000", None),
+        ("Canvas", "1.000.00", None),
+        ("Canvas", "0.00", None),
+        ("Canvas", "-5.00", None),
+    ],
+)
+def test_scale(tmp_path: Path, platform: str, maximum: str, half: str | None) -> None:
+    templates = {
+        "Moodle": "Identifier;Grade;Maximum Grade\nParticipant 1;{grade};{maximum}\n",
+        "Canvas": "Student;ID;Store (7)\nPoints Possible;;{maximum}\nAnn;1;{grade}\n",
+    }
+    path = hand_in(tmp_path, {"in.csv": templates[platform].format(grade="", maximum=maximum)}) / "in.csv"
+    roster = read_roster(path)
+    gradebook = Gradebook(roster, 8)
+    assert bool(gradebook.problem) == (half is None)
+    if half:
+        gradebook.enter(*roster.students(), 4)
+        gradebook.write(path)
+        assert path.read_text() == templates[platform].format(grade=half, maximum=maximum)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("export", "file", "reason"),
+    [
+        ("Student,ID,Store (7)\nJo,104,\n", "jo_104_900_master.py", "it has no Points Possible"),
+        ("Student,ID,Store (7)\nPoints Possible,,5\nJo,104,\n", "anon_aB3dE_900_master.py", "anonymous grading"),
+    ],
+)
+def test_no_cell_is_certain(tests: Path, export: str, file: str, reason: str) -> None:
+    written, stdout = filled(tests, export, {file: CORRECT})
+    (line,) = stdout.partition("Needs your attention:\n")[2].splitlines()
+    assert written == export and reason in line
+
+
+@pytest.mark.long
+def test_moodle_status(tests: Path) -> None:
+    statuses = {
+        "Late": "Submitted for grading - 2 hours late",
+        "Draft": "Draft (not submitted)",
+        "Lost": "Submitted for grading",
+        "Reopened": "Reopened",
+        "Extended": "No submission - Extension granted until: 1 May",
+        "Absent": "No submission - Assignment is overdue by: 2 days",
+    }
+    rows = (f"Participant {number},{name},{status},10,\n" for number, (name, status) in enumerate(statuses.items()))
+    download = {f"{name}_assignsubmission_file/master.py": CORRECT for name in ("Late_0", "Draft_1")}
+    written, stdout = filled(tests, "Identifier,Full name,Status,Maximum Grade,Grade\n" + "".join(rows), download)
+    assert [row.split(",")[-1] for row in written.splitlines()[1:]] == ["10.00", "10.00", "", "", "", "0.00"]
+    results, _, attention = stdout.partition("Needs your attention:\n")
+    assert "Moodle marked it as 2 hours late." in results and "'Draft (not submitted)'" in results
+    assert [line.split()[0] for line in attention.splitlines()] == ["Draft:", "Lost:", "Reopened:", "Extended:"]
+
+
+@pytest.mark.long
+def test_namesakes_can_be_told_apart(tests: Path, tmp_path: Path) -> None:
+    export = 'Student,ID,SIS Login ID,Store (7)\n"Lee, Ann",101,al1,\n"Lee, Ann",102,,\nJo,103,jo,\n'
+    download = {"leeann_101_900_master.py": CORRECT, "leeann_102_901_master.py": "pass"}
+    filled(tests, export, download, "--feedback", str(tmp_path / "pages"), "--json", str(tmp_path / "marks.json"))
+    pages = {path.stem: path.read_text() for path in (tmp_path / "pages").iterdir()}
+    assert pages.keys() == {"Lee, Ann (al1)", "Lee, Ann (102)", "Jo"}
+    assert "1 of 1 points</h1>\n<p>ID: 101, Login: al1</p>" in pages["Lee, Ann (al1)"]
+    results = json.loads((tmp_path / "marks.json").read_text())["submissions"]
+    assert [(one["name"], one["id"], one["login"], one["score"]) for one in results[:2]] == [
+        ("Lee, Ann", "101", "al1", 1),
+        ("Lee, Ann", "102", None, 0),
+    ]

@@ -1,0 +1,8 @@
+"""From the teacher's files to a command.
+
+downloads, platforms             split Canvas and Moodle downloads into submissions
+roster, owners                   read a class list, and decide whose each submission is
+submissions                      copies and builds a submission
+archives, locator                unpack it and find its program
+interpreters                     chooses its Python and packages
+"""

@@ -1,0 +1,172 @@
+"""Turns the paths given to --submissions into named submissions, splitting Canvas and Moodle bulk downloads.
+
+platforms.py parses the names of their entries. When a student uploads a file name for the second time, Canvas renames
+`master.py` to `master-1.py`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import zipfile
+from collections import Counter, defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from formats.text import listed
+from tools.grading.intake.archives import ArchiveError, Unpacker, is_archive, stem
+from tools.grading.intake.locator import PROGRAMS
+from tools.grading.intake.platforms import Account, Upload, parse_upload
+from tools.grading.intake.submissions import Fault, Submission
+from tools.grading.running import folders
+from tools.grading.running.grader_failures import shortage
+
+_UPLOAD_NUMBER = re.compile(r"(?<=.)-(\d{1,2}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})(?=(\.[A-Za-z]\w*)*$)")
+_DATA_SUFFIXES = (".txt", ".json", ".csv", ".conf", ".cfg", ".ini", ".properties", ".yaml", ".yml", ".jar")
+"""A number in the name of such a file may be the student's own, as in `server-1.conf`."""
+
+_MAX_DOWNLOAD_BYTES = 16 << 30
+_MAX_DOWNLOAD_FILES = 1_000_000
+
+
+def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
+    """Return one submission per student, in the order of the paths. Downloads are unpacked below *scratch*."""
+    errors: dict[Path, tuple[str, Fault]] = {}
+    sources: list[Path] = []
+    labels = {path: path for path in paths}
+    uploads = _parse_all(paths)
+    for path in dict.fromkeys(paths):
+        try:
+            entries = [] if path in uploads else _open_download(path, scratch)
+        except ArchiveError as error:
+            entries, errors[path] = [], (str(error), Fault.SUBMISSION)
+        except OSError as error:
+            entries, errors[path] = [], (shortage(error.errno), Fault.SETUP)
+        parsed = _parse_all(entries)
+        if len(paths) > 1 and len({upload.account for upload in parsed.values()}) == 1:
+            labels |= dict.fromkeys(parsed, path)  # The teacher has already sorted the uploads by student.
+        uploads |= parsed
+        sources += entries or [path]
+    by_owner: defaultdict[Account | Path, list[Path]] = defaultdict(list)
+    for path in dict.fromkeys(sources):
+        by_owner[uploads[path].account if path in uploads else path].append(path)
+    names = names_of(sources) | names_of(paths)
+    namesakes = Counter(owner.name if isinstance(owner, Account) else names[owner] for owner in by_owner)
+    submissions = []
+    for owner, entries in by_owner.items():
+        aliases = [alias for path in entries for alias in (names[path], *_file_names(path))]
+        if isinstance(owner, Path):
+            problem, fault = errors.get(owner, ("", Fault.SUBMISSION))
+            submissions.append(Submission(names[owner], owner, aliases=tuple(aliases), problem=problem, fault=fault))
+            continue
+        qualified = f"{owner.name}_{owner.id}"
+        files = {path: uploads[path] for path in entries if uploads[path].file is not None}
+        listed_as = {labels.get(path) for path in files}
+        if len(listed_as) == 1 and (label := listed_as.pop()):  # A listed path that is one submission keeps its name.
+            name = names[label]
+        else:
+            name = owner.name if owner.name and namesakes[owner.name] == 1 else qualified
+        account = owner._replace(id_is_certain=not all(uploads[path].has_second_reading for path in entries))
+        submission = Submission(name, aliases=(*aliases, owner.name, qualified, owner.id), account=account)
+        submissions.append(_assemble(submission, files, scratch))
+    return submissions
+
+
+def names_of(paths: Sequence[Path]) -> dict[Path, str]:
+    """Name each path after its file or folder or, if that is ambiguous, after the part that sets it apart."""
+    absolute = [Path(os.path.abspath(path)) for path in dict.fromkeys(paths)]
+    while len(set(absolute)) > 1 and len({path.name for path in absolute}) == 1:
+        absolute = [path.parent for path in absolute]
+    names = [stem(path.name) if os.path.isfile(path) else path.name for path in absolute]
+    for depth in range(1, max(len(path.parts) for path in absolute) + 1):
+        longer = ["/".join(path.parts[-depth:]) for path in absolute]
+        counts = Counter(names)
+        names = [name if counts[name] == 1 else other for name, other in zip(names, longer, strict=True)]
+    return dict(zip(dict.fromkeys(paths), names, strict=True))
+
+
+def _file_names(path: Path) -> tuple[str, ...]:
+    return str(path), path.name, stem(path.name) if os.path.isfile(path) else path.name
+
+
+def _parse_all(paths: Collection[Path]) -> dict[Path, Upload]:
+    """Parse the names of uploads. A repeated file id, as in `hw_1_2025_ann` and `hw_1_2025_bob`, isn't from Canvas."""
+    uploads = {path: upload for path in paths if (upload := parse_upload(path.name))}
+    uses = Counter((upload.account, upload.file_id) for upload in uploads.values() if upload.file_id)
+    return {path: upload for path, upload in uploads.items() if uses[upload.account, upload.file_id] <= 1}
+
+
+def _is_download(entries: Collection[Path]) -> bool:
+    """Distinguish a bulk download from one student's files, some of which may have similar names."""
+    has_program = any(path.name.lower() in PROGRAMS for path in entries)
+    return not has_program and 2 * len(_parse_all(entries)) > len(entries)
+
+
+def _open_download(path: Path, scratch: Path) -> list[Path]:
+    """List the entries of a bulk download, or nothing if the path isn't one.
+
+    Raises ArchiveError, or OSError for a `shortage`.
+    """
+    try:
+        if is_archive(path) and _is_download(_zip_entries(path)):
+            with folders.new_folder(scratch) as folder:
+                Unpacker(_MAX_DOWNLOAD_BYTES, _MAX_DOWNLOAD_FILES).unpack(path, folder / "download")
+            path = folder / "download"
+        entries = folders.student_entries(path)
+        if len(entries) == 1 and not _is_download(entries):  # in a folder of its own
+            entries = folders.student_entries(entries[0])
+    except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile) as error:
+        if isinstance(error, OSError) and shortage(error.errno):
+            raise
+        return []  # It is graded as one submission, and any problem is reported then.
+    return entries if _is_download(entries) else []
+
+
+def _zip_entries(path: Path) -> set[Path]:
+    """List the top level of a zip file, or of the one folder that wraps its contents."""
+    with zipfile.ZipFile(path) as archive:
+        members = [Path(name.replace("\\", "/")).parts for name in archive.namelist()]
+    members = [parts for parts in members if parts and not any(map(folders.is_clutter, parts))]
+    entries = {Path(top) for top, *_ in members}
+    if len(entries) == 1 and not _is_download(entries):
+        return {Path(parts[1]) for parts in members if len(parts) > 1}
+    return entries
+
+
+def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path) -> Submission:
+    """Gather one student's uploads in a folder, under their original names."""
+    if not uploads:
+        doubt = "only online text or a link was handed in"
+        return replace(submission, problem=doubt, fault=Fault.EMPTY, doubts=(doubt,))
+    versions: defaultdict[str, list[str]] = defaultdict(list)
+    try:
+        with folders.new_folder(scratch) as folder:
+            for path, upload in sorted(uploads.items(), key=lambda item: item[1].file_id):
+                if path.is_dir() or not upload.file:
+                    folders.copy(path, folder)
+                    continue
+                name = _UPLOAD_NUMBER.sub("", upload.file) if upload.file_id else upload.file
+                if name.endswith(_DATA_SUFFIXES):
+                    _copy_upload(path, folder / upload.file)
+                _copy_upload(path, folder / name)
+                versions[name].append(upload.file)
+    except OSError as error:
+        if problem := shortage(error.errno):
+            return submission.ungraded(problem)
+        return replace(submission, origin=path, problem=f"it can't be read: {error.strerror or error}")
+    notes = [f"{files[-1]} was used as {name}." for name, files in versions.items() if files[-1] != name]
+    if any(upload.late for upload in uploads.values()):
+        notes.append("Canvas marked it as late.")
+    doubts = [
+        f"it has {listed(files)}; the last upload, {files[-1]}, was used as {name}"
+        for name, files in versions.items()
+        if len(files) > 1
+    ]
+    return replace(submission, origin=folder, notes=tuple(notes), doubts=tuple(doubts))
+
+
+def _copy_upload(source: Path, target: Path) -> None:
+    shutil.copyfile(source, target)
+    target.chmod(0o755)  # An upload loses its permissions.

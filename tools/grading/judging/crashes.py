@@ -1,0 +1,201 @@
+"""Describes how a graded program ended, and finds the lines of its stderr that explain a failure.
+
+A program has *crashed* if a signal killed it, or if it exited with a nonzero status and either shows an uncaught
+exception on stderr or printed nothing. The status alone isn't enough: Daadkvs itself exits with 1 after an error in a
+script, and some programs return arbitrary numbers. An end-of-input exception is not a crash, because the program has
+read the whole script by then.
+
+| language | message | location |
+|---|---|---|
+| Python | the line after the last traceback | the last frame outside a library |
+| Java, Node.js | the line before the stack trace | the first frame outside a library |
+| Go | `panic:` or `fatal error:` | the first frame outside a library |
+| Rust, C++ | the line that reports the failure, and the next one | in the first of them |
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import signal
+
+from tools.grading.judging.case import Case
+from tools.grading.running.sandbox import RunResult
+
+_TRACEBACK = "Traceback (most recent call last):"
+
+_FAILURE = re.compile(
+    r"Exception in thread |panic: |fatal error: |thread '.*panicked at |terminate called |"
+    r"[\w.$]*(Error|Exception|Rejection|Interrupt)\b|"
+    r"\S+:\d+:.* error: |\S+\.go:\d+:\d+: |error(\[E\d+\])?: "
+)
+_IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
+_PORT_IN_USE = re.compile(r"[Aa]ddress (already )?in use|EADDRINUSE")
+
+_FRAME = re.compile(r'(\s+File "(?!.*/lib/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
+_STACK_LINE = re.compile(
+    r"\s+(at (?!java|jdk|.*\bnode:).*:\d+.*|(?!\S*/src/(runtime|internal|sync)/)\S+\.go:\d+|--> \S+)"
+)
+
+_VOLATILE = re.compile(r"(file://)?/\S*/daadkvs-grade-[^/\s]+/\d+/submission/|(?<=') \(\d+\)(?= panicked)")
+"""Text that differs from run to run: the run's folder and thread ids."""
+
+_UNCAUGHT = re.compile(
+    rb"^(Traceback \(most recent call last\)|(Syntax|Indentation|Tab)Error: |Exception in thread \"|panic: "
+    rb"|fatal error: |thread '.*panicked at |Node\.js v|.*Segmentation fault)",
+    re.MULTILINE,
+)
+_END_OF_INPUT = re.compile(
+    r"EOFError: EOF when reading a line|Exception .*\.NoSuchElementException: No line found|panic: EOF"
+)
+
+_ENVIRONMENT = re.compile(
+    r"No module named|Cannot find module|UnsupportedClassVersionError|Could not find or load main class|"
+    r"(:|command) not found|error while loading shared libraries|Permission denied|EACCES|Read-only file system|"
+    r"Value too large|No space left|Address already in use|EADDRINUSE|Network is unreachable|"
+    r"Cannot assign requested address|UnknownHostException|gaierror"
+)
+
+_ENDINGS = {
+    "output": "It exceeded the output limit and was killed.",
+    "processes": "It exceeded the process limit and was killed.",
+    "memory": "It exceeded the memory limit and was killed.",
+    "total memory": "Its processes together exceeded the memory limit and were killed.",
+    "disk": "Its files exceeded the disk limit, so it was killed.",
+    "threads": "It exceeded the thread limit and was killed.",
+    "lost": "It killed the worker process that supervised it.",
+}
+
+_START_ERRORS = {
+    errno.ENOENT: "there is no such file",
+    errno.EACCES: "it is not executable",
+    errno.ENOEXEC: "it is not a program, or has no #! line",
+}
+
+_MAX_LINE_LENGTH = 200
+_MAX_SCANNED_LENGTH = 2_000
+_MAX_SCANNED_BYTES = 256 << 10
+"""How much of the start of a long stderr is searched for the first error."""
+
+
+def crash_of(case: Case, result: RunResult) -> str:
+    """Describe a program's crash in one sentence, or return "" if it didn't crash."""
+    if result.ending != "ended" or result.status == 0:
+        return ""
+    if result.status < 0:
+        return _signal_note(-result.status)
+    if ended_with_input(result.stderr):
+        return ""
+    if shows_failure(result.stderr):
+        return f"It crashed with exit status {result.status}."
+    if not result.stdout and not case.settings.errors:
+        return f"It exited with status {result.status} without printing anything."
+    return ""
+
+
+def _signal_note(number: int) -> str:
+    meaning = (signal.strsignal(number) or "unknown").partition(":")[0]  # macOS appends the number
+    return f"It was killed by signal {number} ({meaning.lower()})."
+
+
+def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True) -> list[str]:
+    """Describe anything unusual about the end of a run. *crash* is the result of `crash_of`."""
+    notes = [crash] if crash else []
+    if result.ending == "time":
+        notes.append(f"It timed out after {result.seconds:.0f} s and was killed.")
+        if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
+            notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
+    elif result.ending == "failed":
+        notes.append(f"It could not be started: {_START_ERRORS.get(result.status) or os.strerror(result.status)}.")
+    elif result.ending in _ENDINGS:
+        notes.append(_ENDINGS[result.ending])
+    if result.left == 1:
+        notes.append("It left 1 process running, which was killed.")
+    elif result.left:
+        notes.append(f"It left {result.left} processes running, which were killed.")
+    return notes
+
+
+def notes_of_stderr(result: RunResult) -> list[str]:
+    """Name a likely cause, and quote the first error on stderr and the last, if they differ."""
+    lines, errors = _find_errors(result.stderr_head[:_MAX_SCANNED_BYTES] + result.stderr)
+    first = _quote(lines, errors, 0) if errors else []
+    has_fatal_error = errors and not _is_only_logged(lines, errors[-1])
+    last = _quote(lines, errors, len(errors) - 1) if has_fatal_error else _last_line(lines)
+    notes = [result.hint] if result.hint else []
+    if _PORT_IN_USE.search(" ".join(first + last)):
+        notes.append("A server that restarts on the same port must set SO_REUSEADDR before it calls bind.")
+    if first and first[0] != last[0]:
+        notes.append(f"First error on stderr: {'; '.join(first).removesuffix('.')}.")
+    return [*notes, f"End of stderr: {'; '.join(last)}"] if last else notes
+
+
+def environment_cause(result: RunResult) -> str:
+    """Return the note about a failure that the grading machine may have caused, or ""."""
+    if result.ending in ("failed", "lost"):
+        return notes_of_ending(result, "")[0]
+    return " ".join(note for note in notes_of_stderr(result) if _ENVIRONMENT.search(note) or note == result.hint)
+
+
+def failure_lines(stderr: bytes) -> list[str]:
+    """Return the lines that explain a failure, or else the last line, if there is one.
+
+    That is Python's last traceback, or else the first error, because a compiler's later ones may follow from it.
+    """
+    lines, errors = _find_errors(stderr[max(0, stderr.rfind(_TRACEBACK.encode())) :])
+    errors = [index for index in errors if not _is_only_logged(lines, index)]
+    return _quote(lines, errors[:1], 0) if errors else _last_line(lines)
+
+
+def _find_errors(stderr: bytes) -> tuple[list[str], list[int]]:
+    """Return the non-empty lines of stderr, and the indexes of those that begin an error message."""
+    lines = [line.rstrip() for line in stderr.decode("utf-8", "replace").splitlines() if line.strip()]
+    errors = []
+    in_traceback = continues = False
+    for index, line in enumerate(lines):
+        if line.endswith(_TRACEBACK):
+            in_traceback = True
+        elif not (continues or line[0].isspace() or line.startswith("Caused by: ")) and (
+            in_traceback or _FAILURE.match(line[:_MAX_SCANNED_LENGTH]) or _PORT_IN_USE.search(line)
+        ):
+            errors.append(index)
+            in_traceback = False
+        continues = _IN_TWO_LINES.match(line) is not None
+    return lines, errors
+
+
+def _is_only_logged(lines: list[str], index: int) -> bool:
+    """Check whether an error is an ordinary line, such as perror prints, that need not have ended the program."""
+    return not _FAILURE.match(lines[index]) and not any(line.endswith(_TRACEBACK) for line in lines[:index])
+
+
+def _quote(lines: list[str], errors: list[int], number: int) -> list[str]:
+    """Return the message of one of the *errors*, with its location."""
+    start, index, end = [-1, *errors, len(lines)][number : number + 3]
+    before, rest = lines[start + 1 : index], lines[index:end]
+    if _IN_TWO_LINES.match(rest[0]):
+        return _shorten([line for line in rest[:2] if not line.startswith("note: ")])
+    frames = [match[1] for match in map(_FRAME.match, before) if match]
+    stack = [match[1] for match in map(_STACK_LINE.match, rest) if match]
+    causes = [line for line in rest if line.startswith("Caused by: ")]
+    return _shorten([rest[0], *(frames[-1:] or stack[:1]), *causes[-1:]])
+
+
+def _last_line(lines: list[str]) -> list[str]:
+    return _shorten(lines[-1:])
+
+
+def _shorten(lines: list[str]) -> list[str]:
+    cleaned = (_VOLATILE.sub("", line[:_MAX_SCANNED_LENGTH]) for line in lines)
+    return [line.removesuffix(" {").strip()[:_MAX_LINE_LENGTH] for line in cleaned]
+
+
+def shows_failure(stderr: bytes) -> bool:
+    """Check for a fatal error message from Python, Java, Go, Rust, Node.js or a shell."""
+    return _UNCAUGHT.search(stderr) is not None
+
+
+def ended_with_input(stderr: bytes) -> bool:
+    """Check whether the fatal exception only reports the end of the input."""
+    return any(map(_END_OF_INPUT.match, failure_lines(stderr)[:1]))

@@ -1,0 +1,301 @@
+"""A checker that demands only what every correct implementation of the nine commands must do.
+
+Theory of operation
+-------------------
+The checker assumes that the writes to each key have one total order that respects sessions, and that a server shows the
+newest write that it has. It knows neither that order, nor when gossip ran, nor which of its servers a client used.
+
+Instead of searching for them, it keeps what is certain: bounds on where each write is (`Spread`), and the part of the
+order that sessions and answers have revealed (`WriteOrder`). An answer that contradicts this knowledge is a violation;
+any other answer adds to it. This needs only set operations and reachability, so it takes polynomial time. The price is
+that it misses violations that only a case analysis would show. docs/testing.md lists the rules and the blind spots.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from typing import NamedTuple, assert_never
+
+from formats.commands import Command, CommandName
+from formats.text import capital, listed, printable
+from tools.grading.judging.case import ERRORS
+from tools.grading.judging.spread import Agreement, Spread, union
+from tools.grading.judging.write_order import WriteOrder, bits
+
+ERR_KEY, ERR_DEP = ERRORS
+
+
+class Kind(Enum):
+    """A kind of failure. Most are named after the guarantee that is violated."""
+
+    CRASH = "Crash"
+    HANG = "Hang"
+    FORMAT = "Wrong output format"
+    UNEXPECTED = "Unexpected output"
+    VALIDITY = "Validity"
+    ISOLATION = "Partition Isolation"
+    READ_YOUR_WRITES = "Read Your Writes"
+    MONOTONIC_READS = "Monotonic Reads"
+    MISSING_ERR_DEP = "ERR_KEY instead of ERR_DEP"
+    CONVERGENCE = "Eventual Consistency"
+    RETENTION = "Write Retention"
+    DURABILITY = "Durability"
+    AVAILABILITY = "Availability"
+
+    @property
+    def headline(self) -> str:
+        """The title of a report."""
+        is_guarantee = self not in (Kind.CRASH, Kind.HANG, Kind.FORMAT, Kind.UNEXPECTED, Kind.MISSING_ERR_DEP)
+        return f"{self.value} violated" if is_guarantee else self.value
+
+
+class RunViolation(NamedTuple):
+    """Something that no correct implementation does."""
+
+    kind: Kind
+    line: int
+    """The line with the wrong answer, or 0 if the run as a whole is at fault."""
+    message: str
+    contradicts: int = 0
+    """If servers have diverged, the line with the other answer."""
+    unanswered: int = 0
+    """If the run as a whole is at fault, the first line without an answer."""
+    output_line: int = 0
+    """If the format is wrong, the offending line of the output, counting its non-empty lines from 1."""
+
+
+class _Access(NamedTuple):
+    """One key and its value, as written by a put or shown by a get or printStore."""
+
+    line: int
+    command: CommandName
+    node: int
+    key: bytes
+    value: bytes
+    """ERR_KEY if a store doesn't have the key."""
+
+    def __str__(self) -> str:
+        key, value = printable(self.key), printable(self.value)
+        if self.command == "printStore":
+            action = f"server {self.node} had " + (f"no {key}" if self.value == ERR_KEY else f"{key} = {value}")
+        elif self.value in ERRORS:
+            action = f"client {self.node} got {value} for {key}"
+        else:
+            action = f"client {self.node} {'wrote' if self.command == 'put' else 'read'} {key} = {value}"
+        return f"{action} in line {self.line}"
+
+
+class GuaranteeChecker:
+    """Checks one run. For each command in order, call `check` if it has an answer, and then `apply`.
+
+    An answer maps keys to values or errors.
+    """
+
+    def __init__(self, durable: bool, client_cache: bool, allow_err_key: bool = False) -> None:
+        self._client_cache = client_cache
+        self._allow_err_key = allow_err_key
+        self._spread = Spread(durable, client_cache)
+        self._order = WriteOrder()
+        self._puts: list[_Access] = []  # by write number
+        self._predecessors: dict[int, _Access] = {}  # by write: what its client had last seen of the key
+        self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
+        self._writes_of: dict[tuple[bytes, bytes], list[int]] = {}  # by key and value
+        self._sessions: dict[tuple[int, bytes], tuple[int, _Access]] = {}  # a client's latest write or read of a key
+        self._cached: dict[tuple[int, bytes], bytes | None] = {}  # by client and key; None if it could be any value
+        self._dependencies: defaultdict[int, int] = defaultdict(int)  # what each client may require of a server
+        self._agreed: dict[tuple[Agreement, bytes], _Access] = {}  # the first answer that each agreement covered
+        self._stabilize_lines: set[int] = set()
+
+    def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
+        """Return the violations in the answer to a get or printStore, at most one per key."""
+        return [violation for read in self._reads(line, command, answer) if (violation := self._check_read(read))]
+
+    def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
+        """Advance past a valid command, and learn from its answer if that is known."""
+        match command.known_name:
+            case "get" | "printStore":
+                if answer is not None:
+                    for read in self._reads(line, command, answer):
+                        self._learn(read)
+                elif command.name == "get":
+                    self._cached[command.ids[0], command.key] = None
+            case "put":
+                self._put(_Access(line, "put", command.ids[0], command.key, command.value))
+            case "stabilize":
+                self._stabilize_lines.add(line)
+                self._spread.stabilize(line)
+            case "joinServer" | "killServer" | "joinClient" | "breakConnection" | "createConnection":
+                self._spread.reconfigure(line, command)
+            case "shapeConnection":  # delay and loss change no guarantee
+                pass
+            case _:
+                assert_never(command.known_name)
+        if command.name in ("put", "get"):
+            self._dependencies[command.ids[0]] = self._spread.heard_of[command.ids[0]]
+
+    def _reads(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> Iterator[_Access]:
+        for key in [command.key] if command.name == "get" else sorted({*self._writes_to, *answer}):
+            yield _Access(line, command.known_name, command.ids[0], key, answer.get(key, ERR_KEY))
+
+    def _servers(self, read: _Access) -> set[int]:
+        """Return the servers that may have answered."""
+        return self._spread.network.servers_of(read.node) if read.command == "get" else {read.node}
+
+    def _may_refuse(self, read: _Access) -> bool:
+        """Check whether one of the client's servers may be missing a write that the client depends on."""
+        return bool(self._dependencies[read.node] & ~self._spread.certain(self._servers(read)))
+
+    def _may_be_cached(self, read: _Access) -> bool:
+        """Check whether the client may have answered from its cache instead of printing ERR_DEP."""
+        has_value = self._cached.get((read.node, read.key), b"") in (None, read.value)
+        return self._client_cache and has_value and self._may_refuse(read)
+
+    def _agreement(self, read: _Access) -> Agreement | None:
+        return self._spread.agreement(self._servers(read), self._writes_to[read.key])
+
+    # -- learning ------------------------------------------------------------------------------------------
+
+    def _put(self, put: _Access) -> None:
+        write = self._order.add()
+        self._puts.append(put)
+        self._writes_to[put.key] |= 1 << write
+        self._writes_of.setdefault((put.key, put.value), []).append(write)
+        self._spread.put(put.line, put.node, write)
+        if (put.node, put.key) in self._sessions:
+            _, self._predecessors[write] = self._sessions[put.node, put.key]
+        self._advance_session(put, write)
+        self._cached[put.node, put.key] = put.value
+
+    def _advance_session(self, access: _Access, write: int) -> None:
+        previous, _ = self._sessions.get((access.node, access.key), (None, None))
+        if previous != write:
+            self._sessions[access.node, access.key] = write, access
+            if previous is not None:
+                self._order.learn(1 << previous, write, access.line)
+
+    def _learn(self, read: _Access) -> None:
+        if read.value == ERR_DEP:
+            return
+        from_server = not self._may_be_cached(read)
+        agreement = self._agreement(read) if from_server else None
+        if agreement:
+            self._agreed.setdefault((agreement, read.key), read)
+        if read.value == ERR_KEY:
+            return
+        writes = [write for write in self._writes_of.get((read.key, read.value), ()) if not self._rule_out(read, write)]
+        if read.command == "get":
+            self._cached[read.node, read.key] = read.value if writes else None
+        if len(writes) != 1:  # the answer is wrong, or several puts wrote this value
+            return
+        (write,) = writes
+        if read.command == "get":
+            self._advance_session(read, write)
+        if from_server:
+            servers = self._servers(read)
+            self._order.learn(self._spread.certain(servers) & self._writes_to[read.key], write, read.line)
+            self._spread.held_by_one(read.line, servers, 1 << write)
+        if agreement:
+            self._spread.held_by_all(agreement.line, agreement.servers, 1 << write)
+
+    # -- the rules -----------------------------------------------------------------------------------------
+
+    def _check_read(self, read: _Access) -> RunViolation | None:
+        writes = self._writes_of.get((read.key, read.value))
+        if read.value in ERRORS:
+            if writes:  # the script put this very text, so it may be a value
+                return None
+            return self._check_refusal(read) if read.value == ERR_DEP else self._rule_out(read, None)
+        if not writes:
+            return _violation(Kind.VALIDITY, read, f"{read}, but no earlier put wrote that value to that key")
+        violations = [self._rule_out(read, write) for write in writes]
+        return violations[-1] if all(violations) else None
+
+    def _check_refusal(self, read: _Access) -> RunViolation | None:
+        if self._may_refuse(read):
+            return None
+        servers, dependencies = self._servers(read), self._dependencies[read.node]
+        if not dependencies:
+            return _violation(Kind.AVAILABILITY, read, f"{read}, although it had not written or read any value")
+        since = max(self._spread.certain_since(servers, write) for write in bits(dependencies))
+        reason = f"after line {since} {_name(servers)} must have every write that the client could depend on"
+        return _violation(Kind.AVAILABILITY, read, f"{read}, although {reason}")
+
+    def _rule_out(self, read: _Access, write: int | None) -> RunViolation | None:
+        """Return the reason why a read can't have returned this write (None for no value), if there is one."""
+        newer = self._writes_to[read.key] if write is None else self._order.newer_than(write)
+        violation = self._check_session(read, write, newer)
+        if violation or self._may_be_cached(read):
+            return violation
+        return self._check_reach(read, write) or self._check_agreement(read) or self._check_stored(read, write, newer)
+
+    def _check_session(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
+        if (read.node, read.key) not in self._sessions:
+            return None
+        latest, earlier = self._sessions[read.node, read.key]
+        if not newer >> latest & 1:
+            return None
+        if write is None and not (self._check_agreement(read) or self._check_stored(read, None, newer)):
+            advice = "The client depends on a write that its server is missing, so print ERR_DEP here"
+            sentence = f"{earlier}, then got ERR_KEY in line {read.line}. {advice}"
+            return None if self._allow_err_key else _violation(Kind.MISSING_ERR_DEP, read, sentence)
+        kind, verb = (Kind.READ_YOUR_WRITES, "read ") if earlier.command == "put" else (Kind.MONOTONIC_READS, "")
+        result = "got ERR_KEY" if write is None else f"{verb}the older {printable(read.value)}"
+        return _violation(kind, read, f"{earlier}, then {result} in line {read.line}{self._evidence(write, latest)}")
+
+    def _check_reach(self, read: _Access, write: int | None) -> RunViolation | None:
+        servers = self._servers(read)
+        if write is None or union(self._spread.may, servers) >> write & 1:
+            return None
+        line = self._spread.separating_break(servers, write)
+        reason = f"crossed the link that was broken in line {line}" if line else f"had no path to {_name(servers)}"
+        if self._cached.get((read.node, read.key)) == read.value:
+            reason += ", or came from a client cache, which is not allowed here"
+        origin = f"that value, written in line {self._puts[write].line},"
+        return _violation(Kind.ISOLATION, read, f"{read}: {origin} {reason}")
+
+    def _check_agreement(self, read: _Access) -> RunViolation | None:
+        agreement = self._agreement(read)
+        if agreement is None or (first := self._agreed.get((agreement, read.key), read)).value == read.value:
+            return None
+        message = f"After the stabilize in line {agreement.line}, {first}, but {read}."
+        return RunViolation(Kind.CONVERGENCE, read.line, message, first.line)
+
+    def _check_stored(self, read: _Access, write: int | None, newer: int) -> RunViolation | None:
+        servers = self._servers(read)
+        missing = self._spread.certain(servers) & newer
+        if not missing:
+            return None
+        lost = missing.bit_length() - 1
+        since = self._spread.certain_since(servers, lost)
+        killed = min(self._spread.killed_in.get(server, 0) for server in servers)
+        put = self._puts[lost]
+        value = f"{'' if write is None else 'the newer '}{printable(put.value)} (written in line {put.line})"
+        if killed > since:
+            kind, reason = Kind.DURABILITY, f"{_name(servers)} had {value} before the kill in line {killed}"
+        elif since in self._stabilize_lines:
+            kind, reason = Kind.CONVERGENCE, f"the stabilize in line {since} had to bring {value} to {_name(servers)}"
+        elif since == put.line:
+            kind, reason = Kind.RETENTION, f"{_name(servers)} had accepted {value}"
+        else:
+            kind, reason = Kind.RETENTION, f"line {since} showed that {_name(servers)} had {value}"
+        return _violation(kind, read, f"{read}, but {reason}{self._evidence(write, lost)}")
+
+    def _evidence(self, older: int | None, newer: int) -> str:
+        """Say why one write supersedes another, unless the same client wrote both."""
+        if older is None or self._puts[older].node == self._puts[newer].node:
+            return ""
+        winner, loser = (printable(self._puts[write].value) for write in (newer, older))
+        line = self._order.established_in(older, newer)
+        if line == self._puts[newer].line:
+            return f"; {self._predecessors[newer]} before writing {winner}"
+        return f"; line {line} implies that {winner} supersedes {loser}"
+
+
+def _violation(kind: Kind, read: _Access, sentence: str) -> RunViolation:
+    return RunViolation(kind, read.line, f"{capital(sentence)}.")
+
+
+def _name(servers: set[int]) -> str:
+    return f"server{'s' if len(servers) > 1 else ''} {listed(map(str, sorted(servers)))}"

@@ -1,0 +1,304 @@
+"""Marking one run: how much of its output is correct, and what is wrong with the rest."""
+
+from __future__ import annotations
+
+import unicodedata
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import islice, zip_longest
+from typing import NamedTuple
+
+from formats.text import printable, to_text
+from tools.grading.judging.allowed import AnswerLines
+from tools.grading.judging.case import Case
+from tools.grading.judging.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
+from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.matching import Matched, lines_lost, match
+from tools.grading.judging.output import ParsedOutput, with_keys
+from tools.grading.judging.patterns import as_setting, candidate_patterns
+from tools.grading.judging.readings import check_output
+from tools.grading.judging.verdict import check_run
+from tools.grading.running.sandbox import RunResult
+
+NOTHING = "(nothing)"
+"""How an answer without lines is shown."""
+
+_MAX_ALTERNATIVES = 3
+_MAX_SENTENCES = 6
+_MAX_UNMATCHED = 5
+_MAX_DIAGNOSES = 3
+_MAX_DIAGNOSED_LINES = 2_000
+_MAX_OUTPUT_BYTES = 20_000
+
+
+class Difference(NamedTuple):
+    """A question with a wrong or missing answer."""
+
+    line: int
+    text: str
+    expected: tuple[str, ...]
+    """Alternative correct answers, each of one or more lines. Empty if only the guarantees are checked."""
+    got: str
+    why: tuple[str, ...] = ()
+    unmatched: tuple[str, ...] = ()
+    """Lines that were printed at this point but match no command."""
+
+    @property
+    def got_text(self) -> str:
+        """The answer as shown to students."""
+        return "(no matching line)" if self.got == NOTHING and self.unmatched else self.got
+
+
+class Mark(NamedTuple):
+    """The result of one run."""
+
+    correct: bool
+    """Whether the program printed every answer and nothing else, and exited cleanly."""
+    gained: int
+    """The number of correct lines minus the number of extra ones."""
+    total: int
+    """The number of expected lines. It is 1 if there are none, or if only the guarantees are checked."""
+    differences: tuple[Difference, ...] = ()
+    notes: tuple[str, ...] = ()
+    """Other remarks about the run, as sentences."""
+    violations: tuple[RunViolation, ...] = ()
+    output: str = ""
+    """The start of stdout, if the run failed."""
+    suggested_pattern: str = ""
+    """A pattern under which the failed run would be correct."""
+    sole_fault: str = ""
+    """If every answer is correct but the run earns no points: the notes that say why."""
+    startup_error: str = ""
+    """If the program crashed before it printed anything: its error message, such as a compiler's."""
+    environment_cause: str = ""
+    """The note about a failure that the grading machine may have caused."""
+    forked: bool = False
+    """Whether the program started another process."""
+    starved: bool = False
+    """Whether it failed while it was starved of CPU."""
+
+    @property
+    def share(self) -> float:
+        """The fraction of the points earned."""
+        return self.gained / self.total
+
+
+def mark(case: Case, run: RunResult) -> Mark:
+    """Mark a run as the case's settings demand, with feedback if it failed."""
+    check = check_guarantees if case.settings.check == "guarantees" else compare_output
+    result = check(case, run)._replace(forked=run.forked)
+    if result.correct:
+        return result
+    result = result._replace(environment_cause=environment_cause(run), starved=run.starved)
+    if not run.stdout and crash_of(case, run):
+        result = result._replace(startup_error=" ".join(notes_of_stderr(run)))
+    if result.sole_fault:
+        note = "All answers are correct. The test earns no points only because of the following."
+        result = result._replace(notes=(note, *result.notes))
+    for pattern in candidate_patterns([(case, run.stdout)]):
+        if check(case.with_pattern(pattern), run).correct:
+            hint = f"Only the output format is wrong. This setting would accept it: {as_setting(pattern)}"
+            return result._replace(notes=(*result.notes, hint), suggested_pattern=pattern)
+    return result
+
+
+def check_guarantees(case: Case, run: RunResult) -> Mark:
+    """Mark a run by the guarantees alone. It passes or fails as a whole."""
+    verdict = check_run(case, run)
+    violations = verdict.violations
+    if not violations:
+        return Mark(True, 1, 1, notes=tuple(verdict.notes))
+    reasons: dict[int, list[str]] = {}
+    for violation in violations:
+        reasons.setdefault(violation.line, []).append(violation.message)
+    notes = reasons.pop(0, None) or notes_of_stderr(run)
+    differences = tuple(
+        Difference(
+            line,
+            to_text(case.commands[line].line),
+            (),
+            _format_answer(verdict.answers[line]),
+            tuple(why[:_MAX_SENTENCES]),
+        )
+        for line, why in reasons.items()
+    )
+    result = Mark(False, 0, 1, differences, tuple(notes), tuple(violations), _excerpt(run.stdout))
+    return result._replace(sole_fault=" ".join(notes)) if case.questions and verdict.answers_correct else result
+
+
+def compare_output(case: Case, run: RunResult) -> Mark:
+    """Mark a run line by line against the nearest correct output."""
+    crash = crash_of(case, run)
+    finished = run.ending == "ended" and not crash and (bool(run.stdout.strip()) or not case.awaited)
+    output = ParsedOutput(case, run.stdout)
+    free = case.settings.order == "free"
+    matched = match(case.questions, output.answers, case.allowed, free, finished)
+    nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
+    total = sum(max(1, len(correct)) for correct in nearest) or 1
+    gained = int(finished and not case.questions) - len(matched.extra)
+    interrupted = _interrupted_answer(case, run, matched)
+    differences = []
+    rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
+    for number, (question, got, correct, unmatched) in enumerate(rows):
+        score = _score(got, correct, free)
+        gained += score
+        if score < max(1, len(correct)):
+            alternatives = case.allowed.alternatives(nearest, number)[:_MAX_ALTERNATIVES]
+            expected = tuple(_format_answer([*answer.values()]) for answer in alternatives)
+            why = tuple(islice(_why(case, number, got, correct, finished), _MAX_SENTENCES))
+            if number == interrupted:
+                why = ("The program was killed here, so this answer may be incomplete.",)
+            differences.append(
+                Difference(question.line, to_text(question.text), expected, _format_answer(got), why, unmatched)
+            )
+    notes = notes_of_ending(run, crash, answers_missing=bool(differences))
+    if not _is_text(run.stdout):
+        notes.append("It printed binary data.")
+    if finished and not (differences or matched.extra or output.noise):
+        return Mark(True, gained, total, notes=tuple(notes))
+    wrong_lines = {difference.line for difference in differences}
+    complete = ParsedOutput(case, run.stdout, cut_off=True) if run.cut_off else output
+    notes += _diagnose(case, complete, matched.extra, wrong_lines)
+    if not crash and run.ending == "ended" and run.status and any(wrong.got == NOTHING for wrong in differences):
+        notes.append(f"It exited with status {run.status}.")
+    notes += notes_of_stderr(run)
+    result = Mark(False, max(0, gained), total, tuple(differences), tuple(notes), output=_excerpt(run.stdout))
+    if case.questions and case.settings.credit == "script" and not (differences or matched.extra):
+        return result._replace(sole_fault=" ".join(notes))
+    return result
+
+
+def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | None:
+    """Return the number of the question whose answer our kill may have cut short."""
+    last = max((number for number, answer in enumerate(matched.answers) if answer), default=None)
+    if last is None or not run.cut_off:
+        return None
+    return last if case.questions[last].key is None or not run.stdout.endswith(b"\n") else None
+
+
+def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[str, ...]]:
+    """Yield, for each question, the first unmatched lines between the previous answer and the next one."""
+    used = [output.positions[index] for start, end in matched.spans for index in range(start, end)]
+    unused = sorted(set(range(len(output.raw))).difference(used))
+    bounds = [-1, *used, len(output.raw)]
+    count = 0  # of lines used by earlier questions
+    for start, end in matched.spans:
+        first = bisect_left(unused, bounds[count])
+        count += end - start
+        last = min(bisect_left(unused, bounds[count + 1]), first + _MAX_UNMATCHED)
+        yield tuple(to_text(output.raw[position][:500]) for position in unused[first:last])
+
+
+def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines: set[int]) -> Iterator[str]:
+    """Name the bugs that no single answer shows, leaks and divergence, and then any unexplained lines."""
+    if (extra or wrong_lines) and len(case.script) <= _MAX_DIAGNOSED_LINES:
+        verdict = check_output(replace(case, settings=replace(case.settings, client_cache=False)), output)
+        bugs = [
+            violation
+            for violation in verdict.violations
+            if (violation.kind is Kind.ISOLATION and (extra or violation.line in wrong_lines)) or violation.contradicts
+        ]
+        yield from (bug.message for bug in bugs[:_MAX_DIAGNOSES])
+        explained = {line for bug in bugs for line in verdict.answers[bug.line]}
+        extra = [line for line in extra if line not in explained]
+    for lines, singular, plural in (
+        (extra, "an extra answer", "extra answers"),
+        (output.noise, "a line that is not an answer", "lines that are not answers"),
+    ):
+        if lines:
+            subject = f"{len(lines)} {plural}, such as" if len(lines) > 1 else f"{singular}:"
+            yield f"It printed {subject} '{printable(lines[0])}'."
+
+
+def _excerpt(stdout: bytes) -> str:
+    text = to_text(stdout[:_MAX_OUTPUT_BYTES]).replace("\r\n", "\n")
+    return text if len(stdout) <= _MAX_OUTPUT_BYTES else f"{text}\n… ({len(stdout):,} bytes in total)"
+
+
+def _by_key(case: Case, number: int, got: Sequence[bytes] | None) -> AnswerLines:
+    """Index an answer's lines by key. If a key has several lines, prefer one that may be correct."""
+    found: AnswerLines = {}
+    correct = case.allowed.lines[number]
+    for key, line in with_keys(got or (), case.keys)[0]:
+        if key not in found or line in correct.get(key, ()):
+            found[key] = line
+    return found
+
+
+def _score(got: Sequence[bytes] | None, correct: AnswerLines, free: bool) -> int:
+    """Score an answer against the correct one."""
+    if not got:
+        return int(got is not None and not correct)
+    indexes = {line: index for index, line in enumerate(correct.values())}
+    found = [indexes[line] for line in dict.fromkeys(got) if line in indexes]
+    unsorted = not free and found != sorted(found)
+    return max(1, len(correct)) - lines_lost(len(correct), len(got), len(found), unsorted)
+
+
+def _why(case: Case, number: int, got: Sequence[bytes] | None, correct: AnswerLines, finished: bool) -> Iterator[str]:
+    """Explain why an answer is wrong. *finished* means that the program exited cleanly."""
+    if got is None and not correct:
+        yield "The store is empty here, but no later output shows that the program got this far."
+    elif got and sorted(got) == sorted(correct.values()):
+        yield "These lines are correct, but a store must be sorted by key."
+    elif got or finished:
+        lines = _by_key(case, number, got)
+        alike = (
+            _invisible_difference(to_text(correct[key]), to_text(line)) for key, line in lines.items() if key in correct
+        )
+        invisible = next(filter(None, alike), "")
+        if invisible:
+            yield invisible
+            return
+        for key, possible in case.allowed.lines[number].items():
+            line = lines.get(key)
+            if line != correct.get(key):
+                if line in possible:
+                    yield f"This value of {to_text(key)} is possible, but it contradicts other answers for that key."
+                elif line == key + b":ERR_DEP":
+                    yield "ERR_DEP requires that the client has written or read a newer value than its servers have."
+                elif line and case.questions[number].key and len(possible) > 1:  # `explain` doesn't cover these
+                    yield _why_impossible(line[len(key) + 1 :])
+                yield from case.reasons.get(case.questions[number].line, {}).get(key, ())
+
+
+def _why_impossible(value: bytes) -> str:
+    """Explain why a get with several correct answers can't return this one."""
+    if value == b"ERR_KEY":
+        return "ERR_KEY is correct only if the client has never written or read the key and its server has no value."
+    return "None of the client's servers had this value, or the client had already written or read a newer one."
+
+
+def _invisible_difference(correct: str, got: str) -> str:
+    """Name the first difference between two lines that look alike, or return "" if they visibly differ."""
+    pairs = enumerate(zip_longest(correct, got))
+    index = next((index for index, (one, other) in pairs if one != other), len(correct))
+    one, other = correct[index : index + 1], got[index : index + 1]
+    is_one_letter = correct[index + 1 :] == got[index + 1 :] and not (one + other).isascii()  # Latin or Cyrillic?
+    if correct == got or not (is_one_letter or _visible(correct) == _visible(got)):
+        return ""
+    return f"The first difference is {_character_name(other)} instead of {_character_name(one)}."
+
+
+def _visible(text: str) -> str:
+    """Reduce a text to its visible characters."""
+    return "".join(c for c in unicodedata.normalize("NFKC", text) if c.isprintable() and not c.isspace())
+
+
+def _character_name(character: str) -> str:
+    if not character:
+        return "the end of the line"
+    return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
+
+
+def _format_answer(answer: Sequence[bytes] | None) -> str:
+    return "\n".join(map(to_text, answer)) if answer else NOTHING
+
+
+def _is_text(data: bytes) -> bool:
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return False
+    return b"\0" not in data

@@ -1,0 +1,290 @@
+"""Matching a program's output lines to the commands that they answer.
+
+Theory of operation
+-------------------
+A script's gets and printStores, its *questions*, are answered in order. If the output has exactly the expected keys,
+each line answers its own question, whatever its value. (A program that always prints the previous value therefore has
+no correct answer.) Otherwise lines are missing or *extra*, and the output is aligned with the questions as in a diff,
+so that a missing line doesn't shift the rest. The alignment with the best mark counts.
+
+A beam search finds it, question by question. A partial *alignment* records which lines answer the questions so far, its
+cost in lost lines, and the states of the keys' automata (see `Allowed`). Only the cheapest alignments are extended, and
+lines that are bound to be missing or extra later are charged at once. Costs never decrease, so the result is optimal if
+it costs no more than any alignment that was dropped. Otherwise the search is repeated with a wider beam.
+
+An empty store prints nothing. If a program crashed or was killed, it gets credit for an empty store only if it printed
+something later, since nothing else shows that it got that far. A program that should print something, and prints
+nothing at all, gets no credit.
+
+The test's pattern may allow answers without keys. A bare value then answers any get, and in a store it belongs to the
+next key that may have it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from heapq import heapify, heappop, heappush
+from itertools import accumulate, count
+from typing import Any, NamedTuple
+
+from tools.grading.judging.allowed import Allowed
+from tools.grading.judging.case import Line, Question
+
+_INITIAL_BEAM = 30
+"""The beam is widened tenfold until the result is known to be optimal."""
+
+_MAX_STEPS = 300_000
+"""The work limit for a wider search; reaching it takes a few seconds."""
+
+
+class Matched(NamedTuple):
+    """A program's output, divided into answers."""
+
+    answers: list[tuple[bytes, ...] | None]
+    """The lines that answer each question, or None if it is unanswered."""
+    extra: list[bytes]
+    """Lines that look like answers but belong to no question."""
+    spans: list[_Span]
+
+
+def match(
+    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, free: bool = False, finished: bool = True
+) -> Matched:
+    """Assign lines to questions. With *free*, a store may be in any order. *finished* means a clean exit."""
+    spans = _in_place(printed, allowed, free)
+    if spans is None:
+        spans = _Aligner(questions, printed, allowed, free, finished).best()
+    found = Matched([], [], spans)
+    last = 0
+    for question, correct, (start, end) in zip(questions, allowed.lines, spans, strict=True):
+        found.extra.extend(line for _, line in printed[last:start])
+        empty_store = question.key is None and (finished or start < len(printed))
+        found.answers.append(
+            _restore_keys(question, printed[start:end], correct) if end > start or empty_store else None
+        )
+        last = end
+    found.extra.extend(line for _, line in printed[last:])
+    return found
+
+
+_CorrectLines = Mapping[bytes, Collection[bytes | None]]
+"""For each key of an answer, in printed order, the lines that may be correct."""
+
+
+def _restore_keys(question: Question, printed: Sequence[Line], correct: _CorrectLines) -> tuple[bytes, ...]:
+    """Return the lines of an answer, adding omitted keys where they can be inferred."""
+    if question.key is not None:
+        return tuple(line if key else question.key + b":" + line for key, line in printed)
+    if all(key for key, _ in printed):
+        return tuple(line for _, line in printed)
+    by_value, indexes = _keys_by_value(correct), {key: index for index, key in enumerate(correct)}
+    shown: set[bytes] = set()
+    keys = []
+    last = 0
+    for key, line in printed:
+        key = key or _key_of(by_value.get(line, ()), indexes, shown, last)
+        keys.append(key)
+        shown.add(key)
+        last = indexes.get(key, last)
+    missing = (key for key, lines in correct.items() if key not in shown and lines != {None})
+    found = []
+    for (own_key, line), key in zip(printed, keys, strict=True):
+        key = key or next(missing, b"")  # a wrong value is attributed to a missing key
+        found.append(line if own_key or not key else key + b":" + line)
+    return tuple(found)
+
+
+def _keys_by_value(correct: _CorrectLines) -> dict[bytes, list[bytes]]:
+    """Map each value to the keys of a store that may have it, in order."""
+    found: dict[bytes, list[bytes]] = {}
+    for key, lines in correct.items():
+        for line in lines:
+            if line is not None:
+                found.setdefault(line[len(key) + 1 :], []).append(key)
+    return found
+
+
+def _key_of(keys: Iterable[bytes], indexes: Mapping[bytes, int], shown: Container[bytes], last: int) -> bytes:
+    """Pick the key for a bare value: the next unused one, else an earlier unused one, else the empty key."""
+    left = [key for key in keys if key not in shown]
+    return next((key for key in left if indexes[key] >= last), left[0] if left else b"")
+
+
+_Span = tuple[int, int]
+"""The start and end index of the lines that answer a question."""
+
+
+def _in_place(printed: Sequence[Line], allowed: Allowed, free: bool) -> list[_Span] | None:
+    """Return each question's span if the script determines the printed keys and the output has exactly those."""
+    spans = []
+    end = 0
+    for lines in allowed.lines:
+        keys = [key for key, correct in lines.items() if correct != {None}]
+        start, end = end, end + len(keys)
+        got = [key or wanted for (key, _), wanted in zip(printed[start:end], keys, strict=False)]
+        if any(None in lines[key] for key in keys) or (sorted(got) != sorted(keys) if free else got != keys):
+            return None
+        spans.append((start, end))
+    return spans if end == len(printed) else None
+
+
+_States = tuple[frozenset[int], ...]
+"""The possible automaton states of each key that has more than one correct output."""
+
+
+class _Alignment(NamedTuple):
+    """An assignment of lines to the questions so far."""
+
+    spans: tuple[Any, _Span] | None
+    """A linked list: the earlier spans, and the span of the last question."""
+    read: int
+    """The number of lines consumed, including extra lines after the last answer."""
+    cost: int
+    states: _States
+
+
+class _Possible(NamedTuple):
+    """The correct answers to a question in given states."""
+
+    lines: dict[bytes, dict[bytes | None, frozenset[int]]]
+    """For each key, a map from correct line (None for no line) to the next states."""
+    needed: int
+    """The number of keys that must be printed."""
+    if_empty: _States
+    """The next states if nothing is printed."""
+
+
+class _Aligner:
+    """The beam search for the best alignment of one output."""
+
+    def __init__(
+        self, questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, free: bool, finished: bool
+    ) -> None:
+        self._questions = questions
+        self._printed = printed
+        self._steps = allowed.steps
+        self._free = free
+        self._finished = finished
+        several = {key for steps in allowed.steps for key, step in steps.items() if len(step) > 1 or len(step[0]) > 1}
+        self._indexes = {key: index for index, key in enumerate(several)}  # in `_States`
+        self._cache: dict[tuple[int, _States], _Possible] = {}
+        # A wrong line costs 1 more than a missing one, and so does each incomplete answer. This breaks ties in favour
+        # of a line that answers a get rather than a small part of a store.
+        self._line_cost = 2 * len(printed) + len(questions) + 1
+        self._number = count()  # breaks ties in the heap
+        minimum = [sum(None not in correct for correct in lines.values()) for lines in allowed.lines]
+        maximum = [sum(correct != {None} for correct in lines.values()) for lines in allowed.lines]
+        self._min_lines = [*accumulate(minimum[::-1], initial=0)][::-1]  # from each question to the end
+        self._max_lines = [*accumulate(maximum[::-1], initial=0)][::-1]
+
+    def best(self) -> list[_Span]:
+        """Return the spans that give the best mark."""
+        steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._indexes) // 100)
+        limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))
+        while True:
+            alignment, dropped = self._search(limit)
+            limit *= 10
+            if alignment.cost <= dropped or limit * steps > _MAX_STEPS:
+                break
+        found, spans = [], alignment.spans
+        while spans is not None:
+            spans, span = spans
+            found.append(span)
+        return found[::-1]
+
+    def _search(self, limit: int) -> tuple[_Alignment, float]:
+        """Search with a beam of width *limit*. Return the best alignment and the lowest cost that was dropped."""
+        dropped = math.inf
+        beam = [self._ranked(0, _Alignment(None, 0, 0, (frozenset([0]),) * len(self._indexes)))]
+        for number in range(len(self._questions)):
+            found: dict[tuple[int, _States], _Alignment] = {}
+            done: set[tuple[int, _States]] = set()
+            while beam and len(done) < limit:
+                alignment = heappop(beam)[-1]
+                if (alignment.read, alignment.states) in done:
+                    continue
+                done.add((alignment.read, alignment.states))
+                if alignment.read < len(self._printed):
+                    heappush(
+                        beam,
+                        self._ranked(
+                            number,
+                            alignment._replace(read=alignment.read + 1, cost=alignment.cost + self._line_cost + 2),
+                        ),
+                    )
+                for end, cost, states in self._answers(number, alignment.read, alignment.states):
+                    if (end, states) not in found or alignment.cost + cost < found[end, states].cost:
+                        found[end, states] = _Alignment(
+                            (alignment.spans, (alignment.read, end)), end, alignment.cost + cost, states
+                        )
+            dropped = min([dropped, *(loss for loss, *_ in beam[:1])])
+            beam = [self._ranked(number + 1, alignment) for alignment in found.values()]
+            heapify(beam)
+        cost, *_, alignment = beam[0]
+        return alignment._replace(cost=cost), dropped
+
+    def _ranked(self, number: int, alignment: _Alignment) -> tuple[int, int, int, _Alignment]:
+        """Make a heap entry, ordered by a lower bound on the final cost and then by the lines left."""
+        left = len(self._printed) - alignment.read
+        gap = max(
+            0, self._min_lines[number] - left, left - self._max_lines[number]
+        )  # lines that will be missing or extra
+        return alignment.cost + gap * self._line_cost, left, next(self._number), alignment
+
+    def _answers(self, number: int, start: int, states: _States) -> Iterator[tuple[int, int, _States]]:
+        """Yield the end, cost and next states of each possible answer that begins at *start*."""
+        question, (correct, needed, if_empty) = self._questions[number], self._correct(number, states)
+        reached = self._finished or start < len(self._printed)
+        missing = needed or int(not reached)
+        yield start, missing * self._line_cost + bool(missing), if_empty
+        after = [*if_empty]
+        indexes = {key: index for index, key in enumerate(correct)}
+        shown: dict[bytes, bool] = {}  # whether the key has a correct line
+        found = last = 0
+        unsorted = False
+        by_value: dict[bytes, list[bytes]] = {}
+        limit = 2 * len(correct) + 1 if question.key is None else 1  # a longer answer costs more than it earns
+        for size, (key, line) in enumerate(self._printed[start : start + limit], 1):
+            if not key:
+                by_value = by_value or _keys_by_value(correct)
+                key = question.key or _key_of(by_value.get(line, ()), indexes, shown, last)
+                line = key + b":" + line
+            elif question.key not in (None, key):
+                break
+            lines = correct.get(key, {})
+            values = [states for other, states in lines.items() if other is not None]
+            if values and not shown.get(key):
+                needed -= key not in shown and None not in lines
+                shown[key] = line in lines
+                if shown[key]:
+                    found += 1
+                    unsorted = unsorted or (indexes[key] < last and not self._free)
+                    last = indexes[key]
+                if key in self._indexes:
+                    after[self._indexes[key]] = lines.get(line) or frozenset().union(*values)
+            cost = lines_lost(len(shown) + needed, size, found, unsorted)
+            yield start + size, cost * self._line_cost + bool(cost) + size - found, tuple(after)
+
+    def _correct(self, number: int, states: _States) -> _Possible:
+        """Return the correct answers to a question in these states."""
+        if (number, states) not in self._cache:
+            lines: dict[bytes, dict[bytes | None, frozenset[int]]] = {}
+            if_empty = [*states]
+            for key, step in self._steps[number].items():
+                index = self._indexes.get(key)
+                correct: dict[bytes | None, frozenset[int]] = {}
+                lines[key] = correct
+                for state in states[index] if index is not None else (0,):
+                    for line, after in step[state].items():
+                        correct[line] = correct.get(line, frozenset()) | {after}
+                if index is not None:
+                    if_empty[index] = correct.get(None) or frozenset().union(*correct.values())
+            needed = sum(None not in correct for correct in lines.values())
+            self._cache[number, states] = _Possible(lines, needed, tuple(if_empty))
+        return self._cache[number, states]
+
+
+def lines_lost(expected: int, size: int, found: int, unsorted: bool) -> int:
+    """Count an answer's deductions: one per wrong, missing or extra line, and one for a wrong order."""
+    return max(1, expected) - found + unsorted + max(0, size - max(1, expected))

@@ -1,0 +1,77 @@
+"""Checking a whole run against the guarantees: how the program ended, and what it printed until then."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from formats.text import printable
+from tools.grading.judging.case import Case
+from tools.grading.judging.crashes import crash_of, notes_of_ending, notes_of_stderr
+from tools.grading.judging.guarantees import Kind, RunViolation
+from tools.grading.judging.output import ParsedOutput, read_lines
+from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.readings import OutputVerdict, check_output
+from tools.grading.running.sandbox import RunResult
+
+
+class RunVerdict(NamedTuple):
+    """The result of checking one run."""
+
+    violations: list[RunViolation]
+    answers: dict[int, list[bytes]]
+    """The lines of each answer, by script line, as far as the output could be read."""
+    notes: list[str]
+    """Remarks about the end of the run. They are part of the message of a crash or a hang."""
+    answers_correct: bool
+    """Whether every answer is there and correct, whatever else went wrong."""
+
+
+def check_run(case: Case, run: RunResult) -> RunVerdict:
+    """Check a run. Output that a crash or a kill cut off is not held against the program."""
+    crash = crash_of(case, run)
+    if crash or run.ending != "ended":
+        return _check_stopped_run(case, run, crash)
+    output = ParsedOutput(case, run.stdout)
+    verdict = check_output(case, output)
+    if run.status and verdict.unanswered and not output.noise:
+        return _check_stopped_run(case, run, f"It exited with status {run.status}.")
+    violations = [
+        violation._replace(message=" ".join([violation.message, *_stderr_notes(case, run)]))
+        if violation.kind is Kind.FORMAT
+        else violation
+        for violation in verdict.violations
+    ]
+    return RunVerdict(violations, verdict.answers, notes_of_ending(run, ""), verdict.answers_correct)
+
+
+def _check_stopped_run(case: Case, run: RunResult, crash: str) -> RunVerdict:
+    verdict = check_output(case, ParsedOutput(case, run.stdout, cut_off=True))
+    notes = notes_of_ending(run, crash, answers_missing=bool(verdict.unanswered))
+    if run.ending == "time":
+        notes.insert(1, _progress(case, verdict))
+    message = " ".join(notes + _stderr_notes(case, run))
+    failure = RunViolation(Kind.HANG if run.ending == "time" else Kind.CRASH, 0, message, unanswered=verdict.unanswered)
+    violations = [failure, *(violation for violation in verdict.violations if violation.kind is not Kind.FORMAT)]
+    return RunVerdict(violations, verdict.answers, notes, verdict.answers_correct)
+
+
+def _progress(case: Case, verdict: OutputVerdict) -> str:
+    """Say how far a program got before it timed out."""
+    if line := verdict.unanswered:
+        return f"Line {line} ({printable(case.commands[line].line)}) is the first without an answer."
+    last = max((line for line, answer in verdict.answers.items() if answer), default=0)
+    if last == max(case.commands, default=0):
+        return "It printed every answer, but did not exit at the end of its input."
+    if last:
+        return f"It printed every answer, but did not exit at the end of its input, or is stuck after line {last}."
+    return "It did not exit at the end of its input, or is stuck in a command that prints nothing."
+
+
+def _stderr_notes(case: Case, run: RunResult) -> list[str]:
+    """Quote stderr, and point it out if the answers went there."""
+    lines = [] if run.stdout else read_lines(run.stderr)
+    may_be_answers = ParsedOutput(case, run.stderr).answers or (run.ending == "ended" and not run.status)
+    misplaced = next((line for line in lines if resemble_answers(case, [line])), None) if may_be_answers else None
+    if misplaced is None:
+        return notes_of_stderr(run)
+    return [f"Answers belong on stdout, but it printed '{printable(misplaced, 100)}' on stderr.", *notes_of_stderr(run)]

@@ -1,0 +1,8 @@
+"""From marks to what people read.
+
+scoring                          runs all tests and adds up the marks
+marksheet, attention             one row per student, and what the teacher should check
+gradebook                        fills in a Canvas or Moodle export
+reporters, feedback              text, JSON, CSV and CI formats; a student's HTML page
+explain                          explains correct answers from a run of Daadkvs
+"""

@@ -1,0 +1,145 @@
+"""Explaining the correct answers of a test, from a traced run of Daadkvs.
+
+A get is explained as in the HTML report (tools/report/explanations.py). For each key of a printStore, the explanation
+says who wrote the value, how it reached the server, and which newer write had not. This describes a run without gossip
+in which the last put wins, so questions with several correct answers get no explanation.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from control.explain import describe_unconstrained
+from formats.text import shown
+from rpc.tracing import TraceError, read_run
+from tools.grading.judging.case import Case
+from tools.report.builder import build_timeline
+from tools.report.timeline import MASTER, RunTimeline, TimelineWrite
+
+MASTER_PROGRAM = Path(__file__).resolve().parents[3] / "master.py"
+
+_TIMEOUT_SECONDS = 60.0
+
+
+def explain(case: Case) -> Case:
+    """Return the case with explanations of its answers, where possible. Blocks while a master runs the script."""
+    timeline = reference_timeline(case) if case.settings.check == "outputs" else None
+    return case if timeline is None else replace(case, reasons=_reasons(case, timeline))
+
+
+def reference_timeline(case: Case) -> RunTimeline | None:
+    """Run the script on Daadkvs and return the timeline, or None if that fails."""
+    lines = [b""] * max(case.numbers, default=0)
+    for number, line in zip(case.numbers, case.script, strict=True):
+        lines[number - 1] = line
+    try:
+        with tempfile.TemporaryDirectory(prefix="daadkvs-grade-") as folder:
+            trace = Path(folder, "trace")
+            subprocess.run(
+                [
+                    sys.executable,
+                    "-E",
+                    str(MASTER_PROGRAM),
+                    "--no-pipeline",
+                    "--gossip-interval",
+                    "0",
+                    "--trace",
+                    str(trace),
+                ],
+                input=b"".join(line + b"\n" for line in lines),
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                timeout=_TIMEOUT_SECONDS,
+                check=False,
+            )
+            return build_timeline(read_run(trace))
+    except (TraceError, OSError, subprocess.TimeoutExpired):
+        return None
+
+
+def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[str, ...]]]:
+    """Explain, by line and key, each answer of this run that is the only correct one."""
+    commands = {event.line: number for number, event in enumerate(timeline.events) if event.kind == "command"}
+    changes: dict[str, list[tuple[int, int, int | None]]] = {}
+    for event, server, name, write in timeline.changes:
+        changes.setdefault(name, []).append((event, server, write))
+    found: dict[int, dict[bytes, tuple[str, ...]]] = {}
+    for question, possible in zip(case.questions, case.allowed.lines, strict=True):
+        event = commands.get(question.line, -1)
+        found[question.line] = {}
+        for key, lines in possible.items():
+            if event < 0 or len(lines) > 1:
+                continue
+            (line,) = lines
+            name, value = shown(key), None if line is None else shown(line[len(key) + 1 :])
+            if question.key is not None:
+                why = tuple(_explain_get(timeline, event, value))
+            else:
+                server_name = f"server {case.commands[question.line].ids[0]}"
+                why = tuple(_explain_store(timeline, event, server_name, changes.get(name, ()), value))
+            if why:
+                found[question.line][key] = why
+    return found
+
+
+def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterator[str]:
+    """Explain why a get returned this value or error. Yield nothing if it returned another."""
+    operation = timeline.events[event].operation
+    done = timeline.operations[operation] if operation is not None else None
+    if done is not None and value == (done.value if done.outcome == "value" else done.outcome):
+        # That the session allows any value doesn't explain this one.
+        unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
+        yield from (sentence for sentence in done.why if sentence != unconstrained)
+
+
+def _explain_store(
+    timeline: RunTimeline, event: int, name: str, changes: Iterable[tuple[int, int, int | None]], value: str | None
+) -> Iterator[str]:
+    """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
+
+    *name* is the server's. *changes* lists (event, server, write) for the key.
+    """
+    before = [(timeline.processes[server], write) for changed, server, write in changes if changed <= event]
+    written = [timeline.writes[write] for _, write in before if write is not None]
+    here = [write for server, write in before if server == name]
+    current = timeline.writes[here[-1]] if here and here[-1] is not None else None
+    if not written or value != (current.value if current else None):
+        return
+    if current:
+        yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."
+    latest = max(written, key=lambda write: write.rank)
+    if current is None or current is not latest:
+        cause = _why_missing(timeline, event, name, latest)
+        yield f"{_describe_put(timeline, latest)}, but that write had not reached {name}{cause}."
+
+
+def _describe_put(timeline: RunTimeline, write: TimelineWrite) -> str:
+    if write.operation is None:
+        return f"{write.key} = {write.value} was there from the beginning"
+    done = timeline.operations[write.operation]
+    return f"{timeline.processes[done.client].capitalize()} wrote {write.key} = {write.value} in {done.where}"
+
+
+def _describe_path(timeline: RunTimeline, write: TimelineWrite, name: str) -> str:
+    """Describe how a write reached the named server."""
+    arrival = next((one for one in write.arrivals if timeline.processes[one.server] == name), None)
+    if arrival is None or arrival.source is None:
+        return f"{name} accepted it"
+    before = (timeline.events[number] for number in range(arrival.event, -1, -1))
+    command = next((one for one in before if one.kind == "command" and timeline.processes[one.process] == MASTER), None)
+    by = f" during {command.text} in {command.where}" if command is not None else ""
+    return f"it reached {name} from {timeline.processes[arrival.source]}{by}"
+
+
+def _why_missing(timeline: RunTimeline, event: int, name: str, write: TimelineWrite) -> str:
+    """Finish a sentence with the reason for a missing write: a partition, or no stabilize."""
+    holders = {one.server for one in write.arrivals if one.event <= event}
+    partitions = next((parts for at, parts in reversed(timeline.partitions) if at <= event), [])
+    if any(name in {timeline.processes[one] for one in part} and holders & {*part} for part in partitions):
+        return ": stabilize had not run since"
+    return ", which was cut off from the servers that had it" if holders else ""

@@ -1,0 +1,201 @@
+"""The HTML feedback page for a student.
+
+The page shows the marks and, for each failed test, the wrong answers with explanations, a diagram of a correct run with
+the student's answers marked, and the program's raw output. It is one file without JavaScript, so it can be mailed, read
+on a phone, or printed. Of hidden tests, it shows only the subtotal.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from html import escape
+from pathlib import Path
+
+from formats.text import from_text, shown
+from tools.grading.intake.roster import normalise
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import NOTHING, Difference, Mark
+from tools.grading.results.explain import reference_timeline
+from tools.grading.results.reporters import hidden_subtotal, printable, repeated_errors, summary
+from tools.grading.results.scoring import SubmissionResult
+from tools.report.builder import PRINTED_BYTES
+from tools.report.svg import draw
+from tools.report.timeline import RunTimeline
+
+_MAX_DIFFERENCES = 20
+"""Per test."""
+
+_MAX_DIAGRAM_LINES = 60
+"""The diagram of a longer script would be unreadable."""
+
+_TITLE = re.compile(rb"<title>.*: [\d.e+-]+ of [\d.e+-]+ points</title>\n<style>")
+"""Identifies the pages of all releases."""
+
+_STYLE = """
+:root { color-scheme: light }
+body { margin: 0 auto; max-width: 60rem; padding: 1rem; font: 1rem/1.5 system-ui, sans-serif; color: #1d2430 }
+h1, h2, h3 { line-height: 1.2; overflow-wrap: anywhere }
+h2 { margin-top: 2.5rem; border-top: 1px solid #8a93a0; padding-top: 1rem }
+table { border-collapse: collapse; width: 100% }
+th, td { text-align: left; vertical-align: top; padding: .25rem .75rem .25rem 0; overflow-wrap: anywhere }
+.wrong th { width: 6rem; font-weight: normal; color: #5c6573 }
+.no { color: #c81e3a }
+.ok { color: #15803d }
+code, pre { font-family: ui-monospace, monospace; font-size: .9rem; white-space: pre-wrap; overflow-wrap: anywhere }
+figure { margin: 1rem 0; overflow-x: auto }
+@media (min-width: 50rem) { svg { max-width: 100%; height: auto } }
+@media print {
+  body { max-width: none; padding: 0 }
+  h2, h3, tr { break-after: avoid; break-inside: avoid }
+  figure { overflow: visible }
+  svg { max-width: 100%; height: auto }
+}
+"""
+
+
+def page_paths(folder: Path, titles: Iterable[str]) -> Iterator[Path]:
+    """Yield a different path for the page of each title."""
+    taken: set[str] = set()
+    for number, title in enumerate(titles, 1):
+        name = title.replace("/", "-")
+        while normalise(name) in taken:  # The pages may be copied to a file system that ignores letter case.
+            name += f" ({number})"
+        taken.add(normalise(name))
+        yield folder / f"{name}.html"
+
+
+def is_feedback_page(path: Path) -> bool:
+    """Check whether a file was written by `write_pages`."""
+    if not os.path.isfile(path):
+        return False
+    try:
+        with path.open("rb") as file:
+            return _TITLE.search(file.read(4096)) is not None
+    except OSError:
+        return False
+
+
+def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> None:
+    """Write one page per submission into an existing folder, and report *progress*. Raises OSError."""
+    timelines: dict[str, RunTimeline | None] = {}
+
+    def timeline(case: Case) -> RunTimeline | None:
+        if case.name not in timelines:
+            timelines[case.name] = reference_timeline(case)
+        return timelines[case.name]
+
+    paths = page_paths(folder, (result.title for result in results))
+    for number, (result, path) in enumerate(zip(results, paths, strict=True), 1):
+        progress(f"writing page {number} of {len(results)}")
+        title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
+        path.write_text(_document(title, _submission(result, timeline)), "utf-8")
+    progress("")
+
+
+def failure_page(title: str, case: Case, mark: Mark) -> str:
+    """Render a page about one failed run. Blocks while a master runs the script for the diagram."""
+    return _document(title, [f"<h2>{_text(case.name)}</h2>", *_test(case, mark, reference_timeline)])
+
+
+def _document(title: str, body: Iterable[str]) -> str:
+    title = _text(title)
+    head = [
+        '<!DOCTYPE html>\n<html lang="en">\n<head>\n<meta charset="utf-8"/>',
+        '<meta name="viewport" content="width=device-width, initial-scale=1"/>',
+        f"<title>{title}</title>\n<style>{_STYLE}</style>\n</head>\n<body>\n<main>\n<h1>{title}</h1>",
+    ]
+    return "\n".join([*head, *body, "</main>\n</body>\n</html>\n"])
+
+
+def _submission(result: SubmissionResult, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
+    identity = ", ".join(f"{label}: {value}" for label, value in (("ID", result.id), ("Login", result.login)) if value)
+    messages = (identity or result.qualifier, *result.notes, result.problem)
+    yield from (f"<p>{_text(message)}</p>" for message in messages if message)
+    if result.problem and result.built:
+        yield "<h2>Build output</h2>"
+        yield f"<pre>{_lines(result.built)}</pre>"
+    shown = [test for test in result.cases if test.case.settings.visibility != "hidden"]
+    repeated = repeated_errors(shown)
+    if shown:
+        yield "<table>\n<tr><th>test</th><th>points</th><th>result</th></tr>"
+        for test in shown:
+            name = _text(test.case.name)
+            name = name if test.passed else f'<a href="#test-{repeated.get(test.number, test).number}">{name}</a>'
+            points = f"{round(test.score, 2):g} of {test.case.settings.points:g}"
+            mark = '<span class="ok">✓</span>' if test.passed else '<span class="no">✗</span>'
+            yield f"<tr><td>{name}</td><td>{points}</td><td>{mark} {_text(summary(test))}</td></tr>"
+        yield "</table>"
+    if hidden := [test for test in result.cases if test.case.settings.visibility == "hidden"]:
+        yield f"<p>{hidden_subtotal(hidden)}</p>"
+    for test in shown:
+        if not test.passed and test.number not in repeated:
+            yield f'<h2 id="test-{test.number}">{_text(test.case.name)}</h2>'
+            yield from _test(test.case, test.shown, timeline_of)
+
+
+def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | None]) -> Iterator[str]:
+    """Describe one failed test."""
+    name, wrong = _text(case.name), mark.differences
+    if mark.notes:
+        yield f"<ul>{''.join(f'<li>{_text(note)}</li>' for note in mark.notes)}</ul>"
+    for difference in wrong[:_MAX_DIFFERENCES]:
+        yield from _difference(difference)
+    if len(wrong) > _MAX_DIFFERENCES:
+        yield f"<p>{len(wrong) - _MAX_DIFFERENCES} more answers were wrong or missing.</p>"
+    timeline = timeline_of(case) if wrong and len(case.script) <= _MAX_DIAGRAM_LINES else None
+    if timeline is not None and (answers := _labels(timeline, wrong)):
+        yield "<h3>The run</h3>"
+        yield "<p>The diagram shows one correct run of the script. ✗ marks your program's wrong answers.</p>"
+        yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
+        yield draw(timeline, instead=answers)
+        yield "</figure>"
+    yield "<h3>The script</h3>"
+    lines = zip(case.numbers, case.script, strict=True)
+    script = "\n".join(f"{number:4}  {line.decode('utf-8', 'backslashreplace')}" for number, line in lines)
+    yield f"<pre>{_lines(script)}</pre>"
+    yield "<h3>Your program's output</h3>"
+    yield f"<pre>{_lines(mark.output or NOTHING)}</pre>"
+
+
+def _difference(difference: Difference) -> Iterator[str]:
+    yield f"<h3>Line {difference.line}: <code>{_text(difference.text)}</code></h3>"
+    yield '<table class="wrong">'
+    yield f'<tr><th>yours</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
+    if difference.unmatched:
+        unmatched = _lines("\n".join(difference.unmatched))
+        yield f"<tr><th>unmatched</th><td><code>{unmatched}</code></td></tr>"
+    for index, expected in enumerate(difference.expected):
+        yield f"<tr><th>{'or' if index else 'expected'}</th><td><code>{_lines(expected)}</code></td></tr>"
+    if difference.why:
+        yield f"<tr><th>why</th><td>{_text(' '.join(difference.why), 5_000)}</td></tr>"
+    yield "</table>"
+
+
+def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[int, str]:
+    """Label the wrong answers in the diagram, by event. Return nothing if Daadkvs's own run fails the test."""
+    executed = {line.line: line for line in timeline.lines}
+    labels = {}
+    for difference in differences:
+        line = executed.get(difference.line)
+        expected = [shown(from_text(text), PRINTED_BYTES, multiline=True) for text in difference.expected]
+        if line is None or (expected and (line.answer.rstrip("\n") or NOTHING) not in expected):
+            return {}
+        operation = timeline.events[line.event].operation
+        if operation is None:
+            labels[line.event] = f"✗ {difference.text}"
+            continue
+        done = timeline.operations[operation]
+        got = "no answer" if difference.got == NOTHING else difference.got.removeprefix(f"{done.key}:")
+        instead = f", not {done.value if done.outcome == 'value' else done.outcome}" if expected else ""
+        labels[line.event if done.event is None else done.event] = f"✗ {printable(got)}{instead}"
+    return labels
+
+
+def _text(text: str, limit: int = 500) -> str:
+    return escape(printable(text, limit=limit))
+
+
+def _lines(text: str) -> str:
+    return "\n".join(_text(line) for line in text.split("\n"))

@@ -1,0 +1,379 @@
+"""Output formats for grading results: text, JSON, CSV, JUnit XML, TAP 14, and Markdown for GitHub.
+
+docs/writing-tests.md lists the JSON fields.
+"""
+
+from __future__ import annotations
+
+import csv
+import html
+import io
+import json
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any
+
+import formats.text
+from formats.text import listed
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import NOTHING, Difference
+from tools.grading.results.scoring import CaseResult, SubmissionResult, total_points
+
+printable = partial(formats.text.printable, limit=500, ellipsis="…")
+"""Escape and shorten one line of a report."""
+
+FORMATS = {
+    "json": "write all results as JSON",
+    "csv": "write a CSV table with one row per submission",
+    "junit": "write JUnit XML",
+    "tap": "write the results in the Test Anything Protocol",
+    "summary": "append a Markdown summary, as in --summary $GITHUB_STEP_SUMMARY",
+}
+"""The formats of `write`. Each is an option of `grade`, with this help text."""
+
+
+def write(
+    format_name: str, path: str, results: Sequence[SubmissionResult], cases: Sequence[Case], problems: Sequence[str]
+) -> None:
+    """Write the results in one of the `FORMATS`. The path "-" means standard output. Raises OSError."""
+    formatters: dict[str, Callable[[], str]] = {
+        "json": lambda: json.dumps(to_dict(results, problems), indent=1) + "\n",
+        "csv": lambda: to_csv(results, cases),
+        "junit": lambda: junit(results),
+        "tap": lambda: "\n".join(tap(results)) + "\n",
+        "summary": lambda: github(results, os.path.getsize(path) if os.path.isfile(path) else 0),
+    }
+    content = formatters[format_name]()
+    if path == "-":
+        print(content, end="", flush=True)
+        return
+    with open(path, "a" if format_name == "summary" else "w", encoding="utf-8") as file:
+        file.write(content)
+
+
+# -- text ---------------------------------------------------------------------------------------------------
+
+
+_MAX_DIFFERENCES = 5
+"""How many wrong answers of a test are shown in detail."""
+
+
+def text(result: SubmissionResult) -> Iterator[str]:
+    """Yield the terminal report for one submission."""
+    yield f"{printable(result.title)}: {result.score:g} of {result.max_score:g} points"
+    yield from (f"  {printable(message)}" for message in (*result.notes, result.problem) if message)
+    if not result.cases:
+        return
+    width = max(len(printable(item.case.name)) for item in result.cases)
+    repeated = repeated_errors(result.cases)
+    for item in result.cases:
+        head = f"  {_verdict(item):4}  {printable(item.case.name):{width}}  {_points(item)}"
+        if first := repeated.get(item.number):
+            yield f"{head}  the same error as in {printable(first.case.name)}"
+            continue
+        yield f"{head}  {summary(item)}"
+        if not item.passed:
+            yield from (f"          {line}".rstrip() for line in failure_details(item))
+        else:
+            yield from (f"          {printable(note)}" for note in item.shown.notes)
+
+
+def repeated_errors(results: Sequence[CaseResult]) -> dict[int, CaseResult]:
+    """Map the number of each test that repeats a start-up error, such as a compiler's, to the first test with it."""
+    firsts: dict[str, CaseResult] = {}
+    repeated = {}
+    for result in results:
+        if (error := result.shown.startup_error) and firsts.setdefault(error, result) is not result:
+            repeated[result.number] = firsts[error]
+    return repeated
+
+
+def hidden_subtotal(hidden: Sequence[CaseResult]) -> str:
+    """Add up the tests that a student may not see. The total and the other tests imply this sum anyway."""
+    score, points = round(sum(item.score for item in hidden), 2), total_points([item.case for item in hidden])
+    subject = f"{len(hidden)} hidden test{'s count' if len(hidden) > 1 else ' counts'}"
+    return f"{subject} as well: {score:g} of {points:g} points."
+
+
+def _verdict(result: CaseResult) -> str:
+    return "ok" if result.passed else "part" if result.share > 0 else "no"
+
+
+def _points(result: CaseResult) -> str:
+    return f"{round(result.score, 2):g}/{result.case.settings.points:g}"
+
+
+def summary(result: CaseResult) -> str:
+    """Summarize a test's result in a few words."""
+    if len(result.marks) > 1:
+        return f"correct in {result.correct_runs} of {len(result.marks)} runs"
+    mark = result.marks[0]
+    if result.passed:
+        return "correct"
+    if mark.violations:
+        return listed(dict.fromkeys(violation.kind.headline for violation in mark.violations))
+    if not result.case.questions:
+        return "no output was expected, but the run failed"
+    answers = f"{mark.gained} of {mark.total} lines correct"
+    return answers if mark.differences or not mark.notes else f"{answers}, but the run has other problems"
+
+
+def failure_details(result: CaseResult) -> Iterator[str]:
+    """Yield the lines that describe why a test failed."""
+    mark = result.shown
+    for note in mark.notes:
+        yield printable(note)
+    wrong = [item for item in mark.differences if item.got != NOTHING]
+    unanswered = [item for item in mark.differences if item.got == NOTHING]
+    for difference in sorted(wrong[:_MAX_DIFFERENCES] + unanswered[:1]):
+        yield from _describe(difference)
+    for more, what in ((len(wrong) - _MAX_DIFFERENCES, "a wrong answer"), (len(unanswered) - 1, "no matching answer")):
+        if more > 0:
+            yield f"{more} more line{'s have' if more > 1 else ' has'} {what}"
+
+
+def _describe(difference: Difference) -> Iterator[str]:
+    yield printable(f"line {difference.line}: {difference.text}")
+    for index, text in enumerate(difference.expected):
+        yield from _labelled("or" if index else "expected", text)
+    yield from _labelled("got", difference.got_text)
+    yield from _labelled("unmatched", "\n".join(difference.unmatched))
+    yield from _labelled("why", "\n".join(difference.why))
+
+
+def _labelled(label: str, text: str) -> Iterator[str]:
+    for index, line in enumerate(text.split("\n") if text else ()):
+        yield f"    {'' if index else label:10}{printable(line)}"
+
+
+# -- JSON ---------------------------------------------------------------------------------------------------
+
+
+def to_dict(results: Sequence[SubmissionResult], problems: Sequence[str]) -> dict[str, Any]:
+    """Convert the results to JSON values."""
+    return {"submissions": [_submission(item) for item in results], "problems": list(problems)}
+
+
+def _submission(result: SubmissionResult) -> dict[str, Any]:
+    return {
+        "name": result.name,
+        "id": result.id or None,
+        "login": result.login or None,
+        "score": result.score,
+        "max_score": result.max_score,
+        "seconds": result.seconds,
+        "problem": result.problem or None,
+        "notes": list(result.notes),
+        "build": result.built or None,
+        "tests": [_test(item) for item in result.cases],
+    }
+
+
+def _test(result: CaseResult) -> dict[str, Any]:
+    shown, settings = result.shown, result.case.settings
+    return {
+        "name": result.case.name,
+        "number": result.number,
+        "score": result.score,
+        "max_score": settings.points,
+        "passed": result.passed,
+        "runs": len(result.marks),
+        "right_runs": result.correct_runs,
+        "right_lines": shown.gained,
+        "lines": shown.total,
+        "seconds": result.seconds,
+        "tags": list(settings.tags),
+        "visibility": settings.visibility,
+        "notes": list(shown.notes),
+        "suggested_pattern": shown.suggested_pattern or None,
+        "differences": [
+            {
+                "line": item.line,
+                "command": item.text,
+                "expected": list(item.expected),
+                "came": item.got,
+                "unmatched": list(item.unmatched),
+                "why": list(item.why),
+            }
+            for item in shown.differences
+        ],
+    }
+
+
+# -- CSV ----------------------------------------------------------------------------------------------------
+
+
+def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
+    """Format a class as CSV: a header, a row with the available points, and one row per submission."""
+    buffer = io.StringIO()
+    rows = csv.writer(buffer, lineterminator="\n")
+    rows.writerow(["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"])
+    rows.writerow(["(points)", total_points(cases), *(case.settings.points for case in cases), ""])
+    for result in results:
+        scores = [item.score for item in result.cases] or [0] * len(cases)
+        message = result.problem or " ".join(result.notes)
+        name = f"'{result.name}" if _is_converted(result.name) else _escape_formula(result.name)
+        rows.writerow([name, result.score, *scores, _escape_formula(message)])
+    text = buffer.getvalue()
+    return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
+
+
+def _escape_formula(text: str) -> str:
+    """Escape text that a spreadsheet would treat as a formula."""
+    text = printable(text)
+    return f"'{text}" if text[:1] in ("=", "+", "-", "@") else text
+
+
+_DATE_OR_NUMBER = re.compile(
+    r"(?=.*\d)[\d\s.,:/+-]*(e|jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t(ember)?)?"
+    r"|oct(ober)?|nov(ember)?|dec(ember)?)?[\d\s.,:/+-]*",
+    re.IGNORECASE,
+)
+
+
+def _is_converted(name: str) -> bool:
+    """Check whether a spreadsheet would convert a name, such as 007 to 7, or 3-4 to a date."""
+    return _DATE_OR_NUMBER.fullmatch(name) is not None and not re.fullmatch(r"[1-9]\d{0,10}", name)
+
+
+# -- JUnit XML ----------------------------------------------------------------------------------------------
+
+
+def junit(results: Sequence[SubmissionResult]) -> str:
+    """Format the results as JUnit XML, with one test suite per submission."""
+    # An optional dependency.
+    from junitparser import Failure, JUnitXml, Properties, Property, TestCase, TestSuite
+
+    def failed(case: TestCase, message: str, details: str) -> TestCase:
+        failure = Failure(printable(message))
+        failure.text = details
+        case.result = [failure]
+        return case
+
+    def tested(submission: str, result: CaseResult) -> TestCase:
+        case = TestCase(printable(result.case.name), printable(submission), result.seconds)
+        properties = Properties()  # type: ignore[no-untyped-call]
+        properties.add_property(Property("score", f"{result.score:g}/{result.case.settings.points:g}"))
+        case.append(properties)  # type: ignore[no-untyped-call]
+        return case if result.passed else failed(case, summary(result), "\n".join(failure_details(result)))
+
+    document = JUnitXml("grading")
+    for result in results:
+        suite = TestSuite(printable(result.name))
+        if result.problem:
+            suite.add_testcase(failed(TestCase("submission", printable(result.name)), result.problem, ""))
+        for item in result.cases:
+            suite.add_testcase(tested(result.name, item))
+        document.add_testsuite(suite)
+    buffer = io.BytesIO()
+    document.write(buffer)
+    return buffer.getvalue().decode("utf-8")
+
+
+# -- the Test Anything Protocol -----------------------------------------------------------------------------
+
+
+def tap(results: Sequence[SubmissionResult]) -> Iterator[str]:
+    """Yield the lines of a TAP report, with one test point per submission and test."""
+    yield "TAP version 14"
+    yield f"1..{sum(max(1, len(result.cases)) for result in results)}"
+    number = 0
+    for result in results:
+        if not result.cases:
+            number += 1
+            yield f"not ok {number} - {_escape_tap(result.name)}: {_escape_tap(result.problem)}"
+        for item in result.cases:
+            number += 1
+            status = "ok" if item.passed else "not ok"
+            yield f"{status} {number} - {_escape_tap(result.name)}: {_escape_tap(item.case.name)}"
+            yield from _diagnosis(item)
+
+
+def _diagnosis(result: CaseResult) -> Iterator[str]:
+    """Yield a YAML block. A JSON string is valid YAML as long as it has no escaped surrogate pairs."""
+    yield "  ---"
+    yield f"  score: {result.score:g}"
+    yield f"  max_score: {result.case.settings.points:g}"
+    yield f"  message: {json.dumps(summary(result), ensure_ascii=False)}"
+    if not result.passed:
+        yield "  details:"
+        yield from (f"    - {json.dumps(line, ensure_ascii=False)}" for line in failure_details(result))
+    yield "  ..."
+
+
+def _escape_tap(text: str) -> str:
+    return printable(text).replace("\\", "\\\\").replace("#", "\\#")
+
+
+# -- Markdown -----------------------------------------------------------------------------------------------
+
+
+_MAX_SUMMARY_BYTES = 1024 << 10
+"""GitHub discards a step's whole summary if it is larger."""
+
+
+def github(results: Sequence[SubmissionResult], used: int = 0) -> str:
+    """Format a GitHub Actions job summary. Hidden tests are counted but not shown.
+
+    The summary file already has *used* bytes. Explanations that don't fit are left out.
+    """
+    heads = ["\n".join(_head(result)) + "\n" for result in results]
+    free_bytes = _MAX_SUMMARY_BYTES - used - 200 - sum(len(head.encode()) for head in heads)
+    parts, left_out = [], 0
+    for head, result in zip(heads, results, strict=True):
+        parts.append(head)
+        for item in result.cases:
+            if item.passed or item.case.settings.visibility != "visible":
+                continue
+            details = "\n".join(_details(item)) + "\n"
+            size = len(details.encode())
+            if size > free_bytes:
+                left_out += 1
+            else:
+                parts.append(details)
+                free_bytes -= size
+    if left_out:
+        parts.append(f"{left_out} explanation{'s are' if left_out > 1 else ' is'} left out: GitHub shows 1,024 KB.\n")
+    return "".join(parts)
+
+
+def _head(result: SubmissionResult) -> Iterator[str]:
+    yield f"## {_escape_markdown(result.title)}: {result.score:g} of {result.max_score:g} points"
+    yield ""
+    for message in (*result.notes, result.problem):
+        yield from (_escape_markdown(message), "") if message else ()
+    if not result.cases:
+        return
+    yield "| | test | points | |"
+    yield "|---|---|---|---|"
+    shown = [item for item in result.cases if item.case.settings.visibility == "visible"]
+    for item in shown:
+        cells = (
+            "✅" if item.passed else "❌",
+            _escape_markdown(item.case.name),
+            _points(item),
+            _escape_markdown(summary(item)),
+        )
+        yield f"| {' | '.join(cells)} |"
+    yield ""
+    if hidden := [item for item in result.cases if item.case.settings.visibility != "visible"]:
+        yield hidden_subtotal(hidden)
+        yield ""
+
+
+def _details(result: CaseResult) -> Iterator[str]:
+    yield f"<details><summary>{html.escape(printable(result.case.name))}</summary>"
+    yield ""
+    yield "<pre>"
+    yield from (html.escape(line) for line in failure_details(result))
+    yield "</pre>"
+    yield "</details>"
+    yield ""
+
+
+def _escape_markdown(text: str) -> str:
+    """Escape text for Markdown."""
+    escaped = html.escape(printable(text), quote=False)
+    return "".join(f"\\{c}" if c in "\\`*_|[]#" else c for c in escaped)

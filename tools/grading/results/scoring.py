@@ -1,0 +1,193 @@
+"""Running every submission on every test, and adding the marks up to scores."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from tools.grading.intake.submissions import Submission
+from tools.grading.judging.case import Case
+from tools.grading.judging.marking import Mark, mark
+from tools.grading.running.grader_failures import GraderError, diagnose, failure_of_run
+from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.workers import Job, Workers
+
+
+@dataclass(frozen=True)
+class CaseResult:
+    """One submission's result on one test."""
+
+    case: Case
+    number: int
+    """The test's position in the suite, from 1."""
+    marks: tuple[Mark, ...]
+    """One per run."""
+    seconds: float
+    """The total time of all runs."""
+
+    @property
+    def correct_runs(self) -> int:
+        """The number of fully correct runs."""
+        return sum(mark.correct for mark in self.marks)
+
+    @property
+    def share(self) -> float:
+        """The fraction of the points earned, averaged over the runs."""
+        if self.case.settings.credit == "script":
+            return self.correct_runs / len(self.marks)
+        return sum(mark.share for mark in self.marks) / len(self.marks)
+
+    @property
+    def score(self) -> float:
+        """The points earned."""
+        return round(self.share * self.case.settings.points, 4)
+
+    @property
+    def passed(self) -> bool:
+        """Whether every run was correct."""
+        return self.correct_runs == len(self.marks)
+
+    @property
+    def shown(self) -> Mark:
+        """The run that reports describe: the worst one."""
+        return min(self.marks, key=lambda mark: (mark.correct, mark.share))
+
+
+@dataclass(frozen=True)
+class SubmissionResult:
+    """One submission's results on all tests."""
+
+    name: str
+    cases: tuple[CaseResult, ...]
+    problem: str = ""
+    """Why it could not be graded; empty if it was."""
+    notes: tuple[str, ...] = ()
+    """The adjustments that were needed to run it."""
+    built: str = ""
+    """The output of its build."""
+    possible: float = 0.0
+    """The maximum score, used if no test was run."""
+    id: str = ""
+    """The student's id on Canvas or Moodle, or in the class list."""
+    login: str = ""
+    qualifier: str = ""
+    """What sets this student apart from others with the same name. It is empty if the name is unique."""
+
+    @property
+    def title(self) -> str:
+        """The name, with its qualifier."""
+        return f"{self.name} ({self.qualifier})" if self.qualifier else self.name
+
+    @property
+    def score(self) -> float:
+        """The points earned."""
+        return round(sum(case.score for case in self.cases), 4)
+
+    @property
+    def max_score(self) -> float:
+        """The points available."""
+        return total_points([test.case for test in self.cases]) if self.cases else self.possible
+
+    @property
+    def seconds(self) -> float:
+        """The total time of all runs."""
+        return round(sum(case.seconds for case in self.cases), 3)
+
+
+def total_points(cases: Sequence[Case]) -> float:
+    """Add up the points available for these tests."""
+    return round(sum(case.settings.points for case in cases), 4)
+
+
+def make_job(token: object, submission: Submission, case: Case, limits: Limits) -> Job:
+    """Describe one run of a submission on a case, with the case's timeout."""
+    stdin = Input(case.script, case.settings.per_line or None, case.awaited)
+    return submission.job(token, stdin, limits._replace(seconds=case.settings.timeout))
+
+
+class _Token(NamedTuple):
+    """Identifies a run by the indexes of its submission and its case."""
+
+    submission: int
+    case: int
+
+
+class Grader:
+    """Grades any number of submissions on the same cases."""
+
+    def __init__(
+        self,
+        cases: Sequence[Case],
+        workers: Workers,
+        limits: Limits,
+        explain: Callable[[Case], Case] | None = None,
+    ) -> None:
+        """Run with these *limits* and each case's own timeout. *explain* is called when a case first fails."""
+        self._cases = list(cases)
+        self._workers = workers
+        self._limits = limits
+        self._explain = explain
+        self._explained: set[int] = set()
+
+    def grade(self, submissions: Sequence[Submission]) -> Iterator[tuple[int, CaseResult | str]]:
+        """Run all tests. Yield each result as it completes, with the index of its submission.
+
+        If the grader fails, yield the problem instead, and skip the rest of that submission.
+        """
+        runs: dict[_Token, list[tuple[Mark, float]]] = {}
+        skipped: set[int] = set()
+        jobs = (job for job in self._jobs(submissions) if job.token.submission not in skipped)
+        for job, run in self._workers.run(jobs):
+            token: _Token = job.token
+            if token.submission in skipped:
+                continue
+            done = runs.setdefault(token, [])
+            try:
+                done.append((self._mark(token.case, run, submissions[token.submission].rules.pattern), run.seconds))
+            except Exception as error:
+                skipped.add(token.submission)
+                yield token.submission, diagnose(error)
+            if len(done) == self._cases[token.case].settings.runs:
+                marks, seconds = zip(*runs.pop(token), strict=True)
+                case = self._cases[token.case]
+                yield token.submission, CaseResult(case, token.case + 1, marks, round(sum(seconds), 3))
+
+    def _jobs(self, submissions: Sequence[Submission]) -> Iterator[Job]:
+        for index, submission in enumerate(submissions):
+            if submission.problem:
+                continue
+            for number, case in enumerate(self._cases):
+                job = make_job(_Token(index, number), submission, case, self._limits)
+                yield from [job] * case.settings.runs
+
+    def _mark(self, number: int, run: RunResult, pattern: str) -> Mark:
+        """Mark a run. A non-empty *pattern* overrides the case's. Raises GraderError."""
+        if failure := failure_of_run(run):
+            raise GraderError(failure)
+        case = self._cases[number]
+        found = mark(case.with_pattern(pattern), run)
+        if found.differences and self._explain is not None and number not in self._explained:
+            self._explained.add(number)
+            self._cases[number] = self._explain(case)
+            found = mark(self._cases[number].with_pattern(pattern), run)
+        return found
+
+
+def collect(
+    submissions: Sequence[Submission], results: Iterator[tuple[int, CaseResult | str]], cases: Sequence[Case]
+) -> Iterator[SubmissionResult]:
+    """Group results by submission, and yield the submissions in order as soon as they are complete."""
+    found: dict[int, list[CaseResult]] = {}
+    problems = [submission.problem for submission in submissions]
+    for index, submission in enumerate(submissions):
+        done = found.setdefault(index, [])
+        while not problems[index] and len(done) < len(cases):
+            owner, result = next(results)
+            if isinstance(result, str):
+                problems[owner] = result
+            else:
+                found.setdefault(owner, []).append(result)
+        tests = () if problems[index] else tuple(sorted(done, key=lambda test: test.number))
+        details = problems[index], submission.notes, submission.built
+        yield SubmissionResult(submission.name, tests, *details, total_points(cases))

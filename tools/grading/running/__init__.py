@@ -1,0 +1,10 @@
+"""One run of one program.
+
+workers, workspace               the worker processes, and the environment of a job
+sandbox, process_tree            run a program within its limits, and kill what it leaves
+isolation, view, filesystem      namespaces, and the files that a run sees
+ports                            fixed ports without namespaces
+hints                            errors that point to a difference from a shell
+grader_failures                  a full disk and other failures that are no program's fault
+working_copy, scratch, folders   the files on disk
+"""

@@ -1,0 +1,43 @@
+"""Recognizes the errors that come from a difference between the sandbox and a shell."""
+
+from __future__ import annotations
+
+import os
+import re
+import tempfile
+from pathlib import Path
+
+from tools.grading.running.sandbox import RunResult
+
+_LINK = re.compile(rb"(?i)symbolic link|symlink|not a directory|ENOTDIR|NotDirectoryException")
+_LINK_HINT = (
+    "Unlike in a shell, files in your home folder and next to this one may be symbolic links, and so may large folders "
+    "there. Keep the program's data in its own folder or in $TMPDIR."
+)
+
+_SOCKET_PATH = re.compile(rb"(?i)(AF_UNIX|socket|domain) path (is )?too long")
+_SOCKET_PATH_HINT = "The program runs in a copy with a longer path. Put Unix sockets in $TMPDIR, or use relative paths."
+
+_SNAP = re.compile(rb"snap-confine|snap-update-ns|not a snap cgroup")
+_SNAP_HINT = "Snap packages work only in `daadkvs test --no-namespaces`."
+
+_DENIED = re.compile(rb"(?i)permission denied|EACCES|failed to map segment")
+
+
+def sandbox_hint(result: RunResult, folder: Path, has_links: bool) -> str:
+    """Name the difference that a failed run points to, or return "". It ran below *folder*."""
+    output = result.stdout + result.full_stderr if result.status else result.full_stderr
+    if _DENIED.search(output) and (noexec := noexec_problem(folder)):
+        return f"The likely cause is that {noexec}."
+    if _SNAP.search(output):
+        return _SNAP_HINT
+    if _SOCKET_PATH.search(output):
+        return _SOCKET_PATH_HINT
+    return _LINK_HINT if has_links and _LINK.search(output) else ""
+
+
+def noexec_problem(path: Path) -> str:
+    """Explain why nothing can be executed at a path in the temporary folder, or return "" if it can."""
+    if not os.statvfs(path).f_flag & getattr(os, "ST_NOEXEC", 0):
+        return ""
+    return f"the temporary folder {tempfile.gettempdir()} is mounted noexec; set TMPDIR to another folder"

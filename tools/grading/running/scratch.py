@@ -1,0 +1,57 @@
+"""The temporary folder of `test` and `grade`, and its removal by `cleanup` if they were killed.
+
+The folder is locked with flock while it is in use. Its file `checkout` names the installation that created it.
+This module needs no installed packages, because `cleanup` must work without them.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from tools.grading.running import folders
+
+ROOT = Path(__file__).resolve().parents[3]
+
+_PREFIX = "daadkvs-grade-"
+
+
+@contextmanager
+def scratch_folder(base: str | None = None) -> Iterator[Path]:
+    """Create and lock a folder in *base* or the temporary folder, and remove it afterwards."""
+    folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base)).resolve()
+    fd = os.open(folder, os.O_RDONLY)
+    try:
+        with suppress(OSError):  # If the file system has no locks, `cleanup` leaves the folder alone.
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            (folder / "checkout").write_bytes(bytes(ROOT))
+        yield folder
+    finally:
+        folders.remove(folder)
+        os.close(fd)
+
+
+def remove_abandoned(bases: Iterable[str]) -> Iterator[Path]:
+    """Remove the unused temporary folders of this user and this installation from *bases*, and yield each."""
+    for folder in sorted({folder for base in bases for folder in Path(base).glob(f"{_PREFIX}*")}):
+        if _is_abandoned(folder):
+            folders.remove(folder)
+            yield folder
+
+
+def _is_abandoned(folder: Path) -> bool:
+    try:
+        fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    except OSError:
+        return False
+    try:
+        fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        return os.fstat(fd).st_uid == os.geteuid() and (folder / "checkout").read_bytes() == bytes(ROOT)
+    except OSError:
+        return False
+    finally:
+        os.close(fd)
