@@ -33,6 +33,9 @@ LAYERS = (
 )
 """From top to bottom. Modules on one line may import each other."""
 
+GRADING_LAYERS = ("results", "intake", "judging", "running")
+"""The folders of tools/grading/, from top to bottom. The rest of the grader lies above them."""
+
 OBSERVERS = ("tools.report", "checking")
 """These packages examine runs from outside: they import no process, and only the trace format from rpc/."""
 
@@ -114,6 +117,13 @@ def test_each_tracked_module_is_declared() -> None:
 def test_imports_run_downwards_only() -> None:
     upwards = {f"{a} -> {b}" for a, imported in imports().items() for b in imported if rank(b) < rank(a)}
     assert upwards == set()
+
+
+def test_imports_of_the_grader_run_downwards_only() -> None:
+    folders = {name: name.split(".")[2] for name in imports() if name.startswith("tools.grading.")}
+    assert {*GRADING_LAYERS} <= {*folders.values()}
+    ranks = {name: GRADING_LAYERS.index(folder) if folder in GRADING_LAYERS else -1 for name, folder in folders.items()}
+    assert {f"{a} -> {b}" for a in ranks for b in imports()[a] & ranks.keys() if ranks[b] < ranks[a]} == set()
 
 
 def test_imports_make_no_cycle() -> None:
