@@ -18,7 +18,7 @@ from tools.dev.driver import LIMIT_SECONDS, ROOT, run
 pytestmark = pytest.mark.long
 
 BOMBARDED = """
-import os, signal, sys
+import os, shutil, signal, sys
 sys.path.insert(0, sys.argv[1])
 from control.hosts import load_roles
 from rpc import spawner
@@ -37,7 +37,7 @@ try:
     for number in range(5):
         folder = f"{sys.argv[2]}/{number}"
         os.mkdir(folder)
-        started = spawner.ForkServer(load_roles, folder, lambda folder=folder: os.rmdir(folder), 10.0)
+        started = spawner.ForkServer(load_roles, folder, lambda folder=folder: shutil.rmtree(folder), 10.0)
         assert started.start("client", 5, "client-5")
         started.end(10.0)
 finally:

@@ -34,7 +34,8 @@ def test_tooltips_and_clicks(small: Any) -> None:
     assert re.fullmatch(r"[\d.]+ (µs|m?s) to [\d.]+ (µs|m?s)\n(1 put or get|\d+ puts and gets)", message["throughput"])
     assert re.fullmatch(r"Puts and gets per [125]0* (µs|ms|second)", small.locator("#throughput h2").inner_text())
     ticks = small.locator("#throughput .tick").all_text_contents()
-    assert {"0", "1", "2"} <= {*ticks}
+    counts = [int(tick) for tick in ticks if " " not in tick]  # how high they go depends on the speed of the run
+    assert counts == list(range(0, counts[-1] + 1, counts[1]))
     assert not [tick for tick in ticks if re.fullmatch(r"[\d,]{2,}", tick)]  # counts, not rates
     widths = small.evaluate("[0.3, 1, 1.1, 3, 99, 100, 16667, 2e6].map(roundWidth)")
     assert widths == [1, 1, 2, 5, 100, 100, 20_000, 2_000_000]
