@@ -35,6 +35,7 @@ _run_directory: str | None = None  # None outside a run, and on other machines
 _terminal: str | None = None
 _is_local = False
 _reported: set[tuple[str, int | None]] = set()  # files and lines
+_reporting = threading.Lock()
 
 
 def begin(run_directory: str, is_local: bool) -> None:
@@ -63,10 +64,14 @@ def install_hooks() -> None:
 
 
 def report_bug(error: BaseException | None) -> None:
-    """Print the traceback of an uncaught exception if it is a bug, once for each place in this process."""
+    """Print the traceback of an uncaught exception if it is a bug, once for each place in this process.
+
+    Call this before another process can see the failure, because the master kills a process that fails. On return,
+    the traceback has been written, even if another thread was first to report it.
+    """
     if error is None or not _is_bug(error):
         return
-    with suppress(OSError, MemoryError):
+    with _reporting, suppress(OSError, MemoryError):
         bytes(SPARE_BYTES)  # a lack of memory can also surface as another error, such as RuntimeError
         import traceback  # most runs never need it
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import ExitStack, closing
 from typing import Any, NoReturn
 
 from rpc import debugging, module_output, tracing
@@ -136,19 +137,17 @@ def refuse_first_caller(listener: Listener, error: BaseException) -> None:
 
 def serve(sock: socket.socket, service: Service) -> None:
     """Run the calls that arrive on *sock*, in order, until it is closed."""
-    try:
-        connection = Connection(sock, service)
+    with ExitStack() as stack:  # closes the connection only after a bug has been reported
         try:
+            connection = stack.enter_context(closing(Connection(sock, service)))
             while True:
                 connection.receive(None)
         except MemoryError as error:
             close_with_reason(sock, error)
-        finally:
-            connection.close()
-    except (EOFError, OSError, ProtocolError):
-        pass  # the connection was closed, or the peer doesn't speak RPyC
-    except Exception as error:
-        debugging.report_bug(error)
+        except (EOFError, OSError, ProtocolError):
+            pass  # the connection was closed, or the peer doesn't speak RPyC
+        except Exception as error:
+            debugging.report_bug(error)
 
 
 def serve_polled(sock: socket.socket, service: Service) -> tuple[int, Callable[[], None]]:
