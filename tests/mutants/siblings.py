@@ -186,6 +186,20 @@ MUTANTS = [
         fails("test_model.py::test_only_new_keys_with_several_writes_are_merged", "assert state(a) == state(b)"),
     ),
     Mutant(
+        "an outdated plan still adds its writes to the index",
+        "model.py",
+        "added=[write for write in self.added if write.key not in keys]",
+        "added=self.added",
+        fails("test_model.py::test_outdated_plan_leaves_no_trace", "a.siblings() == [mine]"),
+    ),
+    Mutant(
+        "an outdated plan still removes its writes from the index",
+        "model.py",
+        "removed=[write for write in self.removed if write.key not in keys]",
+        "removed=self.removed",
+        fails("test_model.py::test_outdated_plan_leaves_no_trace", "a.live_bytes == mine.size"),
+    ),
+    Mutant(
         "an empty chunk ends an exchange",
         "protocol/gossip_loop.py",
         "if writes and all(",
