@@ -17,7 +17,7 @@ from formats.commands import Command as Command
 from formats.limits import MAX_KEY as MAX_KEY
 from formats.limits import MAX_LINE as MAX_LINE
 from formats.limits import MAX_VALUE as MAX_VALUE
-from formats.text import WHITESPACE_PATTERN, from_text, may_have_invisible, printable, to_text
+from formats.text import WHITESPACE_PATTERN, from_text, may_have_invisible, printable, read_word, to_text
 from protocol.shaping import Shape
 
 MAX_JSON_LINE = 6 * MAX_LINE
@@ -25,10 +25,6 @@ MAX_JSON_LINE = 6 * MAX_LINE
 
 SPACE_OR_TAB = b" \t"
 _SEPARATOR = re.compile(rb"[ \t]+")
-_ONE_WHITESPACE = re.compile(WHITESPACE_PATTERN)
-_WHITESPACE = re.compile(
-    WHITESPACE_PATTERN + rb"{1,1000}"
-)  # bounded, because `re` needs memory for each repetition of a group
 _LINE_KEY = re.compile(rb"(?!" + WHITESPACE_PATTERN + rb")[^ \t\n]+")
 _ID_DIGITS = 18
 
@@ -144,15 +140,9 @@ def prompt_usage(name: str) -> str:
 # -- script lines ------------------------------------------------------------------------------------------
 
 
-def is_blank_or_comment(line: bytes) -> bool:
-    """Check whether a line contains nothing to execute."""
-    start = _skip_whitespace(line, 0)
-    return line[start : start + 1] in (b"", b"#")
-
-
 def leading_command(line: bytes) -> str | None:
     """Return the name of the command that a line starts with, in any letter case, or None."""
-    word, _ = _read_word(line, _skip_whitespace(line, 0))
+    word, _ = read_word(line)
     name = _NAMES.get(word.lower())
     return name if name in COMMANDS else None
 
@@ -188,26 +178,13 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
 
 def _normalize_whitespace(line: bytes) -> bytes:
     """Replace Unicode whitespace around the command name and its ids with spaces. Leave key and value unchanged."""
-    word, position = _read_word(line, _skip_whitespace(line, 0))
+    word, position = read_word(line)
     words = [word]
     name = _NAMES.get(word.lower())
     for _ in range(_PROGRAM_COMMANDS[name].ids if name else 0):
-        word, position = _read_word(line, position)
+        word, position = read_word(line, position)
         words.append(word)
     return b" ".join([*words, memoryview(line)[position:]]).strip(SPACE_OR_TAB)
-
-
-def _read_word(line: bytes, start: int) -> tuple[bytes, int]:
-    """Return the word at *start*, and the position of the next word."""
-    match = _ONE_WHITESPACE.search(line, start)
-    end = match.start() if match else len(line)
-    return line[start:end], _skip_whitespace(line, end)
-
-
-def _skip_whitespace(line: bytes, position: int) -> int:
-    while match := _WHITESPACE.match(line, position):
-        position = match.end()
-    return position
 
 
 # -- validation --------------------------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from control import grammar
-from formats.text import BOM, Decoder, NotTextError
+from formats.text import BOM, Decoder, NotTextError, is_blank_or_comment
 
 READ_BYTES = 64 << 10  # a larger buffer is freshly mapped for each read, which takes 40 µs
 
@@ -149,7 +149,7 @@ class LineReader:
         if not self._seen_lf:
             rest = rest.removesuffix(b"\r")
             if _has_command_after_cr(rest):
-                if all(grammar.is_blank_or_comment(line) or grammar.leading_command(line) for line in _cr_lines(rest)):
+                if all(is_blank_or_comment(line) or grammar.leading_command(line) for line in _cr_lines(rest)):
                     self.lines.extend(map(_trim, rest.split(b"\r")))
                 else:
                     self.failure = "lines end in CR alone, and some are not commands; save it with LF line endings"

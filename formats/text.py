@@ -1,4 +1,4 @@
-"""Text handling: read files however they were saved, and make arbitrary bytes safe to display.
+"""Text handling: read files however they were saved, find comments, and make arbitrary bytes safe to display.
 
 The *clean form* of a text is UTF-8 with LF line endings and no byte-order mark (BOM). Nothing is guessed: UTF-16 and
 UTF-32 are recognized by their BOM, and formats other than plain text by their signature.
@@ -215,6 +215,34 @@ def first_invisible(data: bytes) -> str:
         return ""
     character = match[0].decode()
     return f"U+{ord(character):04X} ({unicodedata.name(character, 'a control character').lower()})"
+
+
+# -- script lines ------------------------------------------------------------------------------------------
+#
+# control/grammar.py says which command a line is. These functions also serve the code that can't import it.
+
+_ONE_WHITESPACE = re.compile(WHITESPACE_PATTERN)
+_WHITESPACE = re.compile(WHITESPACE_PATTERN + rb"{1,1000}")  # bounded: `re` needs memory for each repetition
+
+
+def is_blank_or_comment(line: bytes) -> bool:
+    """Check whether a line contains nothing to execute."""
+    start = _skip_whitespace(line, 0)
+    return line[start : start + 1] in (b"", b"#")
+
+
+def read_word(line: bytes, start: int = 0) -> tuple[bytes, int]:
+    """Return the first word from *start* on, and the position of the next. Any Unicode whitespace separates them."""
+    start = _skip_whitespace(line, start)
+    match = _ONE_WHITESPACE.search(line, start)
+    end = match.start() if match else len(line)
+    return line[start:end], _skip_whitespace(line, end)
+
+
+def _skip_whitespace(line: bytes, position: int) -> int:
+    while match := _WHITESPACE.match(line, position):
+        position = match.end()
+    return position
 
 
 # -- display -----------------------------------------------------------------------------------------------

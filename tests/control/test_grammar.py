@@ -13,7 +13,7 @@ from control.grammar import COMMANDS, CommandError, parse
 from formats.commands import COMMAND_NAMES
 from formats.limits import MAX_KEY, MAX_VALUE
 from formats.messages import Command
-from formats.text import first_invisible
+from formats.text import first_invisible, is_blank_or_comment
 
 ID_WORDS = ("id", "id1", "id2", "clientId", "serverId")
 
@@ -298,9 +298,9 @@ def test_batch_pattern_agrees_with_parser(line: bytes) -> None:
 @given(OPERATION_LINES)
 def test_blank_check_agrees_with_parser(line: bytes) -> None:
     try:
-        assert grammar.is_blank_or_comment(line) == (parse(line) is None)
+        assert is_blank_or_comment(line) == (parse(line) is None)
     except CommandError:
-        assert not grammar.is_blank_or_comment(line)
+        assert not is_blank_or_comment(line)
 
 
 @given(st.lists(FRAGMENTS | st.sampled_from([b"\n", b"\f", "\xa0".encode()]), max_size=4).map(b"".join), st.binary())
