@@ -146,6 +146,9 @@ class LineReader:
         if isinstance(rest, OversizedLine):
             self.lines.append(rest)
             return
+        if self._seen_lf and rest.endswith(b"\r"):  # a CRLF that has lost its LF
+            self.lines.append(_trim(rest))
+            return
         if not self._seen_lf:
             rest = rest.removesuffix(b"\r")
             if _has_command_after_cr(rest):

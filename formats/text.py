@@ -104,7 +104,11 @@ class Decoder:
 def clean(data: bytes) -> bytes:
     """Return the clean form of a whole text, in which the last line also ends in LF. Raises NotTextError."""
     data = Decoder().decode(data, final=True)
-    data = data.replace(b"\r\n", b"\n") if b"\n" in data else data.replace(b"\r", b"\n")
+    if b"\n" not in data:
+        data = data.replace(b"\r", b"\n")
+    elif data.endswith(b"\r"):  # a CRLF that has lost its LF
+        data += b"\n"
+    data = data.replace(b"\r\n", b"\n")
     data = data.removeprefix(BOM).replace(b"\n" + BOM, b"\n")
     return data if not data or data.endswith(b"\n") else data + b"\n"
 

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from control import grammar, line_reader
+from formats.text import clean
 
 
 def rest_of(reader: line_reader.LineReader) -> list[bytes | None]:
@@ -46,6 +47,9 @@ def lines_of(chunks: Iterable[bytes]) -> list[bytes | None]:
         (b"a\nb\n", [b"a", b"b"]),
         (b"a\r\nb\r\n", [b"a", b"b"]),
         (b"a\nb", [b"a", b"b"]),
+        (b"a\r\nb\r", [b"a", b"b"]),
+        (b"a\r\nb\r\r", [b"a", b"b\r"]),
+        (b"a\r\n\r", [b"a", b""]),
         (b"\n\n", [b"", b""]),
         (b"\r\n\n\r\n", [b"", b"", b""]),
         (b"a\r\r\n", [b"a\r"]),
@@ -56,6 +60,7 @@ def lines_of(chunks: Iterable[bytes]) -> list[bytes | None]:
 )
 def test_line_endings(data: bytes, lines: list[bytes]) -> None:
     assert lines_of([data]) == lines
+    assert clean(data) == b"".join(line + b"\n" for line in lines)
 
 
 def test_any_chunk_size(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -138,7 +143,7 @@ def test_agrees_with_split(read_bytes: int, data: bytes) -> None:
         monkeypatch.setattr(line_reader, "READ_BYTES", read_bytes)
         read = lines_of([b"\n" + data])  # without any LF, a CR ends a line
     *whole, rest = (b"\n" + data).split(b"\n")
-    assert read == [line.removesuffix(b"\r") for line in whole] + ([rest] if rest else [])
+    assert read == [line.removesuffix(b"\r") for line in whole + ([rest] if rest else [])]
 
 
 @pytest.mark.long

@@ -116,7 +116,7 @@ def _lines(stream: bytes) -> list[tuple[bytes, bytes]]:
     """
     *whole, last = re.sub(rb"\x1a\r?\n?\Z", b"", stream).split(b"\n")
     if whole or len(last) > grammar.MAX_LINE + 1:
-        return [(line, line.removesuffix(b"\r")) for line in whole] + [(last, last)]
+        return [(line, line.removesuffix(b"\r")) for line in (*whole, last)]
     last = last.removesuffix(b"\r")
     parts = last.split(b"\r")
     texts = [part.removeprefix(_BOM).decode("utf-8", "surrogateescape") for part in parts]
