@@ -491,12 +491,6 @@ _LINE_KEY = re.compile("(?![\v\f\x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u2
 """A key that a script line can hold: one word. Unicode whitespace at its start would count as a separator."""
 
 
-_COMMAND_START = re.compile(
-    r"\s*(put|get|stabilize|printStore|(join|kill)Server|joinClient|(break|create|shape)Connection)(\s|$)",
-    re.IGNORECASE,
-)
-
-
 def _decode_script(data: bytes) -> bytes:
     """Convert a script to UTF-8 with LF line endings, by the rules of control/line_reader.py. Raises DaadkvsError.
 
@@ -509,10 +503,12 @@ def _decode_script(data: bytes) -> bytes:
         raise DaadkvsError(str(error)) from None
     if b"\n" in data:
         return data
-    parts = [part.removeprefix("\ufeff").strip() for part in data.decode("utf-8", "replace").split("\r")]
-    if not any(map(_COMMAND_START.match, parts[1:])):  # any CR belongs to a key or value
+    names = {name.lower().encode() for name in _load_module("formats", "commands.py").COMMAND_NAMES}
+    parts = [part.removeprefix(text_formats.BOM) for part in data.split(b"\r")]
+    is_command = [text_formats.read_word(part)[0].lower() in names for part in parts]
+    if not any(is_command[1:]):  # any CR belongs to a key or value
         return data
-    if not all(part[:1] in ("", "#") or _COMMAND_START.match(part) for part in parts):
+    if sum(is_command) + sum(map(text_formats.is_blank_or_comment, parts)) < len(parts):
         raise DaadkvsError("lines end in CR alone, and some are not commands; save it with LF line endings")
     return data.replace(b"\r", b"\n")
 

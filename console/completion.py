@@ -11,6 +11,7 @@ from typing import NamedTuple
 from console.help import SUMMARIES, TOPICS
 from control import grammar
 from control.membership import Overview
+from formats.text import from_text, to_text
 
 QUOTED_KEY_HINT = "(quotes are part of the key, which is one word)"
 
@@ -46,7 +47,8 @@ def is_quoted(key: str) -> bool:
 
 def split(text: str) -> tuple[list[str], str]:
     """Split a partial line into its complete words and the word being typed, which may be empty."""
-    *complete, typed = re.split("[ \t]+", text.lstrip(" \t"))
+    line = grammar.normalize_whitespace(from_text(text) + b"_")[:-1]  # the mark keeps whitespace at the end
+    *complete, typed = re.split("[ \t]+", to_text(line))
     return complete, typed
 
 
@@ -159,10 +161,10 @@ def _kind(node_id: int, overview: Overview) -> str:
 
 def hint(text: str) -> list[Hint]:
     """Build the hint for a partial line: the missing arguments, or a note about an error."""
-    if text.lstrip(" \t").startswith(("#", "?")):
-        return []
     complete, typed = split(text)
     first, *given = [*complete, typed]
+    if first.startswith(("#", "?")):
+        return []
     name = _canonical_name(first)
     if name in grammar.INTERACTIVE_COMMANDS:
         missing = grammar.PROMPT_ARGUMENTS.get(name, "").split()[len(given) - 1 :] if given and not typed else []

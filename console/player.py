@@ -15,6 +15,7 @@ from console.status import wrapped
 from console.text_output import line_formatter
 from control.examples import DIRECTION, script_path
 from control.script_reader import Script, ScriptStep
+from formats.text import stripped
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
 EOF_KEYS = (b"", b"\x04", b"\x00")
@@ -102,7 +103,7 @@ class Player:
 
     def _show(self, line: bytes) -> None:
         """Show a line with its number, which `why` accepts. Long comments are word-wrapped."""
-        if line.startswith(DIRECTION.encode()):
+        if stripped(line).startswith(DIRECTION.encode()):
             return
         self._line = line
         if len(line) > MAX_SHOWN_BYTES:
@@ -110,7 +111,7 @@ class Player:
         text = "".join(c if c.isprintable() else " " for c in line.decode("utf-8", "replace"))
         number = f"{self._script.number:3} "
         parts = [text]
-        if text.lstrip().startswith("#") and len(number + text) > self._console.columns():
+        if stripped(line).startswith(b"#") and len(number + text) > self._console.columns():
             prefix = " " * len(number) + "# "
             parts = [part[len(number) :] for part in wrapped(prefix, text.lstrip(" \t#"), self._console.columns())]
             parts[1:] = [f"# {part.strip()}" for part in parts[1:]]

@@ -14,7 +14,7 @@ from control.membership import Overview
 from control.script_reader import ScriptStep
 from formats.messages import Command, CommandOutcome, NoValue, Unsatisfied, Value
 from formats.output import printed
-from formats.text import visible
+from formats.text import is_blank_or_comment, stripped, visible
 from rpc import tracing
 
 if TYPE_CHECKING:
@@ -35,8 +35,8 @@ def line_formatter(fd: int) -> Callable[[bytes], bytes]:
     dim, bold, plain = (b"\x1b[2m", b"\x1b[1m", b"\x1b[0m") if terminal.supports_colour(fd) else (b"", b"", b"")
 
     def format_line(line: bytes) -> bytes:
-        text = line.strip(b" \t")
-        if text and not text.startswith(b"#"):
+        text = stripped(line)
+        if not is_blank_or_comment(text):
             return dim + b"> " + plain + bold + text + plain + b"\n"
         return dim + line + plain + b"\n" if text else b"\n"
 

@@ -163,7 +163,7 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     line = line.strip(SPACE_OR_TAB)
     size = len(line)
     if may_have_invisible(line):
-        line = _normalize_whitespace(line)
+        line = normalize_whitespace(line)
     if not line or line.startswith(b"#"):
         return None
     if size > MAX_LINE:
@@ -176,7 +176,7 @@ def _parse_words(line: bytes, allowed: Collection[str]) -> Command | Inspection 
     return _build(name, arguments[: syntax.ids], *arguments[syntax.ids :])
 
 
-def _normalize_whitespace(line: bytes) -> bytes:
+def normalize_whitespace(line: bytes) -> bytes:
     """Replace Unicode whitespace around the command name and its ids with spaces. Leave key and value unchanged."""
     word, position = read_word(line)
     words = [word]

@@ -13,11 +13,11 @@ import os
 import re
 import stat
 from collections.abc import Iterable
-from itertools import islice
+from itertools import filterfalse, islice
 from pathlib import Path
 
 from formats.commands import COMMAND_NAMES
-from formats.text import WHITESPACE_PATTERN, NotTextError, clean
+from formats.text import WHITESPACE_PATTERN, NotTextError, clean, is_blank_or_comment, stripped
 
 AnyPath = str | os.PathLike[str]
 
@@ -79,8 +79,8 @@ def holds_script(path: AnyPath) -> bool:
         return False
     names = "|".join(COMMAND_NAMES).encode()
     command = re.compile(rb'(?:%b) +[0-9]+(?: |$)|stabilize$|\{.*"f" *: *"(?:%b)"' % (names, names), re.IGNORECASE)
-    lines = (re.sub(WHITESPACE_PATTERN, b" ", line[:200]).strip() for line in text.split(b"\n"))
-    sample = list(islice((line for line in lines if line and not line.startswith(b"#")), SAMPLE_LINES))
+    lines = islice(filterfalse(is_blank_or_comment, map(bytes.strip, text.split(b"\n"))), SAMPLE_LINES)
+    sample = [re.sub(WHITESPACE_PATTERN, b" ", stripped(line)[:200]).strip() for line in lines]
     # Histories and the output of --json also name commands in "f", but each of their objects has a "type".
     is_command = [bool(command.match(line)) and not re.match(rb'\{.*"type"', line) for line in sample]
     return bool(sample) and (is_command[0] or 2 * sum(is_command) > len(sample))

@@ -235,6 +235,11 @@ def is_blank_or_comment(line: bytes) -> bool:
     return line[start : start + 1] in (b"", b"#")
 
 
+def stripped(line: bytes) -> bytes:
+    """Remove the whitespace that doesn't count: any at the start of a line, and spaces and tabs at its end."""
+    return line[_skip_whitespace(line, 0) :].rstrip(b" \t")
+
+
 def read_word(line: bytes, start: int = 0) -> tuple[bytes, int]:
     """Return the first word from *start* on, and the position of the next. Any Unicode whitespace separates them."""
     start = _skip_whitespace(line, start)

@@ -108,3 +108,8 @@ def test_any_letter_case(name, spelt):
 
 def test_unknown_home_directory() -> None:
     assert matching_files("~no-such-user/") == matching_files("~\0/") == []
+
+
+@pytest.mark.parametrize("line", ["# a note", "put", "put ", "put 5", "put 5 ", "put 5 k"])
+def test_unicode_whitespace(line):
+    assert hint("\xa0" + line.replace(" ", "\u3000")) == hint(line)

@@ -217,7 +217,8 @@ def _steps(lesson: LessonRun) -> Iterator[str]:
         elif kind == "comment":
             text = "\n".join(line for _, line in block).removeprefix("#\n")
             first, *rest = (part.replace("\n# ", " ") for part in text.split("\n#\n"))
-            paragraphs = [_paragraph(part.removeprefix("# ")) for part in (capital(first.removeprefix(ANSWER)), *rest)]
+            opening = capital(first.removeprefix(ANSWER).lstrip())
+            paragraphs = [_paragraph(part.removeprefix("# ")) for part in (opening, *rest)]
             if first.startswith(ANSWER):
                 yield from _answer(lesson, commands, *paragraphs)
             else:

@@ -8,7 +8,7 @@ from typing import Any
 from control import grammar
 from control.advice import suggest_fix
 from formats.commands import is_command_name
-from formats.text import clean
+from formats.text import NotTextError, clean, is_blank_or_comment
 from tools.play import goals, lessons
 from tools.play.live_cluster import Json
 from tools.play.live_script import LiveScript
@@ -52,7 +52,7 @@ class PlayApi:
 
     def open(self, data: bytes, file_name: str = "") -> None:
         """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError."""
-        self.script.open(_script_lines(clean(data).decode("utf-8", "replace")))
+        self.script.open(_script_lines(_decode(data)))
         self._file_name = file_name
 
     def contents(self) -> Json:
@@ -121,6 +121,18 @@ class PlayApi:
     def _progress(self, exercise: lessons.Exercise) -> Json:
         missing = goals.find_missing_part(exercise, self.script.executed())
         return {"task": exercise.task, "solved": missing is None, "missing": missing}
+
+
+def _decode(data: bytes) -> str:
+    """Decode a script file. Raises NotTextError if that would change a command, since two keys could become one."""
+    data = clean(data)
+    for number, line in enumerate(data.split(b"\n"), 1):
+        try:
+            line.decode()
+        except UnicodeDecodeError:
+            if not is_blank_or_comment(line):
+                raise NotTextError(f"line {number} is not valid UTF-8; save the file as UTF-8") from None
+    return data.decode("utf-8", "replace")
 
 
 def _split(text: str) -> list[str]:

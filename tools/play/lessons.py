@@ -16,10 +16,11 @@ from itertools import dropwhile, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
+from control import grammar
 from control.examples import DIRECTION, EXAMPLES, example_names
-from formats.text import capital
+from formats.text import capital, is_blank_or_comment, stripped
 
-ANSWER = "# Answer: "
+ANSWER = "# Answer:"
 EXERCISE = "# Exercise: "
 LET_GOSSIP = f"{DIRECTION}let gossip do the work of stabilize"
 
@@ -116,27 +117,27 @@ def _read_exercises(name: str) -> list[Exercise]:
 
 def find_lesson(lines: Sequence[str]) -> Lesson | None:
     """Return the lesson whose title heads a script, if any."""
-    return next((lesson for lesson in catalogue().values() if f"# {lesson.title}" in lines[:2]), None)
+    titles = [*map(comment_in, lines[:2])]
+    return next((lesson for lesson in catalogue().values() if f"# {lesson.title}" in titles), None)
 
 
 def find_exercise(lines: Sequence[str]) -> Exercise | None:
     """Return the exercise whose task is in a script, if any."""
     exercises = (exercise for lesson in catalogue().values() for exercise in lesson.exercises)
-    return next((exercise for exercise in exercises if exercise.comments[0] in lines), None)
+    comments = {*map(comment_in, lines)}
+    return next((exercise for exercise in exercises if exercise.comments[0] in comments), None)
 
 
 def is_lesson(lines: Sequence[str]) -> bool:
     """Return whether a script runs step by step: it is one of the examples, or has answers of its own."""
-    return find_lesson(lines) is not None or any(line.startswith(ANSWER) for line in lines)
+    return find_lesson(lines) is not None or any(comment_in(line).startswith(ANSWER) for line in lines)
 
 
 def first_stop(lines: Sequence[str]) -> int:
     """Return how many lines run when a lesson is opened: its first block of commands, up to any get or printStore."""
     start = next((index for index, line in enumerate(lines) if is_command(line)), len(lines))
     stop = next_stop(lines, start)
-    printing = (
-        index for index in range(start, stop) if lines[index].lstrip().lower().startswith(("get", "printstore"))
-    )
+    printing = (index for index in range(start, stop) if _command_name(lines[index]) in ("get", "printStore"))
     return next(printing, stop)
 
 
@@ -152,12 +153,31 @@ def next_stop(lines: Sequence[str], start: int) -> int:
 
 def is_left_to_gossip(lines: Sequence[str]) -> bool:
     """Return whether the last line is a stabilize, and the comment before its block says to let gossip do its work."""
-    if lines[-1].strip().lower() != "stabilize":
+    if _command_name(lines[-1]) != "stabilize":
         return False
     before_block = dropwhile(is_command, reversed(lines))
-    return LET_GOSSIP in map(str.strip, takewhile(lambda line: not is_command(line), before_block))
+    return LET_GOSSIP in map(comment_in, takewhile(lambda line: not is_command(line), before_block))
 
 
 def is_command(line: str) -> bool:
     """Return whether a line is neither empty nor a comment."""
-    return line.strip() != "" and not line.lstrip().startswith("#")
+    return not is_blank_or_comment(line.encode())
+
+
+def comment_in(line: str) -> str:
+    """Return a comment without the whitespace around it, or "" for any other line."""
+    text = stripped(line.encode()) if "#" in line else b""
+    return text.decode() if text.startswith(b"#") else ""
+
+
+def plain(line: str) -> str:
+    """Return the usual spelling of a line, so that the page needs no grammar of its own."""
+    try:
+        command = grammar.parse(line.encode())
+    except grammar.CommandError:
+        command = None
+    return (command.line if command else stripped(line.encode())).decode()
+
+
+def _command_name(line: str) -> str | None:
+    return grammar.leading_command(line.encode())

@@ -10,7 +10,7 @@ external kill, each line is observed again.
 An *entry* is a line and its result, in the form that the page receives. The first of its `changes` (see
 live_cluster.py) happened while the line ran, and any others before the next line began. From these the page rebuilds
 the state of the cluster after any line. In a lesson, `origin` tells the lesson's own lines from the user's (see
-original_lesson.py).
+original_lesson.py). `text` is the line as it was written, and `plain` its usual spelling, by which the page recognizes it.
 
 A lesson may leave the work of a `stabilize` to gossip (the entry is `by_gossip`). Its cluster starts with gossip
 paused, and that line first lets gossip run until the servers agree. The `stabilize` itself then has no write left to
@@ -132,7 +132,7 @@ class LiveScript:
         A lesson gets no header, so that its lines have the same numbers as on its page. It stops after its setup.
         """
         with self._changed:
-            if lines[0].startswith(HEADER):
+            if lessons.comment_in(lines[0]).startswith(HEADER):
                 lines = [self._header(), *lines[1:]]
             elif not lessons.is_lesson(lines):
                 lines = [self._header(), *lines]
@@ -178,8 +178,8 @@ class LiveScript:
             self._gossips = gossips
             entries, self._entries = _reset(self._entries), []
             for entry in entries:
-                if entry["text"].startswith(HEADER):
-                    entry["text"] = self._header()
+                if entry["plain"].startswith(HEADER):
+                    entry["text"] = entry["plain"] = self._header()
             self._restart(self._released)
             self._splice(0, 0, entries, self._released)
 
@@ -207,7 +207,7 @@ class LiveScript:
         """Replace a range of lines, in a new cluster if any of them has been executed."""
         had_gossip_steps = self._has_gossip_steps
         script = (*self._entries[:start], *entries, *self._entries[end:])
-        self._has_gossip_steps = any(entry["text"].strip() == lessons.LET_GOSSIP for entry in script)
+        self._has_gossip_steps = any(entry["plain"] == lessons.LET_GOSSIP for entry in script)
         is_outdated = any(entry["state"] >= RUNNING for entry in self._entries[start:end])
         if self._failure or is_outdated or self._has_gossip_steps != had_gossip_steps:
             self._restart(start)
@@ -322,7 +322,7 @@ class LiveScript:
 
 
 def _new_entry(line: str, origin: int | None = None) -> Json:
-    return {"text": line, "origin": origin, "state": QUEUED, "changes": [], "revision": 0}
+    return {"text": line, "plain": lessons.plain(line), "origin": origin, "state": QUEUED, "changes": [], "revision": 0}
 
 
 def _reset(entries: Sequence[Json]) -> list[Json]:

@@ -40,9 +40,9 @@ class OriginalLesson:
         `altered_by` lists why the *executed* entries before the answer may not have run as in the original.
         `same_output` says whether the step still printed the same, or is None if there is nothing to compare.
         """
-        if origin is None or not self._lines[origin].startswith(lessons.ANSWER):
+        if origin is None or not lessons.comment_in(self._lines[origin]).startswith(lessons.ANSWER):
             return {}
-        if any(map(lessons.REMOVE_DISK.fullmatch, self._lines[:origin])):
+        if any(lessons.REMOVE_DISK.fullmatch(lessons.comment_in(line)) for line in self._lines[:origin]):
             return {"altered_by": ["disk"], "same_output": None}
         commands = [index for index in range(origin) if lessons.is_command(self._lines[index])]
         causes = {
@@ -62,7 +62,7 @@ class OriginalLesson:
 
     def _step_before(self, answer: int) -> range:
         """Return the lines between an answer and the comment before it."""
-        comments = (index for index in reversed(range(answer)) if self._lines[index].lstrip().startswith("#"))
+        comments = (index for index in reversed(range(answer)) if lessons.comment_in(self._lines[index]))
         return range(next(comments, -1) + 1, answer)
 
     @cached_property

@@ -12,7 +12,8 @@ from checking.history.verdict import check
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import answers_text, heading
-from formats.text import clean, lines_of, read_file, shown
+from control import grammar
+from formats.text import clean, lines_of, read_file, shown, stripped
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400
@@ -109,7 +110,7 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
     raw = source.split(b"\n")[:-1]
     ran = {line.line: line for line in timeline.lines if line.where}
     for number, line in ran.items():
-        if not 0 < number <= len(raw) or line.text not in ("", shown(raw[number - 1].strip())):
+        if not 0 < number <= len(raw) or not _is_source_of(raw[number - 1], line):
             raise MismatchError(f"{script}: this is not the script of that run")
     timeline.lines = _with_comments(timeline.lines, raw, ran)
     if len(ran) > MAX_COMMANDS:
@@ -123,16 +124,29 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
     return {"heading": heading(found), "lines": lines}
 
 
+def _is_source_of(source: bytes, line: ScriptLine) -> bool:
+    """Check whether a line of a script has the command that ran, however it is spelled.
+
+    An earlier release may have read the same line differently: as a syntax error, or with whitespace in front of a key.
+    """
+    if line.command is None or line.command.line == stripped(source):
+        return True
+    try:
+        return grammar.parse_for_programs(source) == line.command
+    except grammar.CommandError:
+        return False
+
+
 def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, ScriptLine]) -> list[ScriptLine]:
     merged: list[ScriptLine] = []
     following = deque(lines)
     for number, text in enumerate(raw, 1):
         if number in ran:
             merged.append(following.popleft())
-        elif (comment := text.lstrip()).startswith(b"#") and following:
-            words = comment.lstrip(b"#").strip()
+        elif (comment := stripped(text)).startswith(b"#") and following:
+            words = stripped(comment.lstrip(b"#"))
             last = merged[-1] if merged else None
-            if words and last is not None and last.text.startswith("#") and raw[number - 2].lstrip(b"# \t"):
+            if words and last is not None and last.text.startswith("#") and stripped(raw[number - 2]).lstrip(b"#"):
                 last.text += f" {shown(words)}"
             elif words:
                 merged.append(ScriptLine(following[0].event, f"line {number}", number, shown(b"# " + words)))

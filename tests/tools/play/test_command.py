@@ -54,3 +54,12 @@ def test_startup_errors(play: PlayProcess, tmp_path: Path) -> None:
     assert error("missing.txt") == "error: missing.txt: No such file or directory\n"
     (tmp_path / "text.docx").write_bytes(b"PK\x03\x04")
     assert "this is a zip archive" in error(str(tmp_path / "text.docx"))
+    (tmp_path / "latin-1.txt").write_bytes(b"# m\xfcde\nput 5 m\xfcde x\nget 5 m\xf6de\n")
+    assert error(str(tmp_path / "latin-1.txt")).endswith(": line 2 is not valid UTF-8; save the file as UTF-8\n")
+
+
+def test_comments_need_not_be_utf8(tmp_path: Path) -> None:
+    (script := tmp_path / "script.txt").write_bytes(b"# m\xfcde\n\xc2\xa0# \xff\n")
+    (tmp_path / "t").mkdir()
+    with played(tmp_path / "t", str(script)) as play:
+        assert [entry["type"] for entry in play.until_done()] == ["skipped"] * 3

@@ -116,3 +116,14 @@ def test_default_title(tmp_path: Path) -> None:
         forking.run(command, cwd=tmp_path, stdin=subprocess.DEVNULL, check=False, capture_output=True)
         assert report(tmp_path / "trace", "-o", tmp_path / "report.html").returncode == 0
         assert f"<title>{title}</title>" in (tmp_path / "report.html").read_text("utf-8")
+
+
+@pytest.mark.long
+def test_script_must_have_the_commands_that_ran(tmp_path: Path) -> None:
+    long = "v" * 300
+    script = f"joinServer 0\njoinClient 5 0\nput 5 k {long}1\nget 5 k\n"
+    assert run(script, f"--trace={tmp_path}").status == 0
+    for old, new in (("get 5 k", "printStore 0"), ("5 k\n", "5 K\n"), ("v1", "v2"), ("get", "# get"), ("get", "got")):
+        (tmp_path / "other").write_text(script.replace(old, new))
+        done = report(tmp_path, "--script", tmp_path / "other", "-o", tmp_path / "report.html")
+        assert (done.returncode, done.stderr) == (1, f"error: {tmp_path}/other: this is not the script of that run\n")

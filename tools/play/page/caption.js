@@ -51,7 +51,7 @@ export class Caption {
   exercise({ status, timeline, playback }) {
     if (playback.isAtEnd || !this.progress) this.progress = status.exercise; // not before the picture shows it
     const { task, solved, missing } = this.progress;
-    const isSolution = timeline.entries.some(({ text }) => text === "# A solution:");
+    const isSolution = timeline.entries.some(({ plain }) => plain === "# A solution:");
     const verdict = solved
       ? `✓ Solved${isSolution ? " by the sample solution" : ""}`
       : [element("b", {}, "Not solved yet. "), withCode(missing)];

@@ -10,25 +10,19 @@ const WIDE_SPACING = 320; // of two servers on a wide stage
 export const NARROW_STAGE = 480; // pixels
 const MAX_STRETCH = 1.5; // of a ring, sideways
 
-/** Returns a line's command in lower case, and its arguments. A line that has not run yet has only its text. */
-function wordsOf({ text, f, ids = [] }) {
-  const [name, ...rest] = f ? [f, ...ids] : text.trim().split(/\s+/);
-  return [name.toLowerCase(), ...rest];
-}
-
 /** Reads a whole script, and returns a map from each server to the clients that ever use it, as {id, isSlow}.
  *  Returns null if there are no servers or too many, or if the plan has no place for a node of this state. */
 export function planLayout(entries, state) {
-  const commands = entries.filter(({ type }) => type !== "error").map(wordsOf);
-  const servers = commands.flatMap(([name, id]) => (name === "joinserver" && id) || []);
+  const commands = entries.filter(({ type }) => type !== "error").map(({ plain }) => plain.split(" "));
+  const servers = commands.flatMap(([name, id]) => (name === "joinServer" && id) || []);
   const plan = new Map(servers.sort(compareIds).map((id) => [id, []]));
   const seated = new Set();
-  for (const [name, one, other] of commands.filter(([name]) => /^(joinclient|(create|shape)connection)$/.test(name))) {
+  for (const [name, one, other] of commands.filter(([name]) => /^(joinClient|(create|shape)Connection)$/.test(name))) {
     const [id, server] = plan.has(one) ? [other, one] : [one, other];
     if (plan.has(id) || !plan.has(server)) continue;
     const clients = plan.get(server);
     if (!clients.some((client) => client.id === id)) clients.push({ id });
-    clients.find((client) => client.id === id).isSlow ||= name === "shapeconnection";
+    clients.find((client) => client.id === id).isSlow ||= name === "shapeConnection";
     seated.add(id);
   }
   const fits =

@@ -5,7 +5,7 @@ import { button, element, seconds, shorten } from "./elements.js";
 import { commentText, isComment, isHeader, labelOf, outputOf } from "./script.js";
 import { WAITING } from "./timeline.js";
 
-const ANSWER = "Answer: ";
+const ANSWER = "Answer:";
 const DIRECTION = "# Play: "; // see ../lessons.py
 
 export const [TIMESTAMPS, WRITE_CLOCKS] = ["only timestamps", "the clocks of writes"]; // details, besides "clocks"
@@ -18,7 +18,7 @@ const withLine = (text, comment) => `${text} ${commentText(comment).trim() || "\
 
 /** Returns the {key}, {puller} or {detail} that a direction says to show. */
 function parseDirection(text) {
-  const { groups = {} } = text.trimEnd().match(SHOW) ?? {};
+  const { groups = {} } = text.match(SHOW) ?? {};
   return Object.fromEntries(Object.entries(groups).filter(([, value]) => value));
 }
 
@@ -33,10 +33,10 @@ function parseSteps(entries, title) {
   let question = "";
   let directions = {};
   let inAnswer = false;
-  for (const [line, { text, origin }] of entries.entries()) {
+  for (const [line, { plain: text, origin }] of entries.entries()) {
     const step = steps.at(-1);
     inAnswer = isComment(text) && Boolean(step) && (inAnswer || text.startsWith(`# ${ANSWER}`));
-    if (!text.trim() || isHeader(text) || text === `# ${title}`) continue;
+    if (!text || isHeader(text) || text === `# ${title}`) continue;
     if (text.startsWith(DIRECTION)) Object.assign(directions, parseDirection(text));
     else if (inAnswer) {
       if (!step.answer) step.end = line;
@@ -46,7 +46,7 @@ function parseSteps(entries, title) {
       if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
       Object.assign(steps.at(-1), { last: line, end: line }, directions);
       if (origin !== null) steps.at(-1).start ??= line;
-      steps.at(-1).firstKey ??= text.match(/^\s*(?:put|get)\s+\d+\s+(\S+)/i)?.[1];
+      steps.at(-1).firstKey ??= text.match(/^(?:put|get) \d+ ([^ ]+)/)?.[1];
       question = "";
       directions = {};
     }
@@ -78,7 +78,7 @@ function qualifiedAnswer(answer, { altered_by: causes, same_output: isSame }) {
   const names = causes.map((cause) => CAUSES[cause]).join(" or ");
   const verb = isSame === null ? "may have changed" : "changed";
   const subject = names[0].toUpperCase() + names.slice(1);
-  return `${subject} ${verb} this result. Without ${names}: ${answer.slice(ANSWER.length)}`;
+  return `${subject} ${verb} this result. Without ${names}: ${answer.slice(ANSWER.length).trimStart()}`;
 }
 
 function caveat({ status, timeline }) {
@@ -178,7 +178,7 @@ export class Lesson {
   }
 
   commands({ first, last }) {
-    return this.entries.slice(first, last + 1).filter(({ text }) => text.trim());
+    return this.entries.slice(first, last + 1).filter(({ plain }) => plain);
   }
 
   hasRun(line) {

@@ -6,9 +6,10 @@ const MIN_FOLDED = 4; // this many consecutive lines with the same command are s
 const MAX_FOLDED_IDS = 8;
 const MAX_LINE_LENGTH = 200;
 
-export const isComment = (text) => /^\s*#/.test(text);
-export const isHeader = (text) => text.startsWith("# Made with daadkvs play");
-export const commentText = (text) => text.replace(/^\s*#\s?/, "");
+// These take the plain spelling of a line (see ../live_script.py).
+export const isComment = (plain) => plain.startsWith("#");
+export const isHeader = (plain) => plain.startsWith("# Made with daadkvs play");
+export const commentText = (plain) => plain.replace(/^#\s?/, "");
 
 /** Returns the name of a line on the page. */
 export const labelOf = ({ text, by_gossip: isByGossip }) => (isByGossip ? "wait for gossip" : text);
@@ -24,13 +25,13 @@ export function outputOf({ key, answer, version, store, error, changes }) {
 }
 
 /** Returns what consecutive lines must share to be shown as one row, if this line can be. */
-function foldingKind({ text }) {
-  if (isComment(text)) return commentText(text) && !isHeader(text) ? "#" : undefined;
-  return text.match(/^(join\w+|killServer|(break|create)Connection)\b/i)?.[1].toLowerCase();
+function foldingKind({ plain }) {
+  if (isComment(plain)) return commentText(plain) && !isHeader(plain) ? "#" : undefined;
+  return plain.match(/^(join\w+|killServer|(break|create)Connection)\b/)?.[1];
 }
 
 function foldedText(entries) {
-  const words = entries.map(({ text }) => text.trim().split(/\s+/));
+  const words = entries.map(({ plain }) => plain.split(" "));
   const ids = words.map(([, ...rest]) => rest.join("\u2060–\u2060")); // word joiners keep a pair on one line
   if (ids.length > MAX_FOLDED_IDS) ids.splice(3, ids.length - 4, "…");
   return [`${words[0][0]} `, element("span", { class: "faint" }, ids.join(", "))];
@@ -106,12 +107,12 @@ export class ScriptList {
   }
 
   row({ first, last, canFold, isCurrent, isFinished, showsComments }, entries) {
-    const [{ text, why }] = entries;
+    const [{ plain, why }] = entries;
     const output =
       isFinished && entries.flatMap(outputOf).map((line) => element("p", { class: `output ${line.kind}` }, line.text));
-    if (!text.trim() || isComment(text)) {
-      const paragraph = showsComments && entries.map((entry) => commentText(entry.text)).join(" ");
-      return element("li", { class: isHeader(text) ? "comment header" : "comment" }, paragraph, output);
+    if (!plain || isComment(plain)) {
+      const paragraph = showsComments && entries.map((entry) => commentText(entry.plain)).join(" ");
+      return element("li", { class: isHeader(plain) ? "comment header" : "comment" }, paragraph, output);
     }
     const label = [
       element("span", { class: "number" }, `${first + 1}`),
