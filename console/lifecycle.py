@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from console import command_line, environment, signals, streams
 from console.command_runner import CommandRunner, describe_internal_error
-from console.script_runner import ScriptRunner
+from console.script_runner import ScriptRunner, find_own_outputs
 from control.cluster import Cluster, Commands
 from control.hosts import EngineError
 from control.settings import Settings, StartupError, check_files, check_output_paths, enable_trace, make_settings
@@ -49,6 +49,7 @@ def run(commands: Commands, version: str) -> int:
 def _run_cluster(runner: CommandRunner, commands: Commands) -> int:
     """Start the cluster, run the commands and clean up. Return the exit status. Raises StartupError."""
     interactive = os.isatty(0) and not runner.arguments.scripts and not runner.arguments.json
+    own_outputs = find_own_outputs(runner.arguments.scripts or ["-"])
     settings = make_settings(runner.arguments, interactive)
     prompt = _new_prompt(runner) if interactive else None
 
@@ -58,14 +59,14 @@ def _run_cluster(runner: CommandRunner, commands: Commands) -> int:
     gc.freeze()  # don't scan the imported modules for garbage, which takes a tenth of a short run
     gc.enable()
     try:
-        status = _run_commands(runner, prompt)
+        status = _run_commands(runner, prompt, own_outputs)
         while prompt is not None and prompt.reset_requested:
             signals.block()
             runner.cluster.close()
             runner.failed |= runner.cluster.has_bug
             tracing.disable()
             runner.cluster = _start_cluster(runner, settings, commands)
-            status = _run_commands(runner, prompt)
+            status = _run_commands(runner, prompt, own_outputs)
     finally:
         signals.ignore()
         runner.cluster.close()
@@ -95,7 +96,7 @@ def _start_cluster(runner: CommandRunner, settings: Settings, commands: Commands
         raise StartupError("could not be started: out of memory") from error
 
 
-def _run_commands(runner: CommandRunner, prompt: Prompt | None) -> int:
+def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dict[str, int]) -> int:
     """Run the prompt or the scripts, and return the exit status. Raises StartupError."""
     try:
         signals.unblock()
@@ -103,7 +104,7 @@ def _run_commands(runner: CommandRunner, prompt: Prompt | None) -> int:
         if prompt is not None:
             prompt.run(runner.version)
         else:
-            script_runner = ScriptRunner(runner, runner.arguments)
+            script_runner = ScriptRunner(runner, runner.arguments, own_outputs)
             for name in runner.arguments.scripts or ["-"]:
                 script_runner.run(name)
     except signals.Stop as stop:

@@ -15,6 +15,7 @@ from console.status import wrapped
 from console.text_output import line_formatter
 from control.examples import DIRECTION, script_path
 from control.script_reader import Script, ScriptStep
+from formats.output_paths import is_own_output
 from formats.text import stripped
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
@@ -179,6 +180,9 @@ def _open(name: str) -> FileIO:
     if not stat.S_ISREG(mode):
         os.close(fd)
         raise OSError(0, "is a directory" if stat.S_ISDIR(mode) else "is not a regular file")
+    if is_own_output(fd):
+        os.close(fd)
+        raise OSError(0, "this run's output goes to the same file")
     return FileIO(fd)
 
 

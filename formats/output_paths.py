@@ -68,6 +68,12 @@ def check_outputs(
             raise OutputError(f"{path}: the output would overwrite this script")
 
 
+def is_own_output(file: AnyPath | int) -> bool:
+    """Check whether a path or a descriptor is the regular file to which stdout or stderr has been redirected."""
+    identity = _identity(file)
+    return identity is not None and identity in (_identity(1), _identity(2))
+
+
 def holds_script(path: AnyPath) -> bool:
     """Check whether a regular file starts with a command, or has commands on most of its first lines."""
     if _identity(path) is None:

@@ -10,7 +10,7 @@ external kill, each line is observed again.
 An *entry* is a line and its result, in the form that the page receives. The first of its `changes` (see
 live_cluster.py) happened while the line ran, and any others before the next line began. From these the page rebuilds
 the state of the cluster after any line. In a lesson, `origin` tells the lesson's own lines from the user's (see
-original_lesson.py). `text` is the line as it was written, and `plain` its usual spelling, by which the page recognizes it.
+original_lesson.py). `text` is the line as it was written. The page recognizes it by `plain`, its usual spelling.
 
 A lesson may leave the work of a `stabilize` to gossip (the entry is `by_gossip`). Its cluster starts with gossip
 paused, and that line first lets gossip run until the servers agree. The `stabilize` itself then has no write left to
