@@ -67,7 +67,8 @@ from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.marksheet import Marksheet
 from tools.grading.results.reporters import FORMATS, text, write
 from tools.grading.results.scoring import CaseResult, Grader, SubmissionResult, collect, total_points
-from tools.grading.running.grader_failures import exit_message
+from tools.grading.running import folders
+from tools.grading.running.grader_failures import BUG, concerning, exit_message
 from tools.grading.running.sandbox import Limits, user_problem
 from tools.grading.running.workers import Workers
 
@@ -180,8 +181,8 @@ def _program_files(options: argparse.Namespace) -> Iterator[Path]:
         yield from map(Path, shlex.split(options.master or ""))
     for submission in options.submissions:
         yield submission
-        for folder, _, names in os.walk(submission):
-            yield from filter(_is_students_work, (Path(folder, name) for name in names))
+        contents = folders.walk(Path(os.path.realpath(submission)))
+        yield from filter(_is_students_work, (Path(path) for path, _ in contents))
 
 
 def _is_students_work(path: Path) -> bool:
@@ -222,12 +223,12 @@ def _prepare_class(options: argparse.Namespace, suite: Suite, workers: Workers) 
 
 
 def _problems(submissions: Sequence[Submission], scratch: Path) -> list[str]:
-    """Describe what can't be graded. A setup problem appears once, without a student's name."""
+    """Describe what can't be graded. A problem of the machine appears once, without a student's name."""
     problems = []
     for submission in submissions:
-        if submission.fault is Fault.SETUP:
+        if submission.fault is Fault.SETUP and submission.problem != BUG:
             problems.append(submission.problem)
-        elif submission.problem and submission.fault is Fault.SUBMISSION:
+        elif submission.problem and submission.fault in (Fault.SUBMISSION, Fault.SETUP):
             has_path = submission.origin and not submission.origin.is_relative_to(scratch)
             problems.append(f"{submission.origin if has_path else submission.name}: {submission.problem}")
     return list(dict.fromkeys(problems))
@@ -249,7 +250,8 @@ def _grade(
     for result in sheet.fill(collect(sheet.submissions, with_progress(), cases)):
         if _prints_text(options):
             show_progress("")
-            print("\n".join(text(result)), flush=True)
+            with concerning(result.title):
+                print("\n".join(text(result)), flush=True)
         results.append(result)
     show_progress("")
     return results

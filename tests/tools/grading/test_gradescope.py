@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, like_docker, require_namespaces
+from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, like_docker, require_namespaces, zipped
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
@@ -252,3 +252,13 @@ time.sleep(0.5)
     found = gradescope(tests, hand_in(tmp_path / "ann", {"master": program}), in_docker=True)
     assert [test["score"] for test in found["tests"]] == [1, 1]
     assert "TIME_WAIT" not in capfd.readouterr().err
+
+
+@pytest.mark.long
+def test_deeply_nested_folders(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"two.txt": SCRIPT})
+    program = f"import os\nfor _ in range(1200):\n    os.mkdir('e')\n    os.chdir('e')\n{CORRECT}"
+    archive = zipped({"master.py": program, "d/" * 1200 + "f": ""})
+    found = gradescope(tests, hand_in(tmp_path / "ann", {"ann.zip": archive}))
+    assert ([test["score"] for test in found["tests"]], found["output"]) == ([1, 1], "")
+    assert not [*tmp_path.glob("daadkvs-grade-*")]

@@ -6,6 +6,7 @@ one, and are kept only if they point into the target. Sockets, FIFOs and devices
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import shutil
@@ -17,6 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from tools.grading.running import folders
 from tools.grading.running.grader_failures import shortage
 
 _SUFFIX = re.compile(r"\.(zip|tar|tgz|tar\.(gz|bz2|xz)|rar|7z)$", re.IGNORECASE)
@@ -62,8 +64,11 @@ class Unpacker:
         self._max_bytes, self._max_files = max_bytes, max_files
         self._bytes = self._files = 0
 
-    def unpack(self, archive: Path, target: Path) -> None:
-        """Unpack an archive into a new folder. Raises ArchiveError, or OSError if the disk is full."""
+    def unpack(self, archive: Path, target: Path, too_long: list[Path] | None = None) -> None:
+        """Unpack an archive into a new folder. Raises ArchiveError, or OSError if the disk is full.
+
+        If the list *too_long* is given, a path that is too long to be created is added to it, and is not an error.
+        """
         try:
             target.mkdir()
             links = {}
@@ -72,8 +77,13 @@ class Unpacker:
                 path = target.joinpath(*(part for part in re.split(r"[/\\]", member.name) if part != ".."))
                 if member.link:
                     links[path] = member.link
-                else:
+                    continue
+                try:
                     _write(member, path)
+                except OSError as error:
+                    if too_long is None or error.errno != errno.ENAMETOOLONG:
+                        raise
+                    too_long.append(path)
             _create_links(links, target.resolve())
         except Exception as error:  # Each decompressor has its own exceptions for corrupt data.
             if isinstance(error, OSError) and shortage(error.errno):
@@ -130,9 +140,9 @@ def _zip_members(path: Path) -> Iterator[_Member]:
 
 def _write(member: _Member, path: Path) -> None:
     if member.content is None:
-        path.mkdir(parents=True, exist_ok=True)
+        folders.create(path)
         return
-    path.parent.mkdir(parents=True, exist_ok=True)
+    folders.create(path.parent)
     with path.open("wb") as file:
         shutil.copyfileobj(member.content, file)
     path.chmod((member.mode & 0o777 or 0o755) | 0o600)  # Windows records no permissions.
@@ -140,7 +150,7 @@ def _write(member: _Member, path: Path) -> None:
 
 def _create_links(links: dict[Path, str], target: Path) -> None:
     for path in links:  # With all parents in place as real folders, no link can redirect another.
-        path.parent.mkdir(parents=True, exist_ok=True)
+        folders.create(path.parent)
     created = [path for path in links if not path.exists()]
     for path in created:
         path.symlink_to(links[path])

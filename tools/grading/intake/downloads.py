@@ -21,11 +21,13 @@ from tools.grading.intake.locator import PROGRAMS
 from tools.grading.intake.platforms import Account, Upload, parse_upload
 from tools.grading.intake.submissions import Fault, Submission
 from tools.grading.running import folders
-from tools.grading.running.grader_failures import shortage
+from tools.grading.running.grader_failures import concerning, shortage
 
 _UPLOAD_NUMBER = re.compile(r"(?<=.)-(\d{1,2}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})(?=(\.[A-Za-z]\w*)*$)")
 _DATA_SUFFIXES = (".txt", ".json", ".csv", ".conf", ".cfg", ".ini", ".properties", ".yaml", ".yml", ".jar")
 """A number in the name of such a file may be the student's own, as in `server-1.conf`."""
+
+_TOO_LONG = "it can't be unpacked: one of its paths is too long"
 
 _MAX_DOWNLOAD_BYTES = 16 << 30
 _MAX_DOWNLOAD_FILES = 1_000_000
@@ -39,7 +41,9 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
     uploads = _parse_all(paths)
     for path in dict.fromkeys(paths):
         try:
-            entries = [] if path in uploads else _open_download(path, scratch)
+            with concerning(str(path)):
+                entries, incomplete = ([], set[Path]()) if path in uploads else _open_download(path, scratch)
+            errors |= dict.fromkeys(incomplete, (_TOO_LONG, Fault.SUBMISSION))
         except ArchiveError as error:
             entries, errors[path] = [], (str(error), Fault.SUBMISSION)
         except OSError as error:
@@ -70,7 +74,11 @@ def find_submissions(paths: Sequence[Path], scratch: Path) -> list[Submission]:
             name = owner.name if owner.name and namesakes[owner.name] == 1 else qualified
         account = owner._replace(id_is_certain=not all(uploads[path].has_second_reading for path in entries))
         submission = Submission(name, aliases=(*aliases, owner.name, qualified, owner.id), account=account)
-        submissions.append(_assemble(submission, files, scratch))
+        if not errors.keys().isdisjoint(entries):
+            submissions.append(replace(submission, problem=_TOO_LONG))
+            continue
+        with concerning(name):
+            submissions.append(_assemble(submission, files, scratch))
     return submissions
 
 
@@ -104,24 +112,30 @@ def _is_download(entries: Collection[Path]) -> bool:
     return not has_program and 2 * len(_parse_all(entries)) > len(entries)
 
 
-def _open_download(path: Path, scratch: Path) -> list[Path]:
+def _open_download(path: Path, scratch: Path) -> tuple[list[Path], set[Path]]:
     """List the entries of a bulk download, or nothing if the path isn't one.
 
+    Also return those that could not be unpacked completely, because one student's long path must not affect the others.
     Raises ArchiveError, or OSError for a `shortage`.
     """
+    too_long: list[Path] = []
     try:
         if is_archive(path) and _is_download(_zip_entries(path)):
             with folders.new_folder(scratch) as folder:
-                Unpacker(_MAX_DOWNLOAD_BYTES, _MAX_DOWNLOAD_FILES).unpack(path, folder / "download")
+                Unpacker(_MAX_DOWNLOAD_BYTES, _MAX_DOWNLOAD_FILES).unpack(path, folder / "download", too_long)
             path = folder / "download"
         entries = folders.student_entries(path)
         if len(entries) == 1 and not _is_download(entries):  # in a folder of its own
-            entries = folders.student_entries(entries[0])
+            path = entries[0]
+            entries = folders.student_entries(path)
     except (OSError, ValueError, NotImplementedError, zipfile.BadZipFile) as error:
         if isinstance(error, OSError) and shortage(error.errno):
             raise
-        return []  # It is graded as one submission, and any problem is reported then.
-    return entries if _is_download(entries) else []
+        return [], set()  # It is graded as one submission, and any problem is reported then.
+    names = {member.relative_to(path).parts[0] for member in too_long if member.is_relative_to(path)}
+    incomplete = {path / name for name in names if not folders.is_clutter(name)}
+    entries = sorted({*entries, *incomplete})
+    return (entries, incomplete) if _is_download(entries) else ([], set())
 
 
 def _zip_entries(path: Path) -> set[Path]:

@@ -32,7 +32,7 @@ from tools.grading.intake.platforms import Account
 from tools.grading.judging.crashes import failure_lines
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import folders
-from tools.grading.running.grader_failures import diagnose, failure_of_run, shortage
+from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
 from tools.grading.running.sandbox import Input, Limits, RunResult
 from tools.grading.running.workers import ROOT, Job, Workers
@@ -180,7 +180,10 @@ def prepare(
 
 def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Submission]:
     """Try out whether the sandbox's user can reach the interpreters, and record a setup problem where it can't."""
-    needs = [_needs(submission) for submission in submissions]
+    needs = []
+    for submission in submissions:
+        with concerning(submission.name):
+            needs.append(_needs(submission))
     probes = [
         Job(path, ("/bin/sh", "-c", _ACCESS_CHECK, "sh", path), None, None, Input(()), Limits())
         for path in {path for paths in needs for path in paths}
@@ -219,7 +222,8 @@ def _needs(submission: Submission) -> list[str]:
 
 def _python_files(submission: Submission) -> list[Path]:
     """List the files to search for imports. In `daadkvs test`, a missing package needs no note."""
-    return [*submission.folder.rglob("*.py")] if submission.folder and not submission.as_is else []
+    paths = folders.walk(submission.folder) if submission.folder and not submission.as_is else ()
+    return [Path(path) for path, _ in paths if path.endswith(".py") and os.path.isfile(path)]
 
 
 def _attempt(step: Callable[[Submission, T], Submission], submission: Submission, argument: T) -> Submission:
@@ -233,8 +237,8 @@ def _attempt(step: Callable[[Submission, T], Submission], submission: Submission
         if problem := shortage(error.errno):
             return submission.ungraded(problem)
         return replace(submission, problem=f"{Path(error.filename or 'it').name} can't be read: {error.strerror}")
-    except RecursionError:
-        return replace(submission, problem="its folders are nested too deeply")
+    except RecursionError:  # Older Pythons resolve a chain of symbolic links recursively.
+        return replace(submission, problem="its folders or links are nested too deeply")
     except Exception as error:
         return submission.ungraded(diagnose(error))
 

@@ -20,6 +20,7 @@ from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, printable, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
+from tools.grading.running.grader_failures import concerning
 from tools.report.builder import PRINTED_BYTES
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
@@ -90,7 +91,8 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
     for number, (result, path) in enumerate(zip(results, paths, strict=True), 1):
         progress(f"writing page {number} of {len(results)}")
         title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
-        path.write_text(_document(title, _submission(result, timeline)), "utf-8")
+        with concerning(result.title):
+            path.write_text(_document(title, _submission(result, timeline)), "utf-8")
     progress("")
 
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import Mark, mark
-from tools.grading.running.grader_failures import GraderError, diagnose, failure_of_run
+from tools.grading.running.grader_failures import GraderError, concerning, diagnose, failure_of_run
 from tools.grading.running.sandbox import Input, Limits, RunResult
 from tools.grading.running.workers import Job, Workers
 
@@ -158,7 +158,8 @@ class Grader:
             if submission.problem:
                 continue
             for number, case in enumerate(self._cases):
-                job = make_job(_Token(index, number), submission, case, self._limits)
+                with concerning(submission.name):
+                    job = make_job(_Token(index, number), submission, case, self._limits)
                 yield from [job] * case.settings.runs
 
     def _mark(self, number: int, run: RunResult, pattern: str) -> Mark:

@@ -1,7 +1,12 @@
-"""Copies and removes folders with whatever students and their programs have put into them."""
+"""Copies and removes folders with whatever students and their programs have put into them.
+
+Folders may be nested to any depth. `os.walk`, `Path.rglob`, `shutil.rmtree` and `mkdir(parents=True)` are recursive in
+some or all versions of Python, so use the functions here instead.
+"""
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 import stat
@@ -18,8 +23,15 @@ _SMALL_FOLDER = 100
 _MAX_MIRRORED = 1_000
 """Each entry costs one `lstat` per run."""
 
+_MAX_NESTED_BYTES = 200
+"""How much longer than a folder's own path a path inside it may be, for `rmtree` to stay within its limits."""
+
 _GUARDED = ("Desktop", "Documents", "Downloads", "Library", "Movies", "Music", "Pictures")
 """macOS asks the user before it lets a program list these."""
+
+
+class LeftoverError(OSError):
+    """A path is needed again, but what a program has left there can't be removed."""
 
 
 def copy(source: Path, target: Path, exclude: Path | None = None, link_environments: bool = False) -> None:
@@ -27,14 +39,30 @@ def copy(source: Path, target: Path, exclude: Path | None = None, link_environme
 
     With *link_environments*, Python's virtual environments become links to the originals.
     """
-    target.mkdir(parents=True, exist_ok=True)
-    for path in source.iterdir():
-        if path.is_symlink() or path.is_file():
-            shutil.copy2(path, target / path.name, follow_symlinks=False)
-        elif link_environments and is_only_environment(path):
-            (target / path.name).symlink_to(path)
-        elif path.is_dir() and path != exclude:
-            copy(path, target / path.name, exclude, link_environments)
+    remaining = [(source, target)]
+    while remaining:
+        source, target = remaining.pop()
+        create(target)
+        for path in source.iterdir():
+            if path.is_symlink() or path.is_file():
+                shutil.copy2(path, target / path.name, follow_symlinks=False)
+            elif link_environments and is_only_environment(path):
+                (target / path.name).symlink_to(path)
+            elif path.is_dir() and path != exclude:
+                remaining.append((path, target / path.name))
+
+
+def create(folder: Path) -> None:
+    """Create a folder and its parents, as far as they are missing. Raises OSError."""
+    missing = [folder]
+    while missing:
+        try:
+            missing[-1].mkdir(exist_ok=True)
+            missing.pop()
+        except FileNotFoundError:
+            if os.path.lexists(missing[-1].parent):
+                raise
+            missing.append(missing[-1].parent)
 
 
 def is_only_environment(folder: Path) -> bool:
@@ -103,9 +131,8 @@ def walk(folder: Path) -> Iterator[tuple[str, os.stat_result]]:
 
 def change_owner(folder: Path, uid: int, gid: int) -> None:
     """Give a folder and its contents to a user. Raises OSError."""
-    for parent, folders, files in os.walk(folder):
-        for name in (".", *folders, *files):
-            os.chown(os.path.join(parent, name), uid, gid, follow_symlinks=False)
+    for path, _ in walk(folder):
+        os.chown(path, uid, gid, follow_symlinks=False)
 
 
 @contextmanager
@@ -120,19 +147,34 @@ def new_folder(parent: Path) -> Iterator[Path]:
 
 
 def remove(folder: Path) -> None:
-    """Remove a folder or a file, even if a program has made parts of it inaccessible."""
+    """Remove a folder or a file as far as possible, even if parts of it are inaccessible. Never follows a link."""
     with suppress(OSError):  # It is a folder.
         folder.unlink()
         return
-    shutil.rmtree(folder, ignore_errors=True)
-    remaining = [folder]
+    _flatten(folder)
+    with suppress(RecursionError):  # A part of it could not be flattened.
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def vacate(path: Path) -> None:
+    """Remove whatever is at a path. Raises LeftoverError."""
+    remove(path)
+    if os.path.lexists(path):
+        raise LeftoverError(errno.EBUSY, os.strerror(errno.EBUSY), str(path))
+
+
+def _flatten(folder: Path) -> None:
+    """Make all subfolders accessible, and move those with long paths to the top."""
+    remaining, limit = [str(folder)], len(bytes(folder)) + _MAX_NESTED_BYTES
     while remaining:
         path = remaining.pop()
         with suppress(OSError):  # It belongs to another user.
-            if path.is_dir() and not path.is_symlink():
-                path.chmod(0o700)
-                remaining += path.iterdir()
-    shutil.rmtree(folder, ignore_errors=True)
+            if stat.S_ISDIR(os.lstat(path).st_mode):
+                os.chmod(path, 0o700)
+                if len(os.fsencode(path)) > limit:
+                    nested, path = path, f"{folder}/{os.urandom(8).hex()}"
+                    os.rename(nested, path)
+                remaining += [f"{path}/{name}" for name in os.listdir(path)]
 
 
 def visible_entries(folder: Path) -> list[Path]:

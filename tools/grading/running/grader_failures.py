@@ -8,6 +8,8 @@ from __future__ import annotations
 import errno
 import tempfile
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from tools.grading.running.sandbox import RunResult
 
@@ -22,7 +24,9 @@ _SHORTAGES = {
     errno.ENOMEM: "the machine is out of memory; stop other programs",
 }
 
-_BUG = "a bug in Daadkvs stopped the grading; please report it with its traceback"
+BUG = "a bug in Daadkvs stopped the grading; please report it with its traceback"
+
+_NOTE = "while grading "
 
 
 class GraderError(Exception):
@@ -38,7 +42,7 @@ def shortage(number: int | None) -> str:
 def failure_of_run(result: RunResult) -> str:
     """Explain why a run says nothing about its program, or return "" if it does."""
     if result.ending == "lost" and result.status > 0:  # The worker has printed a traceback.
-        return _BUG
+        return BUG
     return shortage(result.status) if result.ending == "failed" else ""
 
 
@@ -49,11 +53,23 @@ def diagnose(error: Exception) -> str:
     if isinstance(error, OSError) and (problem := shortage(error.errno)):
         return problem
     traceback.print_exception(error)
-    return _BUG
+    return BUG
 
 
 def exit_message(error: Exception) -> str:
     """Like `diagnose`, for an exception that ends a command. Raises OSError if stdout is the cause."""
     if isinstance(error, OSError) and not error.filename:
         print(flush=True)  # A flush alone may have nothing left to write.
-    return diagnose(error)
+    message = diagnose(error)
+    names = [note.removeprefix(_NOTE) for note in getattr(error, "__notes__", ()) if note.startswith(_NOTE)]
+    return f"{names[0]}: {message}" if names and message == BUG else message
+
+
+@contextmanager
+def concerning(submission: str) -> Iterator[None]:
+    """Add the name of a submission to any exception of the body, for its traceback and for `exit_message`."""
+    try:
+        yield
+    except Exception as error:
+        error.add_note(_NOTE + submission)
+        raise

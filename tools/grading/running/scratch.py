@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -22,7 +23,7 @@ _PREFIX = "daadkvs-grade-"
 
 @contextmanager
 def scratch_folder(base: str | None = None) -> Iterator[Path]:
-    """Create and lock a folder in *base* or the temporary folder, and remove it afterwards."""
+    """Create and lock a folder in *base* or the temporary folder, and remove it afterwards, or warn if that fails."""
     folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base)).resolve()
     fd = os.open(folder, os.O_RDONLY)
     try:
@@ -33,6 +34,8 @@ def scratch_folder(base: str | None = None) -> Iterator[Path]:
     finally:
         folders.remove(folder)
         os.close(fd)
+        if os.path.lexists(folder):
+            print(f"warning: the temporary folder {folder} could not be removed", file=sys.stderr)
 
 
 def remove_abandoned(bases: Iterable[str]) -> Iterator[Path]:

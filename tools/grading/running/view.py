@@ -119,7 +119,8 @@ def shebang(program: Path) -> str | None:
 def _command_paths(command: Sequence[str], cwd: Path) -> Iterator[str]:
     """Yield everything in a command, or in its program's `#!` line, that may be a path outside *cwd*."""
     program = command[0] if "/" in command[0] else shutil.which(command[0]) or command[0]
-    for argument in (program, *command[1:], *(shebang(cwd / program) or "").split()):
+    line = (shebang(cwd / program) or "").partition("\0")[0]  # The kernel stops there too.
+    for argument in (program, *command[1:], *line.split()):
         yield from (argument, *re.split("[:=]", argument), *_EMBEDDED_PATH.findall(argument))
         target = os.path.realpath(cwd / argument)
         if not Path(target).is_relative_to(cwd) and not argument.startswith(".."):  # a link out of the submission

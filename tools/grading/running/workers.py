@@ -172,7 +172,7 @@ class Workers:
                     result = pickle.load(self._workers[fd].stream)
                     self._shared.update(result.shared)
                     idle.append(fd)
-                except (EOFError, OSError):
+                except (EOFError, OSError, pickle.UnpicklingError):  # The worker has died.
                     result = RunResult(b"", b"", "lost", max(0, self._reap(fd)))
                 done.append((running.pop(fd), result))
 

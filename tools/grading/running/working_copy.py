@@ -35,7 +35,7 @@ class WorkingCopy:
             self._repair(source, stamps)
             self._stamps = stamps
             return
-        self.discard()
+        folders.vacate(self.path)
         self.path.mkdir(mode=0o700)
         if source:
             folders.copy(source, self.path)
@@ -59,7 +59,7 @@ class WorkingCopy:
             if stamp == stamps.get(path):
                 intact.add(path)
             else:
-                folders.remove(Path(path))
+                folders.vacate(Path(path))
         for path in [path for path in stamps if path not in intact]:
             mode = stamps[path][0]
             if stat.S_ISDIR(mode):

@@ -167,10 +167,19 @@ class Workspace:
 
     def _set_up(self, job: Job, hook: str = "") -> None:
         """Remove all traces of the previous run. *hook* is additional code for sitecustomize.py."""
+        try:
+            self._reset(job, hook)
+        except folders.LeftoverError:  # That must not affect this job. The final clean-up warns of it.
+            self._folder.rename(tempfile.mkdtemp(dir=self._config.folder))
+            self._reset(job, hook)
+
+    def _reset(self, job: Job, hook: str) -> None:
+        if self._folder.is_symlink():
+            self._folder.unlink()
         self._folder.mkdir(exist_ok=True)
         self._folder.chmod(0o700)
         for path in {*self._folder.iterdir()} - {self._copy.path, self._home.path}:
-            folders.remove(path)
+            folders.vacate(path)
         fresh = (self._scratch, self._python_path, self._port_folder)
         for folder in fresh:
             folder.mkdir(mode=0o700)

@@ -17,20 +17,28 @@ from tools.grading.running.folders import remove
 if os.geteuid() == 0:  # Permissions don't apply to root.
     os.setuid(65534)
 with tempfile.TemporaryDirectory(dir="/tmp") as top:
-    other, inner = Path(top, "other"), Path(top, "run", "outer", "inner")
+    other = Path(top, "other")
     other.mkdir()
     other.chmod(0o755)
-    inner.mkdir(parents=True)
-    (inner / "link").symlink_to(other)
-    for folder in (inner, *inner.parents[:2]):
-        folder.chmod({mode})
+    (other / "file").touch()
+    os.chdir(top)
+    for name in ["run", *["d" * {length}] * {depth}]:
+        os.mkdir(name)
+        os.symlink(other, f"{{name}}/link")
+        parent = os.open(".", os.O_RDONLY)
+        os.chdir(name)
+        if name != "run":
+            os.chmod(parent, {mode})
+        os.close(parent)
+    os.chdir("/")
     remove(Path(top, "run"))
-    print(os.listdir(top), oct(other.stat().st_mode & 0o777))
+    print(os.listdir(top), os.listdir(other), oct(other.stat().st_mode & 0o777))
 """
 
 
 @pytest.mark.parametrize("mode", [0o000, 0o300, 0o400, 0o500], ids=oct)
-def test_remove_locked_folders(mode):
-    program = LOCKED_FOLDERS.format(mode=mode)
+@pytest.mark.parametrize(("length", "depth"), [(1, 1200), (255, 20)], ids=["deep", "long"])
+def test_remove_locked_folders(mode, length, depth):
+    program = LOCKED_FOLDERS.format(mode=mode, length=length, depth=depth)
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=ROOT)
-    assert (done.stdout, done.stderr) == ("['other'] 0o755\n", "")
+    assert (done.stdout, done.stderr) == ("['other'] ['file'] 0o755\n", "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import os
+import signal
 import subprocess
 import sys
 import zipfile
@@ -22,8 +23,8 @@ from tools.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.results.scoring import Grader, collect
-from tools.grading.running.sandbox import Limits
-from tools.grading.running.workers import Workers
+from tools.grading.running.sandbox import Input, Limits
+from tools.grading.running.workers import Job, Workers
 
 pytestmark = pytest.mark.long
 
@@ -130,6 +131,7 @@ SANDBOX = {
     "trial": "    os.environ.clear()",
     "init": "    isolation.mount_proc()",
     "program": "        os.execvpe(",
+    "report": "    os.write(reports, ",
 }
 
 
@@ -160,6 +162,41 @@ def run_changed(folder: Path, place: str, statement: str, tool: str, *options: s
 def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Path) -> None:
     done = run_changed(tmp_path, place, "1 / 0", *command.split())
     assert (done.returncode, "a bug in Daadkvs" in done.stderr, "1 / 0; " in done.stderr) == (2, True, True), done
+
+
+def test_bug_that_cannot_be_reported(tests: Path, tmp_path: Path) -> None:
+    done = run_changed(tmp_path, "report", "1 / 0", "grade", str(tests), "--submissions", "../submission", "--jobs=1")
+    assert (done.returncode, "a bug in Daadkvs" in done.stderr) == (2, True), done
+
+
+@pytest.mark.parametrize("target", ["1", "0", "$$"], ids=["init", "group", "itself"])
+def test_no_signal_or_status_looks_like_a_bug(target: str) -> None:
+    require_namespaces()
+    guard = "[ $$ = 2 ] || exit 99"  # Outside a PID namespace, this would signal other processes.
+    signals = sorted(signal.valid_signals() - {signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU})
+    commands = [f"{guard}; kill -{int(signum)} {target}; exit 127" for signum in signals]
+    with Workers(2) as workers:
+        jobs = [Job(None, ("/bin/sh", "-c", command), None, None, Input(()), Limits()) for command in commands]
+        results = [result for _, result in workers.run(jobs)]
+    assert {result.ending for result in results} == {"ended"} and 99 not in {result.status for result in results}
+
+
+@pytest.mark.parametrize(
+    ("file", "line"),
+    [
+        ("intake/submissions.py", "    program, *arguments = submission.command"),
+        ("judging/marking.py", "    result = check(case, run)"),
+        ("results/reporters.py", "    repeated = repeated_errors(result.cases)\n    for"),
+    ],
+    ids=["intake", "marking", "results"],
+)
+def test_bug_names_the_submission(file: str, line: str, tests: Path, tmp_path: Path) -> None:
+    copy_sources(hand_in(tmp_path / "copy", {}))
+    edit(tmp_path / "copy/tools/grading" / file, line, f"    1 / 0\n{line}")
+    hand_in(tmp_path, {"ann/master": SHELL})
+    command = [sys.executable, "copy/scripts/grade.py", str(tests), "--submissions", "ann"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+    assert (done.returncode, "\nerror: ann: a bug in Daadkvs" in done.stderr) == (2, True), done
 
 
 def test_bug_in_the_packed_sandbox(tests: Path, tmp_path: Path) -> None:

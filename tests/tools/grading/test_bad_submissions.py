@@ -1,0 +1,119 @@
+"""Whatever one student hands in or leaves behind, the others get their marks."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from support.grades import CORRECT, SCRIPT, SHELL, UNSHARE, grade, hand_in, require_namespaces, zipped
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+from tools.grading.running import folders
+
+pytestmark = pytest.mark.long
+
+DEPTH = 1200
+"""More than Python's recursion limit. With names of one byte, the path still fits into PATH_MAX."""
+
+DEEP = "d/" * DEPTH + "f"
+TOO_LONG = f"{'d' * 255}/" * 20 + "f"
+
+
+def nesting(name: str = "d") -> str:
+    """Return a correct program that also nests folders."""
+    return f"import os\nfor _ in range({DEPTH}):\n    os.mkdir({name!r})\n    os.chdir({name!r})\n{CORRECT}"
+
+
+@pytest.fixture
+def tests(tmp_path: Path):
+    hand_in(tmp_path, {"ann/master": SHELL, "cat/master": SHELL})
+    yield hand_in(tmp_path / "tests", {"one.txt": SCRIPT, "two.txt": SCRIPT})
+    folders.remove(tmp_path)  # pytest's own removal is recursive
+
+
+def grade_class(tests: Path, bob: str, *options: str, **keywords):
+    """Grade *bob* between two correct submissions. Return his result, the exit status and stderr."""
+    paths = [tests.with_name(name) for name in ("ann", bob, "cat")]
+    (marks := tests.with_name("marks.json")).touch()  # so that it is compared with every file that was handed in
+    done = grade(tests, "--submissions", *paths, "--jobs=1", "--json", marks, *options, **keywords)
+    assert "Traceback" not in done.stderr
+    ann, result, cat = json.loads(marks.read_text())["submissions"]
+    assert (ann["score"], cat["score"]) == (2, 2)
+    return result, done.returncode, done.stderr
+
+
+def assert_all_pass(tests: Path, bob: str, *options: str) -> None:
+    result, status, errors = grade_class(tests, bob, *options)
+    assert (result["score"], status, errors) == (2, 0, "")
+    assert not [*tests.parent.glob("daadkvs-grade-*")]
+
+
+@pytest.mark.parametrize("length", [1, 255])
+def test_program_nests_folders(length, tests):
+    hand_in(tests.parent, {"bob/master.py": nesting("d" * length)})
+    assert_all_pass(tests, "bob")
+
+
+def test_build_nests_folders(tests):
+    hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting()})
+    hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
+    assert_all_pass(tests, "bob", "--python", sys.executable)
+
+
+def test_deep_archive(tests):
+    hand_in(tests.parent, {"bob.zip": zipped({"master.py": CORRECT, DEEP: ""})})
+    assert_all_pass(tests, "bob.zip")
+
+
+def test_deep_folder(tests):
+    bob = hand_in(tests.with_name("bob"), {"master.py": CORRECT})
+    subprocess.run([sys.executable, "-c", nesting()], cwd=bob, check=True, stdout=subprocess.DEVNULL)
+    assert_all_pass(tests, "bob")
+
+
+@pytest.mark.parametrize(("member", "score"), [(DEEP, 2), (TOO_LONG, 0)], ids=["deep", "too long"])
+def test_bulk_download(member, score, tests):
+    bob, cat = (f"{name}_{number}_assignsubmission_file" for number, name in enumerate(("Bob", "Cat"), 1))
+    files = {f"{bob}/master": SHELL, f"{bob}/{member}": "", f"{cat}/master": SHELL}
+    hand_in(tests.parent, {"class.zip": zipped(files)})
+    done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-")
+    assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [score, 2]
+    assert done.stderr == ("" if score else "error: Bob: it can't be unpacked: one of its paths is too long\n")
+
+
+def test_upload_with_too_long_a_name(tests):
+    files = {f"bob_101_9001_{'x' * 250}.py": CORRECT, "cat_102_9002_master": SHELL}
+    hand_in(tests.parent, {"class.zip": zipped(files)})
+    done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-")
+    assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [0, 2]
+    assert done.stderr.startswith("error: bob: ")
+
+
+def test_replay_of_a_program_that_nests_folders(tests):
+    bob = hand_in(tests.with_name("bob"), {"master.py": nesting()})
+    command = [sys.executable, ROOT / "scripts" / "test.py", "--jobs=1", *tests.iterdir()]
+    variables = {**os.environ, "TMPDIR": str(tests)}
+    done = subprocess.run(command, cwd=bob, env=variables, capture_output=True, timeout=LIMIT_SECONDS, check=False)
+    assert (done.returncode, done.stderr, sorted(os.listdir(tests))) == (0, b"", ["one.txt", "two.txt"])
+
+
+@pytest.mark.parametrize("place", [".", "$TMPDIR"])
+def test_folder_that_cannot_be_removed(place, tests):
+    """Nobody can remove a mount point. This one lasts as long as the wrapper's mount namespace."""
+    require_namespaces()
+    program = f"#!/bin/sh\nmkdir {place}/stuck && mount -t tmpfs tmpfs {place}/stuck && echo a:b\n"
+    hand_in(tests.parent, {"bob/master": program})
+    result, status, errors = grade_class(tests, "bob", "--no-namespaces", wrapper=UNSHARE)
+    (left,) = tests.parent.glob("daadkvs-grade-*")
+    assert (result["score"], status, errors) == (2, 0, f"warning: the temporary folder {left} could not be removed\n")
+
+
+@pytest.mark.parametrize(("line", "score"), [("#!/bin/sh -e\0", 2), ("#!/bin/sh\0", 0)])
+def test_nul_in_the_first_line(line, score, tests):
+    hand_in(tests.parent, {"bob/master": f"{line}\necho a:b\n"})
+    result, _, errors = grade_class(tests, "bob")
+    assert result["score"] == score and "bug" not in errors
