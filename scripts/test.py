@@ -86,6 +86,8 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
 def _run(options: argparse.Namespace) -> int:
     try:
         setup = _read_setup(options)
+        for warning in (warning for case in setup.cases for warning in case.header_warnings):
+            print(f"warning: {printable(warning, 1000)}", file=sys.stderr)
         # A correct program needs no output folder, so the default may be in a read-only one.
         if not options.replay and (options.output != _OUTPUT or _OUTPUT.exists()):
             check_folder(options.output, options.tests.glob("*") if options.tests else ())

@@ -1,7 +1,7 @@
 """From a script and an output to a mark.
 
-suite, case, settings            read the tests
-script_rules, network            what a script may assume of any implementation
+suite, case, settings, header    read the tests
+script_rules, network, pitfalls  what a script may assume of any implementation
 output, patterns, crashes        parse stdout, and interpret the end of a run
 expected, allowed, matching      with `check = "outputs"`: compute the correct outputs, and align a run with them
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them

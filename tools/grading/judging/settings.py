@@ -143,9 +143,6 @@ def _validate(name: str, value: Any, example: Any) -> Any:
     return value
 
 
-_HEADER = re.compile(r"#:(.*)")
-
-
 @dataclass(frozen=True)
 class SettingsFile:
     """The contents of tests.toml."""
@@ -155,12 +152,12 @@ class SettingsFile:
     rules: SubmissionSettings = field(default_factory=SubmissionSettings)
     submissions: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def for_test(self, name: str, lines: list[bytes]) -> CaseSettings:
+    def for_test(self, name: str, header: Mapping[str, Any]) -> CaseSettings:
         """Return the settings of one script. Raises SettingError.
 
         [tests.NAME] overrides the script's header, which overrides [defaults].
         """
-        return self.defaults.changed(_parse_header(lines)).changed(self.tests.get(name, {}))
+        return self.defaults.changed(header).changed(self.tests.get(name, {}))
 
 
 _SUBMISSION_SETTINGS = {item.name for item in fields(SubmissionSettings)} - {item.name for item in fields(CaseSettings)}
@@ -169,7 +166,7 @@ _SUBMISSION_SETTINGS = {item.name for item in fields(SubmissionSettings)} - {ite
 
 def parse_settings(text: str) -> SettingsFile:
     """Parse tests.toml. Every table is validated here, so an error is reported only once. Raises SettingError."""
-    tables = _parse_toml(text)
+    tables = parse_toml(text)
     unknown = tables.keys() - {"defaults", "tests", "submissions"}
     if unknown:
         known = "[defaults], [tests.NAME] and [submissions.NAME]"
@@ -199,7 +196,8 @@ _DEEP_KEY = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+
 """A dotted key with very many parts, for which tomllib needs quadratic memory."""
 
 
-def _parse_toml(text: str) -> dict[str, Any]:
+def parse_toml(text: str) -> dict[str, Any]:
+    """Parse TOML within bounds on time and memory. Raises SettingError."""
     if len(text) > MAX_SETTINGS_BYTES:
         raise SettingError(f"the settings are larger than the limit of {MAX_SETTINGS_BYTES >> 20} MiB")
     try:
@@ -216,22 +214,6 @@ def _parse_toml(text: str) -> dict[str, Any]:
 def normalize_name(name: str) -> str:
     """Normalize a name to NFC, because macOS may store an accent as a separate character."""
     return unicodedata.normalize("NFC", name)
-
-
-def _parse_header(lines: list[bytes]) -> dict[str, Any]:
-    """Parse the `#:` lines at the top of a script. Raises SettingError."""
-    found = []
-    for line in lines:
-        text = line.decode("utf-8", "replace")
-        setting = _HEADER.match(text)
-        if setting:
-            found.append(setting[1].strip())
-        elif text.strip() and not text.startswith("#"):
-            break
-    try:
-        return _parse_toml("\n".join(found))
-    except SettingError as error:
-        raise SettingError(f"its header is not TOML: {error}") from None
 
 
 def template(names: Iterable[str]) -> str:

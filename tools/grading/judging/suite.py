@@ -13,6 +13,8 @@ import errno
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import reduce
+from operator import or_
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
@@ -23,6 +25,8 @@ from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
 from tools.grading.judging.expected import ExpectationError, allowed_by_output, allowed_by_plan
+from tools.grading.judging.header import ignored, read_header
+from tools.grading.judging.pitfalls import find_pitfalls
 from tools.grading.judging.script_rules import first_problem
 from tools.grading.judging.settings import (
     MAX_SETTINGS_BYTES,
@@ -170,9 +174,11 @@ def read_suite(folder: Path, only: Sequence[str] = (), overrides: dict[str, Any]
             warnings.append(f"{path}: the script has no commands, so it was skipped")
             continue
         cases[name] = case
+        warnings += case.header_warnings
         accepts_any_design = case.settings.check == "guarantees" or case.overrides_guarantees
         if accepts_any_design and (problem := first_problem(case.commands)):
             warnings.append(f"{path}: {problem}")
+        warnings += (f"{path}: {pitfall}" for pitfall in find_pitfalls(case))
     unused = [path for path in _entries(folder) if path not in known and _looks_like_output(path, cases)]
     warnings += map(describe_unused_output, unused)
     if not cases:
@@ -221,27 +227,48 @@ def read_settings(folder: Path) -> SettingsFile:
 def read_case(path: Path, outputs: Sequence[Path], given: SettingsFile, overrides: Mapping[str, Any]) -> Case:
     """Read one script and its expected output, if it has one. Raises SuiteError."""
     name = normalize_name(path.stem)
+
+    def build(header: Mapping[str, Any]) -> Case:
+        return _with_output(name, lines, given.for_test(name, header).changed(overrides), outputs)
+
     try:
         if len(outputs) > 1:
             raise ExpectationError(f"it has several expected outputs: {', '.join(output.name for output in outputs)}")
         lines = _read_lines(path)
-        settings = given.for_test(name, lines).changed(overrides)
-        if not outputs:
-            return make_case(name, lines, settings)
-        checks_guarantees = settings.check == "guarantees"
-        if checks_guarantees:  # the expected output takes precedence
-            settings = replace(settings, check="outputs", credit="script", order="free")
-        case = make_case(name, lines, settings)
-        output = b"\n".join(_read_lines(outputs[0]))
+        required, optional, warnings = read_header(lines)
         try:
-            allowed = allowed_by_output(case, output)
-            return replace(case, allowed=allowed, expected_output=output, overrides_guarantees=checks_guarantees)
-        except ExpectationError as error:
-            raise ExpectationError(f"{outputs[0].name} doesn't match the script: {error}") from None
+            case = build(reduce(or_, optional.values(), required))
+        except ExpectationError:  # An optional setting must not cost the test.
+            if not optional:
+                raise
+            case = build(required)
+            for number, settings in optional.items():
+                try:
+                    case = build(required | settings)
+                    required |= settings
+                except ExpectationError as error:
+                    warnings.append(ignored(number, lines, f"with it, {error}"))
     except OSError as error:
         raise SuiteError(f"{error.filename or path}: {error.strerror}") from error
     except (SettingError, ExpectationError, NotTextError, UnsupportedCommandError) as error:
         raise SuiteError(f"{path}: {error}") from error
+    return replace(case, header_warnings=tuple(f"{path}: {warning}" for warning in warnings))
+
+
+def _with_output(name: str, lines: Sequence[bytes], settings: CaseSettings, outputs: Sequence[Path]) -> Case:
+    """Like `make_case`, but with the expected output in *outputs*, if there is one. Also raises OSError."""
+    if not outputs:
+        return make_case(name, lines, settings)
+    checks_guarantees = settings.check == "guarantees"
+    if checks_guarantees:  # the expected output takes precedence
+        settings = replace(settings, check="outputs", credit="script", order="free")
+    case = make_case(name, lines, settings)
+    output = b"\n".join(_read_lines(outputs[0]))
+    try:
+        allowed = allowed_by_output(case, output)
+    except ExpectationError as error:
+        raise ExpectationError(f"{outputs[0].name} doesn't match the script: {error}") from None
+    return replace(case, allowed=allowed, expected_output=output, overrides_guarantees=checks_guarantees)
 
 
 def _read_lines(path: Path) -> list[bytes]:
@@ -255,8 +282,12 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     """Build a case from the lines of a script. Raises ExpectationError if the script can't be used as a test."""
     if settings.check == "guarantees" and len(lines) > MAX_GUARANTEE_LINES:
         raise ExpectationError(f"the guarantees can be checked for at most {MAX_GUARANTEE_LINES:,} lines")
-    parsed, errors = _parse_script(lines)
-    plan = make_plan(b"".join(line + b"\n" for line in lines))
+    sent = b"".join(line + b"\n" for line in lines)
+    received = clean(sent).split(b"\n")[:-1]  # A line that ended in CR CR LF now ends in CR LF, which is valid.
+    parsed, errors = _parse_script(received)
+    if not settings.errors and received != lines:  # The master would reject such a line of the file.
+        errors |= _parse_script(lines)[1]
+    plan = make_plan(sent)
     errors = dict.fromkeys(plan.errors, "it can't be executed") | errors
     if errors and not settings.errors:
         line = min(errors)
@@ -264,7 +295,7 @@ def make_case(name: str, lines: Sequence[bytes], settings: CaseSettings) -> Case
     commands = {number: command for number, command in parsed.items() if number not in errors}
     numbers = tuple(range(1, len(lines) + 1) if settings.comments else sorted({*commands, *errors}))
     questions = tuple(
-        Question(number, index, lines[number - 1].strip(b" \t"), commands[number].key or None)
+        Question(number, index, received[number - 1].strip(b" \t"), commands[number].key or None)
         for index, number in enumerate(numbers)
         if number in commands and _is_question(commands[number])
     )
