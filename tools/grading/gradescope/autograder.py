@@ -12,7 +12,7 @@ import signal
 import time
 import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -32,6 +32,9 @@ PREPARED = "prepared.json"
 
 _STUDENT = "student"
 """Submissions run as this user, if it exists, and then can't read the cases or the results."""
+
+_CLEANUP_SECONDS = 3.0
+"""How long the clean-up may take after the deadline. Removing a runaway program's files can take minutes."""
 
 _KILLED = "The autograder was stopped before this test finished, possibly because it ran out of memory."
 _NO_TIME = "The autograder had no time left for this test."
@@ -67,16 +70,19 @@ def main(source: Path, root: Path, started: float) -> int:
     finished: dict[int, CaseResult] = {}
     _save(results, submission, cases, finished)
     workers = Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata])
+    deadline = started + prepared["deadline"]
     try:
-        with workers, suppress(_DeadlineError), _time_limit(started + prepared["deadline"] - time.monotonic()):
-            (submission,) = prepare([submission], workers, limits, python)
-            _save(results, submission, cases, finished)
-            for _, result in Grader(cases, workers, limits).grade([submission]):
-                if isinstance(result, str):
-                    submission = submission.ungraded(result)
-                else:
-                    finished[result.number] = result
+        with suppress(_DeadlineError), ExitStack() as during_cleanup, workers:
+            with suppress(_DeadlineError), _time_limit(deadline - time.monotonic()):
+                (submission,) = prepare([submission], workers, limits, python)
                 _save(results, submission, cases, finished)
+                for _, result in Grader(cases, workers, limits).grade([submission]):
+                    if isinstance(result, str):
+                        submission = submission.ungraded(result)
+                    else:
+                        finished[result.number] = result
+                    _save(results, submission, cases, finished)
+            during_cleanup.enter_context(_time_limit(max(deadline - time.monotonic(), _CLEANUP_SECONDS)))
     except Exception as error:
         submission = submission.ungraded(diagnose(error))
     _save(results, submission, cases, finished, is_final=True)
@@ -92,13 +98,13 @@ def main(source: Path, root: Path, started: float) -> int:
 
 @contextmanager
 def _time_limit(seconds: float) -> Iterator[None]:
-    """Interrupt the body with _DeadlineError after this time."""
+    """Interrupt the body with _DeadlineError after this time, and again every second while it cleans up."""
 
     def interrupt(*_: object) -> NoReturn:
         raise _DeadlineError
 
     signal.signal(signal.SIGALRM, interrupt)
-    signal.setitimer(signal.ITIMER_REAL, max(seconds, 0.001))
+    signal.setitimer(signal.ITIMER_REAL, max(seconds, 0.001), 1.0)
     try:
         yield
     finally:
