@@ -103,7 +103,8 @@ lock: .venv/ready
 		&& lock tests/requirements-slurm.txt -c scripts/requirements-cluster.txt --group slurm "$$@"
 
 clean:
-	rm -rf .venv master daadkvs lesson book .coverage .hypothesis .mypy_cache .ruff_cache
+	if [ -d .venv ] || [ -L .venv ]; then rm -rf .venv; fi
+	rm -rf master daadkvs lesson book .coverage .hypothesis .mypy_cache .ruff_cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
 
 .venv/ready: $(call if_stale,requirements.txt,.venv/ready)

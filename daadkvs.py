@@ -587,10 +587,14 @@ def _absolute_path(path: str | os.PathLike[str]) -> str:
 def _program(*path: str) -> list[str]:
     """Build the command that starts one of our programs.
 
-    In a checkout, prefer a .venv that make has set up. The program itself restarts into any other that it can use.
+    In a checkout, prefer a .venv that make has set up, if it still has the packages. The program itself restarts into
+    any other that it can use.
     """
     venv_python = os.path.join(_HERE, ".venv", "bin", "python")
     use_venv = _APP == _HERE and os.access(venv_python, os.X_OK) and os.path.exists(f"{_HERE}/.venv/ready")
+    if use_venv:
+        environment = _load_module("console", "environment.py")
+        use_venv = environment.venv_has(environment.PACKAGES)
     return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
 
 

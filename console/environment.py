@@ -42,6 +42,13 @@ _MAKE = "run `make` to set up .venv and ./master"
 
 _ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 _VENV = os.path.join(_ROOT, ".venv")
+_VENV_PYTHON = os.path.join(_VENV, "bin", "python")
+
+_LIBRARIES = ("lib", "lib64")
+"""Fedora, RHEL and SUSE keep compiled packages in the second."""
+
+_RESTARTED = "DAADKVS_RESTARTED"
+"""An environment variable that tells a program that it has just been restarted into .venv."""
 
 IS_CHECKOUT = os.path.exists(os.path.join(_ROOT, "daadkvs.py"))
 """False in an installation, where this code is in daadkvs/app/ (see pyproject.toml)."""
@@ -51,8 +58,8 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     """Restart the program, if necessary, so that it has *packages* and ignores Python's environment variables.
 
     A virtual environment that has the packages is used as it is. Otherwise the checkout's .venv is preferred if it has
-    the required ones, since a system Python may have other versions. Exits with an error if a package that is not
-    `OPTIONAL` can't be found.
+    the required ones, since a system Python may have other versions. If this Python can't run the program, a .venv
+    that make has set up is tried in any case. Exits with an error if a package that is not `OPTIONAL` can't be found.
 
     *name* is the caller's `__name__`. Neither a module that was merely imported nor one that `is_hosted` is restarted.
     *pause_gc* turns the garbage collector off, since imports create no garbage. The program must turn it on again.
@@ -62,13 +69,17 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
         sys.path.insert(1, install_directory)  # `pip install --target` puts the dependencies there
     if name != "__main__":
         return
+    may_restart = not os.environ.pop(_RESTARTED, "") and not is_hosted() and _has_other_venv()
     if sys.version_info < OLDEST:
-        _leave_old_python(packages)
+        if may_restart and (venv_has(packages) or _is_stamped()):
+            _restart_in_venv()
+        remedy = _MAKE if IS_CHECKOUT else advice()
+        _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], remedy))
     if is_hosted():
         _join_host(packages)
         return
-    if packages and sys.prefix == sys.base_prefix:
-        _restart_in_venv(packages)  # first, because whatever is imported here must be imported again
+    if may_restart and packages and sys.prefix == sys.base_prefix and venv_has(packages):
+        _restart_in_venv()  # first, because whatever is imported here must be imported again
     if not sys.flags.ignore_environment and any(map(_is_used_by_python, os.environ)):
         _restart(sys.executable)
     for variable in [variable for variable in os.environ if variable.startswith(_SETTINGS)]:
@@ -82,8 +93,10 @@ def enter(name: str, packages: "Iterable[str]" = PACKAGES, pause_gc: bool = Fals
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a Ctrl-C must not show a traceback
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGINT])  # deliver a Ctrl-C that arrived during start-up
-    if _missing(packages):
-        _restart_in_venv(packages)
+    missing = set(_missing(packages))
+    if missing:
+        if may_restart and (venv_has(packages) or (missing.difference(OPTIONAL) and _is_stamped())):
+            _restart_in_venv()
         _require(packages)
 
 
@@ -118,7 +131,8 @@ def is_hosted() -> bool:
 def _join_host(packages: "Iterable[str]") -> None:
     """Use the host's packages, or else those in .venv, if they are for the same version of Python."""
     if _missing(packages):
-        sys.path.insert(1, os.path.join(_VENV, "lib", "python{}.{}".format(*sys.version_info), "site-packages"))
+        version = "python{}.{}".format(*sys.version_info)
+        sys.path[1:1] = [os.path.join(_VENV, library, version, "site-packages") for library in _LIBRARIES]
     _require(packages)
 
 
@@ -143,31 +157,37 @@ def _memory_is_low() -> bool:
     return False
 
 
-def _leave_old_python(packages: "Iterable[str]") -> "NoReturn":
-    _restart_in_venv(packages)
-    remedy = _MAKE if IS_CHECKOUT else advice()
-    _fail("Daadkvs needs Python {}.{} or later, not {}.{}; {}".format(*OLDEST, *sys.version_info[:2], remedy))
+def _has_other_venv() -> bool:
+    """Check whether .venv has a Python that is not the running one."""
+    here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, _VENV_PYTHON))
+    return here != there and os.access(_VENV_PYTHON, os.X_OK)
 
 
-def _restart_in_venv(packages: "Iterable[str]") -> None:
-    """Restart the program with .venv's Python, if that can run it and is not running already."""
-    python = os.path.join(_VENV, "bin", "python")
-    here, there = (os.path.realpath(os.path.dirname(path)) for path in (sys.executable, python))
-    if here == there or not os.access(python, os.X_OK) or is_hosted():
-        return
-    folders = _venv_package_folders(python)
+def _is_stamped() -> bool:
+    """Check whether make has completed .venv."""
+    return os.path.exists(os.path.join(_VENV, "ready"))
+
+
+def _restart_in_venv() -> "NoReturn":
+    os.environ[_RESTARTED] = "1"  # so that a Python that leads out of .venv again can't cause a loop
+    _restart(_VENV_PYTHON)
+
+
+def venv_has(packages: "Iterable[str]") -> bool:
+    """Guess, without starting it, whether .venv's Python is new enough and has the required ones of *packages*."""
+    folders = _venv_package_folders()
     found = {name.partition("-")[0] for folder in folders for name in _names_in(folder)}  # or NAME-1.0.dist-info
-    if folders and all(package in found or package in OPTIONAL for package in packages):
-        _restart(python)
+    return bool(folders) and all(package in found or package in OPTIONAL for package in packages)
 
 
-def _venv_package_folders(python: str) -> "list[str]":
-    """Find where .venv's *python* looks for packages, without starting it. Return [] if it is too old."""
-    library, real_python = os.path.join(_VENV, "lib"), os.path.realpath(python)
+def _venv_package_folders() -> "list[str]":
+    """Find where .venv's Python looks for packages. Return [] if it is too old."""
+    real_python = os.path.realpath(_VENV_PYTHON)
     minor = _minor_version(os.path.basename(real_python))  # after an upgrade, lib/ has the previous version's folder
     folders = [
-        os.path.join(library, name, "site-packages")
-        for name in _names_in(library)
+        os.path.join(_VENV, library, name, "site-packages")
+        for library in _LIBRARIES
+        for name in _names_in(os.path.join(_VENV, library))
         if _minor_version(name) >= OLDEST[1] and minor in (0, _minor_version(name))
     ]
     if folders and sys.prefix == sys.base_prefix and real_python == os.path.realpath(sys.executable):

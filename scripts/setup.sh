@@ -55,7 +55,8 @@ choose_python() { # sets `chosen`
 
 install_packages() {
     .venv/bin/python -I -c 'import pip' 2>/dev/null || .venv/bin/python -I -m ensurepip --default-pip >/dev/null ||
-        fail ".venv has no pip, and ensurepip could not add it (on Debian and Ubuntu, install python3-venv)"
+        fail ".venv has no pip, and ensurepip could not add it (on Debian and Ubuntu, install python3-venv);" \
+            "to use another Python, remove .venv and run \`make PYTHON=path\`"
     PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes \
         -r requirements.txt >&2 || fail "pip could not install requirements.txt into .venv"
     .venv/bin/python -I tools/dev/installed.py requirements.txt | grep -q requirements.txt ||
@@ -67,6 +68,8 @@ install_packages() {
 grep -ls '^#!' master.py scripts/*.py scripts/*.sh | while IFS= read -r program; do
     [ -x "$program" ] || chmod +x "$program"
 done
+
+[ ! -e .venv ] || [ -d .venv ] || [ -L .venv ] || fail ".venv is a file, not a folder; rename or remove it"
 
 trap 'exit 2' HUP INT TERM # so that the EXIT trap runs
 problem=$(reason_to_replace)

@@ -155,8 +155,10 @@ def test_venv_wins_over_user_packages(checkout: Path, tmp_path: Path) -> None:
     assert found and found[2] == f"{site}/{found[1]}/__init__.py"
 
 
+@pytest.mark.parametrize("is_stamped", [False, True], ids=["unstamped", "stamped"])
 @pytest.mark.parametrize("fault", ["no msgpack", "too old", "upgraded"])
-def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str) -> None:
+def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str, is_stamped: bool) -> None:
+    """The user's own environment lacks only optional packages."""
     (checkout / ".venv").unlink()
     python = Path(small_environment(checkout / ".venv"))
     (library,) = checkout.glob(".venv/lib/*")
@@ -168,6 +170,8 @@ def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str) ->
         shutil.copy(shutil.which("false"), python)
     else:
         library.rename(library.with_name("python3.99"))
+    if is_stamped:
+        (checkout / ".venv" / "ready").touch()
     own = small_environment(tmp_path / "own")
     assert_runs([own, "master.py"], checkout, {})
     subprocess.run([own, "-c", "import daadkvs\nwith daadkvs.Run(): pass"], cwd=checkout, check=True)
@@ -187,3 +191,42 @@ def test_venv_may_inherit_packages(checkout: Path, tmp_path: Path) -> None:
     (package,) = checkout.glob(".venv/lib/*/site-packages/msgpack")
     os.renames(package, tmp_path / ".local" / package.relative_to(checkout / ".venv"))
     assert_runs([bare_python(), "master.py"], checkout, {"HOME": str(tmp_path)})
+
+
+def move_msgpack(checkout: Path, library: str) -> None:
+    """Replace .venv with one that has msgpack in another folder than lib. A .pth file lets its Python find it."""
+    (checkout / ".venv").unlink()
+    small_environment(checkout / ".venv")
+    (checkout / ".venv" / "lib64").unlink(missing_ok=True)
+    (packages,) = checkout.glob(".venv/lib/*/site-packages")
+    moved = checkout / ".venv" / library / packages.parent.name / packages.name
+    os.renames(packages / "msgpack", moved / "msgpack")
+    (packages / "moved.pth").write_text(f"{moved}\n")
+
+
+def test_venv_with_lib64(checkout: Path) -> None:
+    move_msgpack(checkout, "lib64")
+    assert_runs([bare_python(), "master.py"], checkout, {})
+    assert_runs([bare_python(), "-c", "import runpy; runpy.run_path('master.py', run_name='__main__')"], checkout, {})
+
+
+def test_stamped_venv_is_the_last_resort(checkout: Path) -> None:
+    move_msgpack(checkout, "elsewhere")
+    done = subprocess.run([bare_python(), "master.py"], cwd=checkout, input=SCRIPT, capture_output=True, check=False)
+    assert (done.returncode, done.stderr.startswith(b"error: required packages are missing")) == (2, True)
+    (checkout / ".venv" / "ready").touch()
+    assert_runs([bare_python(), "master.py"], checkout, {})
+    assert_runs([bare_python(), "-c", AS_OLD, "master.py"], checkout, {})
+
+
+def test_restart_does_not_loop(checkout: Path) -> None:
+    """This .venv leads back to a Python without packages, and counts its starts."""
+    (checkout / ".venv").unlink()
+    python = checkout / ".venv" / "bin" / "python"
+    python.parent.mkdir(parents=True)
+    python.write_text(f'#!/bin/sh\nmkdir started || exit 9\nexec {bare_python()} "$@"\n')
+    python.chmod(0o755)
+    (checkout / ".venv" / "ready").touch()
+    done = subprocess.run([bare_python(), "master.py"], cwd=checkout, input=SCRIPT, capture_output=True, check=False)
+    assert (done.returncode, done.stderr.startswith(b"error: required packages are missing")) == (2, True)
+    assert (checkout / "started").exists()

@@ -359,3 +359,21 @@ def test_launcher_passes_a_path_without_dot_dot(checkout: Path) -> None:
     shutil.copy(checkout / "requirements.txt", checkout / ".venv" / "ready")
     shutil.copy(checkout / "scripts" / "master.sh", checkout / "master")
     assert subprocess.check_output(["sh", "../master"], cwd=checkout / "tests", text=True) == f"{python}\n"
+
+
+def test_file_named_venv_is_kept(machine: Machine) -> None:
+    """Some tools keep the name of an environment in such a file."""
+    (file := machine.checkout / ".venv").write_text("mine")
+    machine.add("python3")
+    done = machine.make()
+    assert (done.returncode, errors(done)) == (2, ["error: .venv is a file, not a folder; rename or remove it"])
+    assert (machine.make("clean").returncode, file.read_text()) == (0, "mine")
+
+
+def test_venv_that_cannot_get_pip(checkout: Path) -> None:
+    (checkout / ".venv").unlink()
+    venv.create(checkout / ".venv", symlinks=True)
+    (packages,) = checkout.glob(".venv/lib/*/site-packages")
+    (packages / "debian.pth").write_text(f"import sys; {NO_PIP}\n")
+    done = make(checkout, f"PYTHON={bare_python()}")
+    assert (done.returncode, "remove .venv" in errors(done)[-1]) == (2, True)
