@@ -22,7 +22,7 @@ from prompt_toolkit.application import get_app
 from prompt_toolkit.buffer import Buffer
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, get_common_complete_suffix
 from prompt_toolkit.document import Document
-from prompt_toolkit.filters import completion_is_selected
+from prompt_toolkit.filters import completion_is_selected, is_searching
 from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.history import InMemoryHistory
 from prompt_toolkit.input.vt100 import Vt100Input
@@ -32,6 +32,7 @@ from prompt_toolkit.keys import Keys
 from prompt_toolkit.layout.processors import Processor, Transformation, TransformationInput
 from prompt_toolkit.output import create_output
 from prompt_toolkit.output.vt100 import Vt100_Output
+from prompt_toolkit.search import accept_search, stop_search
 from prompt_toolkit.styles import Style
 
 from console.completion import Suggestion, hint, split
@@ -164,6 +165,15 @@ class LineEditor:
         def _(event: KeyPressEvent) -> None:
             event.current_buffer.complete_state = None  # close the menu; the selected word is already in the line
 
+        @bindings.add("enter", filter=is_searching)
+        def _(event: KeyPressEvent) -> None:
+            """Run the line that is shown, as readline does. Accepting an empty search would repeat the previous one."""
+            if event.current_buffer.text:
+                accept_search()
+            else:
+                stop_search()
+            event.app.current_buffer.validate_and_handle()
+
         @bindings.add("c-@")
         def _(event: KeyPressEvent) -> None:
             """Ignore Ctrl-Space, which would start a selection and block typing."""
@@ -208,10 +218,12 @@ def _press_last(event: KeyPressEvent) -> None:
 
 
 class _Input(Vt100Input):
-    """Terminal input that preserves a Ctrl-D sent before the first prompt.
+    """Terminal input that drops unknown control sequences, and preserves a Ctrl-D sent before the first prompt.
 
     Until then the terminal is in canonical mode, in which Linux stores Ctrl-D as a NUL byte. Later, NUL is Ctrl-Space.
     """
+
+    _is_in_sequence = False
 
     canonical_bytes = 0
     """How many of the unread bytes arrived in canonical mode."""
@@ -226,7 +238,24 @@ class _Input(Vt100Input):
                 keys[index] = KeyPress(Keys.ControlD, "\x04")
         if not pending_bytes():  # `step` may have read some of them
             self.canonical_bytes = 0
-        return keys
+        return self._without_unknown_sequences(keys)
+
+    def flush_keys(self) -> list[KeyPress]:
+        return self._without_unknown_sequences(super().flush_keys())
+
+    def _without_unknown_sequences(self, keys: list[KeyPress]) -> list[KeyPress]:
+        """Drop `ESC [` up to its final byte. A known sequence is a single key by now, and any other is one per byte."""
+        kept: list[KeyPress] = []
+        for key in keys:
+            if self._is_in_sequence and len(key.key) == 1 and " " <= key.key <= "~":
+                self._is_in_sequence = key.key < "@"
+            elif key.key == "[" and kept and kept[-1].key == Keys.Escape:
+                self._is_in_sequence = True
+                kept.pop()
+            else:  # a key such as Enter also ends an incomplete sequence
+                self._is_in_sequence = False
+                kept.append(key)
+        return kept
 
 
 class _Screen(io.FileIO):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import select
 import shutil
 import stat
@@ -24,6 +25,9 @@ EOF_KEYS = (b"", b"\x04", b"\x00")
 
 SEQUENCE_SECONDS = 0.05
 """How long to wait after Escape for the rest of an escape sequence, such as an arrow key."""
+
+_INCOMPLETE_SEQUENCE = re.compile(rb"\x1b([\[O][ -?]*|\[\[)?")
+"""An escape sequence without its final byte. The function keys of the Linux console start with `ESC [ [`."""
 
 MAX_SHOWN_BYTES = 64 << 10
 """Longer lines are shortened on the screen."""
@@ -153,7 +157,8 @@ def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
 
 
 def _read_key(console: PlayerConsole) -> bytes:
-    """Read the next single-byte key, skipping escape sequences."""
+    """Read the next single-byte key, skipping escape sequences. Enter and Ctrl-C also end an incomplete one."""
+    sequence = b""
     while True:
         if console.wakeup_fd in select.select([0, console.wakeup_fd], [], [])[0]:
             if console.interrupted():
@@ -161,16 +166,12 @@ def _read_key(console: PlayerConsole) -> bytes:
             os.read(console.wakeup_fd, 4096)
             continue
         key = terminal.read(1)
-        if key != ESCAPE or not select.select([0], [], [], SEQUENCE_SECONDS)[0]:
+        if key == ESCAPE and select.select([0], [], [], SEQUENCE_SECONDS)[0]:
+            sequence = key
+        elif _INCOMPLETE_SEQUENCE.fullmatch(sequence) and b" " <= key <= b"~":
+            sequence += key
+        else:
             return ESCAPE if key in EOF_KEYS else key
-        _skip_sequence()
-
-
-def _skip_sequence() -> None:
-    """Read the rest of an escape sequence: one letter, or `[` or `O` and parameters up to a letter or `~`."""
-    key = terminal.read(1)
-    while key in (b"[", b"O") or b" " <= key < b"@":
-        key = terminal.read(1)
 
 
 def _open(name: str) -> FileIO:

@@ -374,3 +374,16 @@ def test_reset_keeps_input_and_data_dir(tmp_path: Path) -> None:
         terminal.until_prompt(7)
         kept = "(all processes are stopped; the data in --data-dir is kept for joinServer)"
         assert terminal.lines[-5:-1] == [kept, f"{PROMPT}joinServer 0", f"{PROMPT}printStore 0", "k:v"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sequence", ["\x1b[O", "\x1b[1;2s", "\x1b[1;"], ids=["focus", "letter", "incomplete"])
+def test_control_sequence_does_not_swallow_enter(sequence: str, tmp_path: Path) -> None:
+    (tmp_path / "one.txt").write_text("joinServer 0\n")
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("step ~/one.txt\r")
+        terminal.until_shown("Enter runs it")
+        terminal.type(f"{sequence}\r")
+        terminal.until_prompt(2)
+        assert not any("paused" in line or "server" in line for line in terminal.lines)

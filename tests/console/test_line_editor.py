@@ -417,3 +417,40 @@ def test_pasted_colours_are_ignored(tmp_path: Path) -> None:
         terminal.type("\x1b[1mjoin\x1b[0mServer 0\x1b[38;5;12m\r")
         terminal.until_prompt(2)
         assert terminal.do("printStore 0") == []
+
+
+@pytest.mark.long
+def test_enter_runs_the_line_that_a_search_found(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        terminal.do("put 5 k other")
+        terminal.type(f"{CTRL_R}some")
+        terminal.until(lambda: sum("some value" in line for line in terminal.lines) == 2, "the match")
+        terminal.type("\r")
+        assert terminal.do("get 5 k") == ["k:some value"]
+        terminal.do("put 5 k last")
+        count = terminal.prompts()
+        terminal.type(f"{CTRL_R}\r")  # an empty search must not repeat the previous one
+        terminal.until_prompt(count + 1)
+        assert terminal.do("get 5 k") == ["k:last"]
+
+
+@pytest.mark.long
+def test_unknown_control_sequences_are_ignored(tmp_path: Path) -> None:
+    unknown = "\x1b[O\x1b[I\x1b[13;2u\x1b[?2026;2$y\x1b[99~"
+    left, pasted, incomplete = "\x1b[D", paste("\x1b[I"), "\x1b[1;"
+    with Terminal(tmp_path, stdout=tmp_path / "out") as terminal:
+        start_cluster(terminal)
+        assert terminal.end(f"put 5 k [a{unknown}c{left}b{pasted}{incomplete}\rget 5 k\rexit\r") == 0
+    assert (tmp_path / "out").read_text() == "k:[ab\x1b[Ic\n"
+
+
+@pytest.mark.long
+def test_incomplete_sequence_does_not_swallow_ctrl_c(tmp_path: Path) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("nonsense")
+        terminal.until_shown("nonsense")
+        terminal.type(f"\x1b[{CTRL_C}")
+        terminal.until_prompt(2)
+        assert terminal.do("joinServer 0") == []
