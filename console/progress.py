@@ -64,12 +64,12 @@ class ProgressBar:
                 self.end()
                 return
             self._drawn = True
-            terminal.write(2, ERASE_LINE + text)
+            terminal.draw(2, ERASE_LINE + text)
 
     def hide(self) -> None:
         """Erase the bar until `advance` redraws it."""
         if self._drawn:
-            terminal.write(2, ERASE_LINE)
+            terminal.draw(2, ERASE_LINE)
             self._drawn = False  # after the write, because a signal may stop the run in between
 
     def end(self) -> None:

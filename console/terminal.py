@@ -15,6 +15,7 @@ import tty
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from console.foreground import is_in_foreground
 from rpc import debugging
 
 ERASE_LINE = "\r\x1b[K"
@@ -58,6 +59,12 @@ def write(fd: int, text: str) -> None:
     with suppress(OSError):
         while data:
             data = data[os.write(fd, data) :]
+
+
+def draw(fd: int, text: str) -> None:
+    """Draw or erase a progress line. In the background, do nothing, because the user is typing in that line."""
+    if is_in_foreground(fd):
+        write(fd, text)
 
 
 def read(limit: int) -> bytes:

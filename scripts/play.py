@@ -26,7 +26,7 @@ from console.help import SUMMARIES
 from control.examples import script_path
 from formats.commands import UnsupportedCommandError
 from formats.text import NotTextError, read_file
-from scripts.shared import make_parser, open_in_browser, run_main
+from scripts.shared import ROOT, called, make_parser, open_in_browser, run_main
 from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import MAX_REQUEST_BYTES, WebServer
@@ -36,7 +36,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Serve the page until Ctrl-C or until it is no longer used, and return the exit status."""
     options = _parse_options(argv, program)
     try:
-        with closing(LiveScript(options.gossip_interval)) as script:
+        master = "./master" if Path(ROOT, "master").exists() else called()
+        with closing(LiveScript(options.gossip_interval, master)) as script:
             return _serve(PlayApi(script, SUMMARIES), options)
     except KeyboardInterrupt:
         print(file=sys.stderr)  # end the line with the terminal's ^C

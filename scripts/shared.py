@@ -20,13 +20,20 @@ from importlib.util import find_spec
 from typing import Any, NoReturn
 
 from console.environment import IS_CHECKOUT
+from console.foreground import is_in_foreground
 
 ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
+
+_WITHOUT_MAKE = "python3 -m daadkvs"
 
 
 def called() -> str:
     """Return the `daadkvs` command as the user would type it here."""
-    return shlex.quote(os.environ.get("DAADKVS_COMMAND") or ("./daadkvs" if IS_CHECKOUT else "daadkvs"))
+    if command := os.environ.get("DAADKVS_COMMAND"):
+        return shlex.quote(command)
+    if not IS_CHECKOUT:
+        return "daadkvs"
+    return "./daadkvs" if os.path.exists(os.path.join(ROOT, "daadkvs")) else _WITHOUT_MAKE
 
 
 def make_parser(
@@ -46,6 +53,8 @@ def make_parser(
         width = max(20, shutil.get_terminal_size().columns - 2)
         return textwrap.fill(text.replace("`daadkvs ", f"`{called()} "), width, break_on_hyphens=False)
 
+    if called() == _WITHOUT_MAKE:  # that works only in the checkout, and programs are tested elsewhere
+        examples = tuple(example.replace("--master daadkvs", "--master ./master.py") for example in examples)
     lines = [re.sub(r"\bdaadkvs\b", lambda _: called(), example) for example in examples]
     shown = "\n".join([f"example{'s'[: len(lines) > 1]}:", *(f"  {line}" for line in lines)])
     return argparse.ArgumentParser(
@@ -142,7 +151,8 @@ def minutes(text: str) -> float:
 def need(package: str, requirements: str) -> None:
     """Exit with installation advice if *package* is missing. *requirements* names a file in scripts/."""
     if find_spec(package) is None:
-        how = f".venv/bin/python -m pip install -r scripts/{requirements}"
+        python = ".venv/bin/python" if os.path.isdir(os.path.join(ROOT, ".venv")) else sys.executable
+        how = f"{python} -m pip install -r scripts/{requirements}"
         if not IS_CHECKOUT:
             how = f"{sys.executable} -m pip install {package}"
         print(f"error: the package {package} is missing: {how}", file=sys.stderr)
@@ -166,6 +176,6 @@ def open_in_browser(address: str, name: str) -> None:
 
 
 def show_progress(text: str) -> None:
-    """Replace the progress line on stderr, if that is a terminal. An empty text clears it."""
-    if sys.stderr.isatty():
+    """Replace the progress line on stderr, if that is a terminal and we are in its foreground. "" clears it."""
+    if sys.stderr.isatty() and is_in_foreground(2):
         print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)

@@ -53,6 +53,7 @@ def main() -> int:
         return 2
     if sys.argv[1:2] == ["run"]:
         del sys.argv[1]
+    os.environ.setdefault("DAADKVS_COMMAND", called())  # for the master's --help
     gc.disable()  # as master.py does when it is the program
     import master
 

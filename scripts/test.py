@@ -30,6 +30,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 
+from console.foreground import is_in_foreground
 from formats.output_paths import OutputError
 from formats.text import printable
 from scripts.shared import at_least, between, make_parser, run_main
@@ -255,9 +256,13 @@ def _progress_bar(options: argparse.Namespace) -> Iterator[Callable[[float, str]
         return
     from tqdm import tqdm
 
+    class ForegroundBar(tqdm):  # type: ignore[misc]
+        def display(self, msg: str | None = None, pos: int | None = None) -> bool:
+            return is_in_foreground(2) and bool(super().display(msg, pos))
+
     tqdm.monitor_interval = 0  # Its thread would accept the signals that the workers block while they clean up.
     layout = "{desc}" if options.replay or not options.time else "{percentage:3.0f}% |{bar:20}| {desc}"
-    with tqdm(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
+    with ForegroundBar(total=options.time, bar_format=layout, leave=False, disable=not sys.stderr.isatty()) as bar:
 
         def progress(seconds: float, activity: str) -> None:
             bar.n = min(seconds, options.time)

@@ -88,6 +88,23 @@ def test_bar_is_erased_after_ctrl_c(tmp_path: Path, script: Path) -> None:
 
 
 @pytest.mark.long
+def test_bar_is_drawn_only_in_the_foreground(tmp_path: Path, script: Path) -> None:
+    """The second error comes seconds after the bar was due. The shell then brings the master to the foreground."""
+    longer = tmp_path / "longer.txt"
+    longer.write_text(script.read_text() + script.read_text().split("\n", 3)[3] * 100)
+    program = ["bash", "-mc", '"$@" < ~/longer.txt > /dev/null & read -r; fg', "bash", *command()]
+    with Terminal(tmp_path, program=program) as terminal:
+        try:
+            terminal.until_shown(ERRORS[1])
+            in_background = terminal.raw
+        finally:
+            terminal.type("\r")
+            terminal.until(lambda: BAR_TEXT in terminal.line, "the bar")
+            terminal.end(CTRL_C)
+    assert b"\x1b[K" not in in_background
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("rest", ["--quiet", "| cat"])
 def test_no_bar(tmp_path: Path, script: Path, rest: str) -> None:
     program = ["bash", "-o", "pipefail", "-c", f'"$@" {rest}', "bash", *command()]

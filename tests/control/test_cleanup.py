@@ -514,4 +514,4 @@ def test_unknown_option(checkout: Path, options: list[str]) -> None:
 def test_help(checkout: Path) -> None:
     shown = cleanup(checkout, "--help")
     assert "--orphans" in shown
-    assert "  ./daadkvs cleanup\n" in shown
+    assert "  python3 -m daadkvs cleanup\n" in shown  # make has not run there

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -34,6 +36,18 @@ def test_help_examples_run(name: str, checkout: Path) -> None:
     """tests/install/test_packaging.py runs the examples of the other subcommands."""
     assert make(checkout).returncode == 0
     assert_examples_work(["./daadkvs", *name.split()], checkout)
+
+
+@pytest.mark.parametrize("name", ["", "run", "grade"])
+def test_help_without_make(name: str, checkout: Path) -> None:
+    (checkout / ".venv").unlink()
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    shell = partial(subprocess.run, shell=True, cwd=checkout, env={"PATH": path}, capture_output=True, text=True)
+    shown = shell(f"python3 -m daadkvs {name} --help").stdout
+    assert shown.startswith("usage: python3 -m daadkvs") and "./daadkvs" not in shown
+    examples = re.search(r"^examples?:\n((?:  .*\n)+)", shown, re.MULTILINE)[1]
+    done = shell(f"set -e\n{examples.replace('homework/tests ', 'homework/tests --fail-under=100 ')}")
+    assert done.returncode == 0, done
 
 
 @needs_venv

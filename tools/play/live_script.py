@@ -45,8 +45,12 @@ HEADER = "# Made with daadkvs play"
 class LiveScript:
     """The script, the result of each line, and the cluster that executes it."""
 
-    def __init__(self, gossip_interval: float) -> None:
-        """Start an empty cluster. With an interval of 0, gossip is off until it is switched on."""
+    def __init__(self, gossip_interval: float, master: str = "./master") -> None:
+        """Start an empty cluster. With an interval of 0, gossip is off until it is switched on.
+
+        *master* is the command with which the user can replay a script.
+        """
+        self._master = master
         self._gossips = gossip_interval > 0
         self._gossip_interval = gossip_interval or INTERVAL_SECONDS
         self._has_gossip_steps = False
@@ -194,7 +198,7 @@ class LiveScript:
     def _header(self) -> str:
         if self._gossips:
             return f"{HEADER}, with gossip, so another run may print something else."
-        return f"{HEADER}. To replay it: ./master --gossip-interval 0 FILE"
+        return f"{HEADER}. To replay it: {self._master} --gossip-interval 0 FILE"
 
     def _rewrite(self, lines: Sequence[str], released: int) -> None:
         old, new = _reset(self._entries), [*map(_new_entry, lines, self._lesson.origins(lines))]
