@@ -356,9 +356,11 @@ def _try_it(lesson: LessonRun) -> Iterator[str]:
         yield _fenced([f"./daadkvs play {lesson.name}"], "sh")
     removal = REMOVE_DISK.search(lesson.script)
     master = f"./master --gossip-interval 0{' --data-dir DIR' if removal else ''}"
+    names = (line.partition(" ")[0] for line in lesson.script.splitlines())
+    is_abridged = any(is_command(name) and len([*run]) > MAX_REPEATS for name, run in groupby(names))
     yield _paragraph(
         f"At the prompt of `{master}`, `step {lesson.name}` runs the script line by line, and `why` explains each "
-        "`ERR_DEP`. You can also paste the commands from this page."
+        f"`ERR_DEP`.{'' if is_abridged else ' You can also paste the commands from this page.'}"
     )
     if removal:
         yield _paragraph(
