@@ -34,8 +34,11 @@ def read_header(lines: Sequence[bytes]) -> Header:
     required, optional, misplaced = _find_lines(lines)
     try:
         header = Header(_parse([*required.values()]), {}, [])
-    except SettingError:  # A value may continue in an indented line.
-        header, optional = Header(_parse([*required.values(), *optional.values()]), {}, []), {}
+    except SettingError as error:
+        try:  # A value may continue in an indented line.
+            header, optional = Header(_parse([*required.values(), *optional.values()]), {}, []), {}
+        except SettingError:
+            raise error from None
     numbers, texts = [*optional], [*optional.values()]
     names = set(header.required)
     index = 0

@@ -42,6 +42,11 @@ def test_unindented_mistake_is_an_error(tmp_path):
         read(tmp_path, f"#: why this test exists\n  {POINTS}{SCRIPT}")
 
 
+def test_indented_note_does_not_hide_a_mistake(tmp_path):
+    with pytest.raises(SuiteError, match="there is no setting 'pionts'"):
+        read(tmp_path, f"#: pionts = 5\n  #: why this test exists\n{SCRIPT}")
+
+
 def test_indented_setting_never_makes_a_test_unusable(tmp_path):
     hand_in(tmp_path, {"tests.toml": "[defaults]\nerrors = true\n"})
     header = f" {POINTS}#: errors = false\n{HIDDEN}"
