@@ -37,8 +37,16 @@ def test_emptied_script_is_skipped_with_a_warning(shell):
     _, lines = shell("--json *.txt > out.txt")  # its header is printed before any script is opened
     (warning,) = [reply for reply in map(json.loads, lines) if reply["type"] == "warning"]
     assert warning["error"].startswith("out.txt: ")
+    assert warning["file"] == "out.txt"
     status, lines = shell("*.txt > out.txt 2>&1")
     assert (status, kinds(lines)) == (0, ["a:1", "warning: out.txt"])
+
+
+def test_skipped_standard_input_has_no_file(shell):
+    _, lines = shell("--json a.txt - < out.txt >> out.txt", old_output="{}\n")
+    skipped = json.loads(lines[-1])
+    assert skipped["error"].startswith("standard input: skipped")
+    assert "file" not in skipped
 
 
 @pytest.mark.long
