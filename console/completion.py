@@ -11,7 +11,7 @@ from typing import NamedTuple
 from console.help import SUMMARIES, TOPICS
 from control import grammar
 from control.membership import Overview
-from formats.text import from_text, to_text
+from formats.text import from_text, read_word, to_text
 
 QUOTED_KEY_HINT = "(quotes are part of the key, which is one word)"
 
@@ -23,6 +23,9 @@ MAX_FILES = 200
 """The maximum number of file names to suggest."""
 
 ID_ARGUMENTS = ("id", "id1", "id2", "clientId", "serverId")
+
+FILE_COMMANDS = ("run", "step", "report")
+"""The rest of their line is one file name, which may contain spaces."""
 
 
 class Suggestion(NamedTuple):
@@ -48,7 +51,8 @@ def is_quoted(key: str) -> bool:
 def split(text: str) -> tuple[list[str], str]:
     """Split a partial line into its complete words and the word being typed, which may be empty."""
     line = grammar.normalize_whitespace(from_text(text) + b"_")[:-1]  # the mark keeps whitespace at the end
-    *complete, typed = re.split("[ \t]+", to_text(line))
+    is_file_command = to_text(read_word(line)[0]).lower() in FILE_COMMANDS
+    *complete, typed = re.split("[ \t]+", to_text(line), maxsplit=1 if is_file_command else 0)
     return complete, typed
 
 

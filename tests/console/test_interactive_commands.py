@@ -291,6 +291,25 @@ def test_file_completion(tmp_path: Path) -> None:
         assert "  1 > joinServer 7" in terminal.lines
 
 
+@pytest.mark.long
+def test_file_completion_with_spaces(tmp_path: Path) -> None:
+    for name in ("week 1/first  try.txt", "week 1/first  report.html", "week 2/other.txt"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text("joinServer 7\n")
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        for keys, line in (
+            ("report ~/week 1/\t", "report ~/week 1/first  report.html"),
+            ("\x15 STEP  ~/week 2\t\t", " STEP  ~/week 2/other.txt"),
+            ("\x15run ~/we\t1\t\tt\t", "run ~/week 1/first  try.txt"),
+        ):
+            terminal.type(keys)
+            terminal.until(lambda line=line: terminal.line == PROMPT + line, line)
+        terminal.type("\r")
+        terminal.until_prompt(2)
+        assert "  1 > joinServer 7" in terminal.lines
+
+
 def test_unknown_in_scripts() -> None:
     result = run("why\nwhy 3\nrun x\nstep x\nreport\nhelp\n")
     assert result.status == 1
