@@ -50,6 +50,9 @@ MAX_HISTORY_BYTES = 64 << 20
 CURSOR_KEYS = ("left", "right", "up", "down", "home", "end", "c-left", "c-right", "c-home", "c-end")
 """Shift is ignored with these keys. It would select text, which the next letter would replace."""
 
+SEARCH_ENDING_KEYS = (*(key for key in CURSOR_KEYS if key not in ("up", "down")), "c-a", "c-e", "c-b", "c-f")
+"""As in readline, these end a search and then move in the line that it has found. Up and Down go to other matches."""
+
 EMACS_PREFIXES: list[tuple[Keys | str, ...]] = [
     *(("escape", letter) for letter in "0123456789-aet"),
     *(("c-x", letter) for letter in "()e"),
@@ -167,12 +170,15 @@ class LineEditor:
 
         @bindings.add("enter", filter=is_searching)
         def _(event: KeyPressEvent) -> None:
-            """Run the line that is shown, as readline does. Accepting an empty search would repeat the previous one."""
-            if event.current_buffer.text:
-                accept_search()
-            else:
-                stop_search()
+            _end_search(event)
             event.app.current_buffer.validate_and_handle()
+
+        for key in SEARCH_ENDING_KEYS:
+
+            @bindings.add(key, filter=is_searching)
+            def _(event: KeyPressEvent) -> None:
+                _end_search(event)
+                _press_last(event)
 
         @bindings.add("c-@")
         def _(event: KeyPressEvent) -> None:
@@ -205,6 +211,14 @@ class LineEditor:
         self._unfinished = last + after
         buffer.document = Document(before + first)
         buffer.validate_and_handle()
+
+
+def _end_search(event: KeyPressEvent) -> None:
+    """Keep the line that a search shows. Accepting an empty search would repeat the previous one."""
+    if event.current_buffer.text:
+        accept_search()
+    else:
+        stop_search()
 
 
 def _press(key: KeyPress, event: KeyPressEvent) -> None:

@@ -17,6 +17,8 @@ from support.terminal import (
     CTRL_A,
     CTRL_B,
     CTRL_C,
+    CTRL_E,
+    CTRL_F,
     CTRL_P,
     CTRL_R,
     CTRL_Z,
@@ -29,6 +31,8 @@ from support.terminal import (
 )
 
 from tools.dev.driver import state, wait_until
+
+UP, RIGHT, LEFT, HOME, END = (f"\x1b[{letter}" for letter in "ACDHF")
 
 AFTER = "z"  # typed after a prefix key
 
@@ -433,6 +437,31 @@ def test_enter_runs_the_line_that_a_search_found(tmp_path: Path) -> None:
         terminal.type(f"{CTRL_R}\r")  # an empty search must not repeat the previous one
         terminal.until_prompt(count + 1)
         assert terminal.do("get 5 k") == ["k:last"]
+
+
+@pytest.mark.long
+def test_cursor_keys_end_a_search_and_move(tmp_path: Path) -> None:
+    """As in readline, the cursor starts where the match does."""
+    marked = {
+        (LEFT, CTRL_B, "\x1b[1;2D"): "# one| two three",
+        (RIGHT, CTRL_F): "# one t|wo three",
+        (HOME, CTRL_A): "|# one two three",
+        (END, CTRL_E): "# one two three|",
+        ("\x1b[1;5D",): "# |one two three",  # Ctrl-Left
+    }
+    with Terminal(tmp_path) as terminal:
+        terminal.do("# one two three")
+        for keys, line in marked.items():
+            for key in keys:
+                terminal.type(f"{CTRL_R}two{key}|")
+                terminal.until(lambda: any("|" in shown for shown in terminal.lines), "the mark")
+                assert terminal.lines[2:] == [PROMPT + line], repr(key)
+                terminal.type("\x7f\x1b>")  # back to the empty line
+                terminal.until_prompt()
+        for search in ("", "no such line"):
+            terminal.type(f"# typed{CTRL_R}{search}{CTRL_B}|\r")
+        terminal.until_prompt(4)
+        assert terminal.lines[2:4] == [PROMPT + "# type|d"] * 2
 
 
 @pytest.mark.long

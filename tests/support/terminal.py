@@ -32,7 +32,7 @@ STEADY_SECONDS = 0.2
 ROWS, COLUMNS = 300, 110  # tall enough that nothing scrolls
 
 
-CTRL_A, CTRL_B, CTRL_C, CTRL_D, CTRL_P, CTRL_R, CTRL_Z = (chr(ord(letter) - 64) for letter in "ABCDPRZ")
+CTRL_A, CTRL_B, CTRL_C, CTRL_D, CTRL_E, CTRL_F, CTRL_P, CTRL_R, CTRL_Z = (chr(ord(key) - 64) for key in "ABCDEFPRZ")
 XTERM, DUMB = "xterm-256color", "dumb"
 
 both_terminals = pytest.mark.parametrize("term", [XTERM, DUMB])
@@ -170,11 +170,11 @@ class Terminal:
         assert below[0] == (PROMPT + line).rstrip()
         return below[1:]
 
-    def until_it_waits(self) -> None:
+    def until_it_waits(self, steady_seconds: float = STEADY_SECONDS) -> None:
         """Wait until the master is blocked in a command. An earlier Ctrl-C might only discard the line."""
         deadline = time.monotonic() + LIMIT_SECONDS
         since, before = time.monotonic(), [""]
-        while time.monotonic() - since < STEADY_SECONDS:
+        while time.monotonic() - since < steady_seconds:
             assert time.monotonic() < deadline, "the master is not blocked; the screen:\n" + "\n".join(self.lines)
             now = self._scheduler_state()
             if now != before or "sleeping" not in now[0]:
