@@ -25,7 +25,6 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.filters import completion_is_selected, is_searching
 from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.history import InMemoryHistory
-from prompt_toolkit.input.vt100 import Vt100Input
 from prompt_toolkit.key_binding import KeyBindings, KeyPressEvent
 from prompt_toolkit.key_binding.key_processor import KeyPress
 from prompt_toolkit.keys import Keys
@@ -36,7 +35,8 @@ from prompt_toolkit.search import accept_search, stop_search
 from prompt_toolkit.styles import Style
 
 from console.completion import Suggestion, hint, split
-from console.terminal import pending_bytes, wait_for_debugger
+from console.key_input import KeyInput
+from console.terminal import pending_bytes
 from formats.text import read_stream
 from rpc import debugging
 
@@ -79,7 +79,7 @@ class LineEditor:
             output.enable_cpr = False  # cursor position reports would mix with typeahead
         assert isinstance(sys.stdin, io.TextIOWrapper)
         sys.stdin.reconfigure(encoding="utf-8", errors="surrogateescape")
-        self._input = _Input(sys.stdin)
+        self._input = KeyInput(sys.stdin)
         self._pasted: list[str] = []
         self._unfinished = ""
         self._session: PromptSession[str] = PromptSession(
@@ -231,47 +231,6 @@ def _press_last(event: KeyPressEvent) -> None:
     _press(event.key_sequence[-1], event)
 
 
-class _Input(Vt100Input):
-    """Terminal input that drops unknown control sequences, and preserves a Ctrl-D sent before the first prompt.
-
-    Until then the terminal is in canonical mode, in which Linux stores Ctrl-D as a NUL byte. Later, NUL is Ctrl-Space.
-    """
-
-    _is_in_sequence = False
-
-    canonical_bytes = 0
-    """How many of the unread bytes arrived in canonical mode."""
-
-    def read_keys(self) -> list[KeyPress]:
-        keys = [] if wait_for_debugger() else super().read_keys()
-        for index, key in enumerate(keys):
-            if self.canonical_bytes <= 0:
-                break
-            self.canonical_bytes -= len(key.data.encode("utf-8", "surrogateescape"))
-            if key.key == Keys.ControlAt:
-                keys[index] = KeyPress(Keys.ControlD, "\x04")
-        if not pending_bytes():  # `step` may have read some of them
-            self.canonical_bytes = 0
-        return self._without_unknown_sequences(keys)
-
-    def flush_keys(self) -> list[KeyPress]:
-        return self._without_unknown_sequences(super().flush_keys())
-
-    def _without_unknown_sequences(self, keys: list[KeyPress]) -> list[KeyPress]:
-        """Drop `ESC [` up to its final byte. A known sequence is a single key by now, and any other is one per byte."""
-        kept: list[KeyPress] = []
-        for key in keys:
-            if self._is_in_sequence and len(key.key) == 1 and " " <= key.key <= "~":
-                self._is_in_sequence = key.key < "@"
-            elif key.key == "[" and kept and kept[-1].key == Keys.Escape:
-                self._is_in_sequence = True
-                kept.pop()
-            else:  # a key such as Enter also ends an incomplete sequence
-                self._is_in_sequence = False
-                kept.append(key)
-        return kept
-
-
 class _Screen(io.FileIO):
     """Terminal output that discards writes once the terminal has disappeared."""
 
@@ -286,10 +245,7 @@ class _Screen(io.FileIO):
 
 
 def _complete(buffer: Buffer) -> None:
-    """Complete the word at the cursor as far as it is unambiguous, and list the candidates if there are several.
-
-    This is synchronous, so that typeahead works.
-    """
+    """Complete the word at the cursor as far as it is unambiguous, and list the candidates if there are several."""
     if buffer.complete_state:
         buffer.complete_next()
         return

@@ -25,6 +25,7 @@ from support.terminal import (
     PROMPT,
     Terminal,
     both_terminals,
+    freeze,
     paste,
     start_cluster,
     status_rows,
@@ -462,6 +463,41 @@ def test_cursor_keys_end_a_search_and_move(tmp_path: Path) -> None:
             terminal.type(f"# typed{CTRL_R}{search}{CTRL_B}|\r")
         terminal.until_prompt(4)
         assert terminal.lines[2:4] == [PROMPT + "# type|d"] * 2
+
+
+LINES_AND_KEYS = [
+    ("put 5 k v1", ["put 5 k v1", "\r"]),
+    ("put 5 k v2", [UP, "\x7f", "2", "\r"]),
+    ("get 5 k", ["ge", "\t", "\t", "k", "\r"]),
+    ("put 5 k v13", [CTRL_R, "v1", END, "3", "\r"]),
+    ("put 5 k v1", [CTRL_R, "put", CTRL_R, CTRL_R, "\r"]),
+    ("get 5 k", [CTRL_P, CTRL_P, CTRL_P, "\r"]),
+    ("put 5 k v1", [CTRL_R, CTRL_P, "\r"]),  # the previous search
+    ("printStore 1", ["printStore ", "\t", "\t", "\t", "\r", "\r"]),  # the second entry of the menu
+    ("printStore 0", ["printStore ", "\x1b/", "\r", "\r"]),  # Alt-/ selects the first
+]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("when", ["at an idle prompt", "during a command"])
+def test_keys_give_the_same_lines_whenever_they_are_typed(tmp_path: Path, when: str) -> None:
+    keys = [key for _, keys in LINES_AND_KEYS for key in keys]
+    with Terminal(tmp_path) as terminal:
+        start_cluster(terminal)
+        server = freeze(terminal, "server 0") if when == "during a command" else None
+        terminal.type("get 5 first\r")
+        if server:
+            terminal.until_shown("waiting for")
+            terminal.type("".join(keys))
+            os.kill(server, signal.SIGCONT)
+        else:
+            for key in keys:
+                terminal.until_it_waits(0.02)
+                terminal.type(key)
+        terminal.type("# end\r")
+        terminal.until(lambda: terminal.lines[-2].endswith("# end"), "the last line")
+        entered = [line.removeprefix(PROMPT) for line in terminal.lines[:-1] if line.startswith(PROMPT)]
+        assert entered[4:] == ["get 5 first", *(line for line, _ in LINES_AND_KEYS), "# end"]
 
 
 @pytest.mark.long

@@ -1,0 +1,107 @@
+"""Reads keys from the terminal for the line editor, so that they act the same whenever they were typed.
+
+prompt_toolkit loads the history and opens the completion menu in tasks of its event loop. But it handles all waiting
+keys before the loop's next turn, so a key that was typed ahead would find neither. `KeyInput` therefore holds the keys
+itself, and lets the loop turn after each one that is not plain text.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TextIO
+
+from prompt_toolkit.application import get_app
+from prompt_toolkit.input.vt100 import Vt100Input
+from prompt_toolkit.key_binding.key_processor import KeyPress
+from prompt_toolkit.keys import Keys
+
+from console.terminal import pending_bytes, wait_for_debugger
+
+
+class KeyInput(Vt100Input):
+    """Terminal input that drops unknown control sequences, and preserves a Ctrl-D sent before the first prompt.
+
+    Until then the terminal is in canonical mode, in which Linux stores Ctrl-D as a NUL byte. Later, NUL is Ctrl-Space.
+    """
+
+    def __init__(self, stdin: TextIO) -> None:
+        super().__init__(stdin)
+        self.canonical_bytes = 0
+        """How many of the unread bytes arrived in canonical mode."""
+        self._waiting: deque[KeyPress] = deque()
+        self._is_in_sequence = False
+
+    @contextmanager
+    def attach(self, input_ready_callback: Callable[[], None]) -> Iterator[None]:
+        """Have the editor call `read_keys` once per turn of its loop, until the keys run out or its line ends."""
+        app, is_scheduled = get_app(), False
+
+        def schedule() -> None:
+            nonlocal is_scheduled
+            if not is_scheduled and not app.is_done:
+                is_scheduled = True
+                app.current_buffer.load_history_if_not_yet_loaded()
+                asyncio.get_running_loop().call_soon(deliver)  # It runs after the tasks that exist by now.
+
+        def deliver() -> None:
+            nonlocal is_scheduled
+            is_scheduled = False
+            if not app.is_done:
+                input_ready_callback()
+                if self._waiting:
+                    schedule()
+
+        with super().attach(schedule):
+            if self._waiting:
+                schedule()
+            yield
+
+    def read_keys(self) -> list[KeyPress]:
+        """Return the next run of text, or else one other key. Alt and a key arrive as Escape and that key."""
+        waiting = self._waiting
+        if not waiting:  # Later keys stay in the terminal, where `step` may read them.
+            waiting += self._without_unknown_sequences(self._read_terminal())
+        keys = []
+        while waiting and _is_text(waiting[0]):
+            keys.append(waiting.popleft())
+        while waiting and (not keys or keys[-1].key == Keys.Escape):
+            keys.append(waiting.popleft())
+        return keys
+
+    def flush_keys(self) -> list[KeyPress]:
+        """Return the keys of a sequence that has timed out, such as a single Escape."""
+        return self._without_unknown_sequences(super().flush_keys())
+
+    def _read_terminal(self) -> list[KeyPress]:
+        keys = [] if wait_for_debugger() else super().read_keys()
+        for index, key in enumerate(keys):
+            if self.canonical_bytes <= 0:
+                break
+            self.canonical_bytes -= len(key.data.encode("utf-8", "surrogateescape"))
+            if key.key == Keys.ControlAt:
+                keys[index] = KeyPress(Keys.ControlD, "\x04")
+        if not pending_bytes():  # `step` may have read some of them
+            self.canonical_bytes = 0
+        return keys
+
+    def _without_unknown_sequences(self, keys: list[KeyPress]) -> list[KeyPress]:
+        """Drop `ESC [` up to its final byte. A known sequence is a single key by now, and any other is one per byte."""
+        kept: list[KeyPress] = []
+        for key in keys:
+            if self._is_in_sequence and _is_text(key) and " " <= key.key <= "~":
+                self._is_in_sequence = key.key < "@"
+            elif key.key == "[" and kept and kept[-1].key == Keys.Escape:
+                self._is_in_sequence = True
+                kept.pop()
+            else:  # a key such as Enter also ends an incomplete sequence
+                self._is_in_sequence = False
+                kept.append(key)
+        return kept
+
+
+def _is_text(key: KeyPress) -> bool:
+    """Check whether a key is a character. All others have names, such as "c-r"."""
+    return len(key.key) == 1
