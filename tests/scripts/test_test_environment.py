@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from support import elsewhere, forking
-from support.grades import SCRIPT, hand_in, require_namespaces
+from support.grades import SCRIPT, hand_in, link_to, require_namespaces, special_files
 
 from rpc import process_table
 from rpc.deadline import Deadline
@@ -63,6 +63,15 @@ def run_test(
 
 def master(project: Path, code: str) -> None:
     hand_in(project, {"master.py": f"{code}\nimport store\n"}, executable=False)
+
+
+@pytest.mark.long
+def test_special_files_nearby(project: Path, tmp_path: Path, mode: list[str]) -> None:
+    home = tmp_path / "home"
+    for folder in (project, project.parent, project.with_name(".app"), home, home / ".app"):
+        link_to(special_files(folder), folder)
+    master(project, "import os\nos.unlink('fifo.py')")
+    run_test(project, *mode, HOME=str(home))
 
 
 @pytest.mark.long

@@ -6,11 +6,13 @@ import io
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 import tarfile
 import zipfile
 from collections.abc import Mapping, Sequence
+from contextlib import chdir
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -66,6 +68,27 @@ def hand_in(folder: Path, files: Files, executable: bool = True) -> Path:
         path.write_bytes(os.fsencode(content))
         path.chmod(0o755 if executable else 0o644)
     return folder
+
+
+def special_files(folder: Path) -> list[Path]:
+    """Create a FIFO and a socket in a folder. Return them, a device, a missing file and a link to itself."""
+    folder.mkdir(parents=True, exist_ok=True)
+    os.mkfifo(folder / "fifo")
+    with chdir(folder), socket.socket(socket.AF_UNIX) as listener:  # Its full path may be too long to bind.
+        listener.bind("socket")
+    (folder / "loop").symlink_to("loop")
+    return [folder / "fifo", folder / "socket", Path("/dev/zero"), folder / "missing", folder / "loop"]
+
+
+def link_to(targets: Sequence[Path], folder: Path) -> Path:
+    """Give a folder a symbolic link NAME.py to each target, and return the folder."""
+    for target in targets:
+        (folder / f"{target.name}.py").symlink_to(target)
+    return folder
+
+
+USES_LINKS = "#!/bin/sh\nrm fifo.py socket.py zero.py missing.py loop.py && echo a:b\n"
+"""Passes SCRIPT if it has a link to each of the `special_files`, and makes the next run need new ones."""
 
 
 def zipped(files: Files, links: Mapping[str, str] = {}) -> bytes:

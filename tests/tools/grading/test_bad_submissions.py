@@ -9,7 +9,19 @@ import sys
 from pathlib import Path
 
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, UNSHARE, grade, hand_in, require_namespaces, zipped
+from support.grades import (
+    CORRECT,
+    SCRIPT,
+    SHELL,
+    UNSHARE,
+    USES_LINKS,
+    grade,
+    hand_in,
+    link_to,
+    require_namespaces,
+    special_files,
+    zipped,
+)
 
 from tools.dev.driver import LIMIT_SECONDS, ROOT
 from tools.grading.running import folders
@@ -62,6 +74,13 @@ def test_build_nests_folders(tests):
     hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting()})
     hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
     assert_all_pass(tests, "bob", "--python", sys.executable)
+
+
+@pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["default", "no namespaces"])
+def test_links_to_special_files(options, tests):
+    bob = hand_in(tests.with_name("bob"), {"master": USES_LINKS})
+    link_to(special_files(bob / "special"), bob)
+    assert_all_pass(tests, "bob", *options)
 
 
 def test_deep_archive(tests):

@@ -17,7 +17,19 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.grades import CORRECT, SCRIPT, SHELL, grade, hand_in, like_docker, require_namespaces, zipped
+from support.grades import (
+    CORRECT,
+    SCRIPT,
+    SHELL,
+    USES_LINKS,
+    grade,
+    hand_in,
+    like_docker,
+    link_to,
+    require_namespaces,
+    special_files,
+    zipped,
+)
 
 from tools.dev.driver import LIMIT_SECONDS, wait_until
 from tools.grading.gradescope.pack import pack
@@ -60,7 +72,7 @@ def start(tests: Path, submission: Path, *options: str | Path, in_docker: bool =
     for name in ("apt-get", "useradd", "id"):
         (stubs / name).write_text("#!/bin/sh\nexit 0\n")
         (stubs / name).chmod(0o755)
-    shutil.copytree(submission, root / "submission")
+    shutil.copytree(submission, root / "submission", symlinks=True)
     variables = {"PATH": f"{stubs}:/usr/bin:/bin", "AUTOGRADER_ROOT": str(root), "TMPDIR": str(tests.parent)}
     subprocess.run(["sh", root / "source" / "setup.sh"], env=variables, timeout=3 * LIMIT_SECONDS, check=True)
     return subprocess.Popen([*wrapper, "sh", root / "source" / "run_autograder"], env=variables)
@@ -89,6 +101,13 @@ def test_results_json(tests: Path, tmp_path: Path) -> None:
     assert (two["score"], two["max_score"], two["status"], two["tags"]) == (2, 4, "failed", ["gets"])
     assert two["visibility"] == "after_published"
     assert "Server 0 had no value for the key: ERR_KEY." in two["output"]
+
+
+@pytest.mark.long
+def test_links_to_special_files(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"two.txt": SCRIPT})
+    ann = link_to(special_files(tmp_path / "special"), hand_in(tmp_path / "ann", {"master": USES_LINKS}))
+    assert [test["score"] for test in gradescope(tests, ann)["tests"]] == [1, 1]
 
 
 @pytest.mark.long

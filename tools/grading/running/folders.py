@@ -45,11 +45,20 @@ def copy(source: Path, target: Path, exclude: Path | None = None, link_environme
         create(target)
         for path in source.iterdir():
             if path.is_symlink() or path.is_file():
-                shutil.copy2(path, target / path.name, follow_symlinks=False)
+                copy_entry(path, target / path.name)
             elif link_environments and is_only_environment(path):
                 (target / path.name).symlink_to(path)
             elif path.is_dir() and path != exclude:
                 remaining.append((path, target / path.name))
+
+
+def copy_entry(source: Path, target: Path) -> None:
+    """Copy a regular file, or a symbolic link as a link, whatever it points to. Raises OSError."""
+    if source.is_symlink():  # `copy2` looks at the link's target, and refuses a FIFO.
+        os.symlink(os.readlink(source), target)
+    else:
+        shutil.copyfile(source, target)
+    shutil.copystat(source, target, follow_symlinks=False)
 
 
 def create(folder: Path) -> None:

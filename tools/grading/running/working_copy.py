@@ -7,7 +7,6 @@ Every change to a file updates its ctime, which a program can't set. A file that
 from __future__ import annotations
 
 import os
-import shutil
 import stat
 from collections.abc import Iterator
 from pathlib import Path
@@ -65,7 +64,7 @@ class WorkingCopy:
             if stat.S_ISDIR(mode):
                 os.mkdir(path, stat.S_IMODE(mode))
             else:
-                shutil.copy2(source / os.path.relpath(path, self.path), path, follow_symlinks=False)
+                folders.copy_entry(source / os.path.relpath(path, self.path), Path(path))
             if self._owner:
                 os.chown(path, *self._owner, follow_symlinks=False)
             stamps[path] = _stamp(os.lstat(path))

@@ -1,4 +1,4 @@
-"""Removing the folder of a run."""
+"""Folders with very long paths or without permissions."""
 
 from __future__ import annotations
 

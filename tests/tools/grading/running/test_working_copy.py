@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from support.grades import hand_in
+from support.grades import hand_in, link_to, special_files
 
 from tools.grading.running.working_copy import WorkingCopy
 
@@ -47,6 +47,15 @@ def test_changes_are_undone(source: Path, tmp_path: Path, change: str) -> None:
         subprocess.run(change, shell=True, cwd=copy.path, check=True)
         copy.reset(source)
         assert contents(copy.path) == original == contents(source)
+
+
+def test_links_are_copied_whatever_they_point_to(source: Path, tmp_path: Path) -> None:
+    copy = WorkingCopy(tmp_path / "copy")
+    link_to(special_files(tmp_path / "special"), source)
+    for _ in ("copied", "repaired"):
+        copy.reset(source)
+        assert contents(copy.path) == contents(source)
+        subprocess.run("rm *.py", shell=True, cwd=copy.path, check=True)
 
 
 def test_unused_files_are_copied_once(source: Path, tmp_path: Path) -> None:
