@@ -194,8 +194,8 @@ def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Su
         if failure := failure_of_run(result):
             problems[job.token] = failure
         elif result.ending == "failed":
-            reason = os.strerror(result.status)
-            problems[job.token] = f"{who} can't run programs in the temporary folder {workers.folder.parent}: {reason}"
+            folder = workers.folder.parent
+            problems[job.token] = f"{who} can't run programs in the temporary folder {folder}: {result.error}"
         elif result.status:
             path = shutil.which(job.token) or job.token
             problems[job.token] = f"{who} can't access {path}; change its permissions, or use another installation"
@@ -236,7 +236,8 @@ def _attempt(step: Callable[[Submission, T], Submission], submission: Submission
     except OSError as error:
         if problem := shortage(error.errno):
             return submission.ungraded(problem)
-        return replace(submission, problem=f"{Path(error.filename or 'it').name} can't be read: {error.strerror}")
+        name = Path(error.filename or "it").name
+        return replace(submission, problem=f"{name} can't be read: {error.strerror or error}")
     except RecursionError:  # Older Pythons resolve a chain of symbolic links recursively.
         return replace(submission, problem="its folders or links are nested too deeply")
     except Exception as error:
@@ -332,7 +333,7 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
         return submission
     submission = replace(submission, build_failed=True)
     if result.ending == "failed":
-        raise SubmissionError(f"the build ({build}) can't be started: {os.strerror(result.status)}", Fault.SETUP)
+        raise SubmissionError(f"the build ({build}) can't be started: {result.error}", Fault.SETUP)
     if "Permission denied" in submission.built and (noexec := noexec_problem(submission.folder or Path())):
         return submission.ungraded(noexec)
     if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():

@@ -15,8 +15,6 @@ read the whole script by then.
 
 from __future__ import annotations
 
-import errno
-import os
 import re
 import signal
 
@@ -67,12 +65,6 @@ _ENDINGS = {
     "lost": "It killed the worker process that supervised it.",
 }
 
-_START_ERRORS = {
-    errno.ENOENT: "there is no such file",
-    errno.EACCES: "it is not executable",
-    errno.ENOEXEC: "it is not a program, or has no #! line",
-}
-
 _MAX_LINE_LENGTH = 200
 _MAX_SCANNED_LENGTH = 2_000
 _MAX_SCANNED_BYTES = 256 << 10
@@ -107,7 +99,7 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
         if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
             notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
     elif result.ending == "failed":
-        notes.append(f"It could not be started: {_START_ERRORS.get(result.status) or os.strerror(result.status)}.")
+        notes.append(f"It could not be started: {result.error}.")
     elif result.ending in _ENDINGS:
         notes.append(_ENDINGS[result.ending])
     if result.left == 1:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -19,6 +20,9 @@ from tools.grading.running import folders
 ROOT = Path(__file__).resolve().parents[3]
 
 _PREFIX = "daadkvs-grade-"
+
+_OWN_FOLDERS = re.compile(rf".*?/{_PREFIX}[^/]+(/\d+\.home|(/[^/]+){{0,2}})/?")
+"""The part of a path up to the copy of a submission or of a home folder."""
 
 
 @contextmanager
@@ -38,6 +42,11 @@ def scratch_folder(base: str | None = None) -> Iterator[Path]:
             os.close(fd)
             if os.path.lexists(folder):
                 print(f"warning: the temporary folder {folder} could not be removed", file=sys.stderr)
+
+
+def stable_name(path: str) -> str:
+    """Shorten a path in a temporary folder to the part that its user knows, which is the same in every run."""
+    return _OWN_FOLDERS.sub("", path, count=1)
 
 
 def remove_abandoned(bases: Iterable[str]) -> Iterator[Path]:

@@ -29,7 +29,7 @@ from tools.grading.running import folders
 from tools.grading.running.grader_failures import GraderError, failure_of_run, shortage
 from tools.grading.running.isolation import become_subreaper, die_with_parent
 from tools.grading.running.process_tree import kill_descendants
-from tools.grading.running.sandbox import Input, Limits, RunResult
+from tools.grading.running.sandbox import Input, Limits, RunResult, failed_start
 from tools.grading.running.scratch import ROOT, scratch_folder
 from tools.grading.running.view import covering_paths
 from tools.grading.running.workspace import NETWORK, Job, WorkerConfig, Workspace
@@ -103,7 +103,9 @@ class Workers:
         try:
             self._set_up()
         except OSError as error:
-            problem = f"no temporary folder can be created: {error.strerror}; set TMPDIR to one with free space"
+            problem = (
+                f"no temporary folder can be created: {error.strerror or error}; set TMPDIR to one with free space"
+            )
             raise GraderError(shortage(error.errno) or problem) from error
         return self
 
@@ -157,7 +159,7 @@ class Workers:
                 try:
                     fd = idle.pop() if idle else self._start_worker()
                 except OSError as error:
-                    done.append((job, RunResult(b"", b"", "failed", error.errno or 1)))
+                    done.append((job, failed_start(error)))
                     break
                 running[fd] = job
                 poller.register(fd, select.POLLIN)

@@ -29,7 +29,7 @@ from rpc.process_table import HAS_PROC
 from tools.grading.running import folders
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.ports import SharedPorts
-from tools.grading.running.sandbox import EntryPoint, Input, Limits, Program, RunResult, run
+from tools.grading.running.sandbox import EntryPoint, Input, Limits, Program, RunResult, failed_start, run
 from tools.grading.running.view import TEMPORARY, Rule, View, shebang, system_files, visibility_rules
 from tools.grading.running.working_copy import WorkingCopy
 
@@ -144,7 +144,7 @@ class Workspace:
         except OSError as error:
             self._copy.discard()  # Other workers may need the space.
             folders.remove(self._folder)
-            return RunResult(b"", b"", "failed", error.errno or 1)
+            return failed_start(error)
         return result._replace(hint=sandbox_hint(result, self._config.folder, self._config.inherit))
 
     def _check_space(self, result: RunResult) -> None:

@@ -130,7 +130,7 @@ def test_bug_has_status_2(tests: Path, monkeypatch: pytest.MonkeyPatch, capfd: p
 SANDBOX = {
     "trial": "    os.environ.clear()",
     "init": "    isolation.mount_proc()",
-    "program": "        os.execvpe(",
+    "program": "            os.execvpe(",
     "report": "    os.write(reports, ",
 }
 
@@ -162,6 +162,31 @@ def run_changed(folder: Path, place: str, statement: str, tool: str, *options: s
 def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Path) -> None:
     done = run_changed(tmp_path, place, "1 / 0", *command.split())
     assert (done.returncode, "a bug in Daadkvs" in done.stderr, "1 / 0; " in done.stderr) == (2, True, True), done
+
+
+@pytest.mark.parametrize(
+    ("file", "line", "error", "reason"),
+    [
+        ("sandbox.py", "    if program.entry_point is None:", "OSError('own text')", "own text"),
+        ("workers.py", "        ours, theirs = socket.socketpair()", "OSError('own text')", "own text"),
+        ("workspace.py", "        self._home.reset(self._home_template)\n        self._c", "OSError('own')", "own"),
+        ("workspace.py", "        cwd = self._copy.path / job.cwd", "OSError(5, 'own', '/a/b')", "/a/b: own"),
+    ],
+)
+def test_error_keeps_its_text(file: str, line: str, error: str, reason: str, tests: Path, tmp_path: Path) -> None:
+    copy_sources(hand_in(tmp_path / "copy", {}))
+    indent = line[: len(line) - len(line.lstrip())]
+    edit(tmp_path / "copy/tools/grading/running" / file, line, f"{indent}raise {error}\n{line}")
+    command = [sys.executable, "copy/scripts/grade.py", str(tests), "--master=echo a:b"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+    assert (done.returncode, done.stderr.endswith(f": {reason}\n")) == (2, True), done
+
+
+def test_failed_start_names_the_file_as_in_the_submission(tests: Path, tmp_path: Path) -> None:
+    hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'rm -r ../src; test -n start'\nmaster = 'echo a:b'\n"})
+    hand_in(tmp_path, {"ann/src/start": "", "ann/README": "a file"})
+    done = grade(tests, "--submissions", tmp_path / "ann")
+    assert "It could not be started: src: No such file or directory." in done.stdout
 
 
 def test_bug_that_cannot_be_reported(tests: Path, tmp_path: Path) -> None:
