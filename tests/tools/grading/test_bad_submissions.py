@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import subprocess
@@ -74,6 +75,17 @@ def test_build_nests_folders(tests):
     hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting()})
     hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
     assert_all_pass(tests, "bob", "--python", sys.executable)
+
+
+def test_build_leaves_too_long_a_path(tests):
+    hand_in(tests.parent, {"bob/master.py": CORRECT, "bob/nest": nesting("d" * 10)})
+    hand_in(tests, {"tests.toml": f"[submissions.bob]\nbuild = '{sys.executable} nest'"})
+    result, status, errors = grade_class(tests, "bob", "--csv", tests.with_name("marks.csv"))
+    problem = f"its build ({sys.executable} nest) nested folders so deeply that a path is too long"
+    assert (result["problem"], result["tests"], status) == (problem, [], 2)
+    assert errors == f"error: {tests.with_name('bob')}: {problem}\n"
+    rows = csv.DictReader(tests.with_name("marks.csv").read_text().splitlines())
+    assert [row["problem"] for row in rows] == ["", "", problem, ""]
 
 
 @pytest.mark.parametrize("options", [[], ["--no-namespaces"]], ids=["default", "no namespaces"])

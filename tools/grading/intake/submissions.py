@@ -50,6 +50,9 @@ _ACCESS_CHECK = 'case $1 in /*) test -r "$1" || test -x "$1" ;; *) command -v "$
 
 _BUILD_LOG_CHARACTERS = 20_000
 
+_SPARE_PATH_BYTES = 2
+"""By how much a path in a worker's copy can be longer than in the prepared one, if its process id has seven digits."""
+
 
 class Fault(Enum):
     """The kind of problem that keeps a submission from being graded."""
@@ -323,18 +326,21 @@ def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
 
 
 def _record_build(submission: Submission, result: RunResult) -> Submission:
-    assert submission.folder
+    folder = submission.folder
+    assert folder
     if failure := failure_of_run(result):
-        folders.remove(submission.folder)
+        folders.remove(folder)
         return submission.ungraded(failure)
     build = submission.rules.build
     submission = replace(submission, built=result.stdout.decode("utf-8", "replace")[-_BUILD_LOG_CHARACTERS:])
     if result.ending == "ended" and result.status == 0:
+        if folders.has_too_long_path(folder, _SPARE_PATH_BYTES):
+            return replace(submission, problem=f"its build ({build}) nested folders so deeply that a path is too long")
         return submission
     submission = replace(submission, build_failed=True)
     if result.ending == "failed":
         raise SubmissionError(f"the build ({build}) can't be started: {result.error}", Fault.SETUP)
-    if "Permission denied" in submission.built and (noexec := noexec_problem(submission.folder or Path())):
+    if "Permission denied" in submission.built and (noexec := noexec_problem(folder)):
         return submission.ungraded(noexec)
     if (tool := _MISSING_TOOL.search(submission.built)) and tool[1] in build.split():
         problem = f"the build ({build}) needs {tool[1]}, which is not installed or not accessible"

@@ -26,6 +26,9 @@ _MAX_MIRRORED = 1_000
 _MAX_NESTED_BYTES = 200
 """How much longer than a folder's own path a path inside it may be, for `rmtree` to stay within its limits."""
 
+_PATH_MAX = os.pathconf("/", "PC_PATH_MAX")
+"""The system refuses a path of this many bytes."""
+
 _GUARDED = ("Desktop", "Documents", "Downloads", "Library", "Movies", "Music", "Pictures")
 """macOS asks the user before it lets a program list these."""
 
@@ -107,7 +110,8 @@ def mirror(source: Path, target: Path) -> None:
         is_guarded = sys.platform == "darwin" and entry.name in _GUARDED
         can_rebuild = budget > 0 and entries[entry].st_uid == os.geteuid() and not is_guarded
         tree = [*islice(walk(entry), _SMALL_FOLDER + 1)] if can_rebuild and not os.path.ismount(entry) else []
-        if not 0 < len(tree) <= _SMALL_FOLDER:
+        is_deep = any(len(os.fsencode(path)) > _PATH_MAX // 2 for path, _ in tree)  # Its copy has longer paths.
+        if is_deep or not 0 < len(tree) <= _SMALL_FOLDER:
             (target / entry.name).symlink_to(entry)
             continue
         budget -= len(tree) - 1
@@ -122,6 +126,16 @@ def is_large(folder: Path) -> bool:
     """Check whether copying a folder or a file may take more than a few seconds."""
     sizes = [status.st_size for _, status in islice(walk(folder), 5_000)]
     return len(sizes) == 5_000 or sum(sizes) > 500 << 20
+
+
+def has_too_long_path(folder: Path, spare: int) -> bool:
+    """Check whether a folder has a path that the system refuses, or would refuse with *spare* more bytes."""
+    for path, status in walk(folder):
+        with suppress(OSError):  # It is inaccessible.
+            names = os.listdir(path) if stat.S_ISDIR(status.st_mode) else ()
+            if any(len(os.fsencode(f"{path}/{name}")) + spare >= _PATH_MAX for name in names):
+                return True
+    return False
 
 
 def walk(folder: Path) -> Iterator[tuple[str, os.stat_result]]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
+from contextlib import chdir
 
 import pytest
 
 from tools.dev.driver import ROOT
+from tools.grading.running import folders
 
 LOCKED_FOLDERS = """\
 import os, tempfile
@@ -42,3 +45,27 @@ def test_remove_locked_folders(mode, length, depth):
     program = LOCKED_FOLDERS.format(mode=mode, length=length, depth=depth)
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=ROOT)
     assert (done.stdout, done.stderr) == ("['other'] ['file'] 0o755\n", "")
+
+
+def nest(folder, length):
+    """Create a file whose path has exactly this many bytes."""
+    while len(bytes(folder)) < length - 250:
+        folder /= "d" * 200
+    folder.mkdir(parents=True)
+    with chdir(folder):
+        open("f" * (length - len(bytes(folder)) - 1), "x").close()
+
+
+@pytest.mark.parametrize(("excess", "spare", "expected"), [(0, 0, False), (1, 0, True), (0, 1, True), (-1, 1, False)])
+def test_too_long_a_path_is_found(excess, spare, expected, tmp_path):
+    nest(tmp_path, os.pathconf(tmp_path, "PC_PATH_MAX") - 1 + excess)  # The limit includes a NUL byte.
+    assert folders.has_too_long_path(tmp_path, spare) == expected
+    folders.remove(tmp_path)
+
+
+def test_mirror_links_a_folder_that_is_too_deep_to_rebuild(tmp_path):
+    source, target = tmp_path / "source", tmp_path / "a longer name"
+    nest(source / "deep", os.pathconf(tmp_path, "PC_PATH_MAX") - 1)
+    target.mkdir()
+    folders.mirror(source, target)
+    assert (target / "deep").readlink() == source / "deep"
