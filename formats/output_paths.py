@@ -68,6 +68,15 @@ def check_outputs(
             raise OutputError(f"{path}: the output would overwrite this script")
 
 
+def can_write(file: AnyPath, folder: AnyPath) -> bool:
+    """Check whether a file could be written once *folder* has been created, whatever it would replace."""
+    try:
+        _check_file(file, set(_check_folder(folder)))
+    except (OSError, ValueError):  # ValueError is for a name with a character that no file name can have.
+        return False
+    return True
+
+
 def is_own_output(file: AnyPath | int) -> bool:
     """Check whether a path or a descriptor is the regular file to which stdout or stderr has been redirected."""
     identity = _identity(file)

@@ -34,7 +34,7 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from formats.output_paths import OutputError, check_outputs
+from formats.output_paths import OutputError, can_write, check_outputs
 from formats.text import printable
 from rpc.process_table import HAS_PROC
 from scripts.shared import at_least, between, make_parser, need, run_main, show_progress
@@ -126,8 +126,9 @@ def _run(options: argparse.Namespace) -> int:
             sheet = Marksheet(_prepare_class(options, suite, workers), roster)
         else:
             sheet = Marksheet(_prepare_command(options, suite, workers))
-        if options.feedback:
-            _check_outputs(options, suite, page_paths(options.feedback, sheet.titles()))
+        if options.feedback:  # A page that can't be written must not cost the marks, and is reported after them.
+            pages = page_paths(options.feedback, sheet.titles())
+            _check_outputs(options, suite, (page for page in pages if can_write(page, options.feedback)))
         ungraded = _problems(sheet.submissions, workers.folder)
         _report("error", ungraded)
         _report("warning", (f"{options.roster}: no row matches the submission {name!r}" for name in sheet.unmatched))
@@ -137,24 +138,23 @@ def _run(options: argparse.Namespace) -> int:
     _report("error", (problem for problem in problems if problem not in (*suite.problems, *ungraded)))
     if gradebook:
         sheet.enter_into(gradebook)
-    path = options.feedback
+    page_errors = _create_folder(options.feedback) if options.feedback else []  # Other results may go there too.
     try:
-        if options.feedback:  # Other results may go there too.
-            options.feedback.mkdir(parents=True, exist_ok=True)
         for form in FORMATS:
             if path := getattr(options, form):
                 write(form, path, results, suite.cases, problems)
         if gradebook:
             gradebook.write(path := options.gradebook)
-        if path := options.feedback:
-            write_pages(path, results, show_progress)
     except OSError as error:
         return _fail(f"{error.filename or ('standard output' if path == '-' else path)}: {error.strerror}")
+    if options.feedback:
+        page_errors = page_errors or write_pages(options.feedback, results, show_progress)
+        _report("error", page_errors)
     if gradebook and gradebook.is_changed and _prints_text(options):
         scaled = f", scaled from {points:g} to {float(gradebook.maximum):g} points" * (gradebook.maximum != points)
         print(f"note: {options.gradebook} has the grades{scaled}. Upload it only if {options.roster} is up to date.")
     _print_closing_notes(options, suite, sheet, workers.notes)
-    if problems:
+    if problems or page_errors:
         return 2
     return int(any(100 * result.score < options.fail_under * points for result in results))
 
@@ -166,6 +166,15 @@ def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Pa
     inputs = chain(_test_files(options.tests, suite), _program_files(options))
     check_outputs(results, folders=[options.feedback], inputs=[options.roster])
     check_outputs([*results, options.gradebook], folders=[options.feedback], inputs=inputs)
+
+
+def _create_folder(folder: Path) -> list[str]:
+    """Create a folder and its parents. Return the error, if there is one."""
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        return [f"{error.filename}: {error.strerror}"]
+    return []
 
 
 def _test_files(folder: Path, suite: Suite) -> list[Path]:

@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -122,6 +123,30 @@ def test_upload_with_too_long_a_name(tests):
     done = grade(tests, "--submissions", tests.with_name("class.zip"), "--json", "-")
     assert [result["score"] for result in json.loads(done.stdout)["submissions"]] == [0, 2]
     assert done.stderr.startswith("error: bob: ")
+
+
+@pytest.mark.parametrize("obstacle", ["long name", "long name in a new folder", "NUL", "folder", "FIFO", "full disk"])
+def test_feedback_page_that_cannot_be_written(obstacle, tests):
+    name = "x" * 300 if "long" in obstacle else "B\0b" if obstacle == "NUL" else "Bob"
+    roster = f"submission,name\nann,Ann\nbob,{name}\ncat,Cat\n"
+    hand_in(tests.parent, {"bob/master": SHELL, "class.csv": roster})
+    pages = tests.with_name("pages")
+    if "new folder" not in obstacle:
+        pages.mkdir()
+    create = {"folder": os.mkdir, "FIFO": os.mkfifo, "full disk": partial(os.symlink, "/dev/full")}
+    if obstacle in create:
+        create[obstacle](pages / "Bob.html")
+    result, status, errors = grade_class(tests, "bob", "--class", tests.with_name("class.csv"), "--feedback", pages)
+    assert (result["score"], status, errors.count("\n")) == (2, 2, 1)
+    assert errors.startswith(f"error: {pages}/{name[0]}") and ".html: " in errors
+    assert sorted(page.name for page in pages.iterdir() if page.is_file()) == ["Ann.html", "Cat.html"]
+
+
+def test_feedback_folder_that_cannot_be_created(tests):
+    pages = tests.with_name("new") / ("x" * 300)
+    hand_in(tests.parent, {"bob/master": SHELL})
+    _, status, errors = grade_class(tests, "bob", "--feedback", pages)
+    assert (status, errors) == (2, f"error: {pages}: File name too long\n")
 
 
 def test_replay_of_a_program_that_nests_folders(tests):

@@ -78,8 +78,8 @@ def is_feedback_page(path: Path) -> bool:
         return False
 
 
-def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> None:
-    """Write one page per submission into an existing folder, and report *progress*. Raises OSError."""
+def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Callable[[str], None]) -> list[str]:
+    """Write one page per submission into an existing folder, and report *progress*. Return the pages' errors."""
     timelines: dict[str, RunTimeline | None] = {}
 
     def timeline(case: Case) -> RunTimeline | None:
@@ -88,12 +88,26 @@ def write_pages(folder: Path, results: Sequence[SubmissionResult], progress: Cal
         return timelines[case.name]
 
     paths = page_paths(folder, (result.title for result in results))
+    errors = []
     for number, (result, path) in enumerate(zip(results, paths, strict=True), 1):
         progress(f"writing page {number} of {len(results)}")
         title = f"{result.name}: {result.score:g} of {result.max_score:g} points"
         with concerning(result.title):
-            path.write_text(_document(title, _submission(result, timeline)), "utf-8")
+            page = _document(title, _submission(result, timeline)).encode()
+        try:
+            with open(path, "wb", opener=_open_without_waiting) as file:
+                file.write(page)
+        except (OSError, ValueError) as error:  # ValueError is for a name with a character that no file name can have.
+            errors.append(f"{path}: {getattr(error, 'strerror', None) or error}")
     progress("")
+    return errors
+
+
+def _open_without_waiting(path: str, flags: int) -> int:
+    """Open a file, but fail on a FIFO that nobody reads."""
+    fd = os.open(path, flags | os.O_NONBLOCK, 0o666)
+    os.set_blocking(fd, True)
+    return fd
 
 
 def failure_page(title: str, case: Case, mark: Mark) -> str:
