@@ -118,11 +118,20 @@ def _check_folder(folder: AnyPath) -> list[Path]:
     """Return the directories that must be created for *folder*. Raises OSError if it couldn't be written to."""
     path = Path(os.path.realpath(folder))
     missing = []
-    while not os.path.lexists(path):
+    while _is_missing(path):
         missing.append(path)
         path = path.parent
     _check_writable(path, is_folder=True)
     return missing
+
+
+def _is_missing(path: Path) -> bool:
+    """Check whether nothing has this path. Raises OSError if nothing can, for example because it is too long."""
+    try:
+        path.lstat()
+    except FileNotFoundError:
+        return True
+    return False
 
 
 def _check_file(file: AnyPath, created: set[Path]) -> None:

@@ -83,6 +83,7 @@ def test_scripts_are_recognized(content: bytes, expected: bool) -> None:
         (["."], [], ".: Is a directory"),
         (["new"], ["new"], "new: Is a directory"),
         ([], ["file"], "file: Not a directory"),
+        pytest.param([], ["x" * 300], f"{'x' * 300}: File name too long", id="long name"),
         ([], ["file/x"], "file/x: Not a directory"),
     ],
 )
