@@ -96,6 +96,14 @@ def test_links_to_special_files(options, tests):
     assert_all_pass(tests, "bob", *options)
 
 
+def test_special_files_among_uploads(tests):
+    download = hand_in(tests.with_name("download"), {"bob_101_9000_master": SHELL})
+    for number, target in enumerate(filter(os.path.exists, special_files(tests.with_name("special"))), 9001):
+        (download / f"bob_101_{number}_{target.name}").symlink_to(target)
+    done = grade(tests, "--submissions", download, "--fail-under=100", wrapper=["prlimit", "--fsize=10000000"])
+    assert (done.returncode, done.stderr) == (0, "")
+
+
 def test_deep_archive(tests):
     hand_in(tests.parent, {"bob.zip": zipped({"master.py": CORRECT, DEEP: ""})})
     assert_all_pass(tests, "bob.zip")

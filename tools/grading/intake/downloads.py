@@ -161,6 +161,8 @@ def _assemble(submission: Submission, uploads: dict[Path, Upload], scratch: Path
                 if path.is_dir() or not upload.file:
                     folders.copy(path, folder)
                     continue
+                if path.exists() and not path.is_file():  # As in a folder, sockets, FIFOs and devices are skipped.
+                    continue
                 name = _UPLOAD_NUMBER.sub("", upload.file) if upload.file_id else upload.file
                 if name.endswith(_DATA_SUFFIXES):
                     _copy_upload(path, folder / upload.file)
