@@ -18,6 +18,7 @@ from __future__ import annotations
 import re
 import signal
 
+from formats.text import printable
 from tools.grading.judging.case import Case
 from tools.grading.running.sandbox import RunResult
 
@@ -99,7 +100,7 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
         if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
             notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
     elif result.ending == "failed":
-        notes.append(f"It could not be started: {result.error}.")
+        notes.append(f"It could not be started: {printable(result.error, _MAX_SCANNED_LENGTH)}.")
     elif result.ending in _ENDINGS:
         notes.append(_ENDINGS[result.ending])
     if result.left == 1:

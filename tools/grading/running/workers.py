@@ -103,9 +103,8 @@ class Workers:
         try:
             self._set_up()
         except OSError as error:
-            problem = (
-                f"no temporary folder can be created: {error.strerror or error}; set TMPDIR to one with free space"
-            )
+            reason = error.strerror or error
+            problem = f"no temporary folder can be created: {reason}; set TMPDIR to one with free space"
             raise GraderError(shortage(error.errno) or problem) from error
         return self
 
