@@ -59,9 +59,9 @@ def copy_entry(source: Path, target: Path) -> None:
     """Copy a regular file, or a symbolic link as a link, whatever it points to. Raises OSError."""
     if source.is_symlink():  # `copy2` looks at the link's target, and refuses a FIFO.
         os.symlink(os.readlink(source), target)
+        shutil.copystat(source, target, follow_symlinks=False)
     else:
-        shutil.copyfile(source, target)
-    shutil.copystat(source, target, follow_symlinks=False)
+        shutil.copy2(source, target)
 
 
 def create(folder: Path) -> None:
