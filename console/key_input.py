@@ -60,20 +60,31 @@ class KeyInput(Vt100Input):
             yield
 
     def read_keys(self) -> list[KeyPress]:
-        """Return the next run of text, or else one other key. Alt and a key arrive as Escape and that key."""
+        """Return the next run of text, or else one other key."""
         waiting = self._waiting
         if not waiting:  # Later keys stay in the terminal, where `step` may read them.
             waiting += self._without_unknown_sequences(self._read_terminal())
         keys = []
         while waiting and _is_text(waiting[0]):
             keys.append(waiting.popleft())
-        while waiting and (not keys or keys[-1].key == Keys.Escape):
-            keys.append(waiting.popleft())
-        return keys
+        return keys or self._pop_key()
+
+    def take_key(self) -> bytes:
+        """Remove the first waiting key and return its bytes, or b"" if there is none. Never reads the terminal."""
+        if not self._waiting:
+            self._waiting += self.flush_keys()
+        return "".join(key.data for key in self._pop_key()).encode("utf-8", "surrogateescape")
 
     def flush_keys(self) -> list[KeyPress]:
         """Return the keys of a sequence that has timed out, such as a single Escape."""
         return self._without_unknown_sequences(super().flush_keys())
+
+    def _pop_key(self) -> list[KeyPress]:
+        """Remove the first waiting key. Alt and a key arrive as Escape and that key."""
+        keys: list[KeyPress] = []
+        while self._waiting and (not keys or keys[-1].key == Keys.Escape):
+            keys.append(self._waiting.popleft())
+        return keys
 
     def _read_terminal(self) -> list[KeyPress]:
         keys = [] if wait_for_debugger() else super().read_keys()

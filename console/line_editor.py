@@ -112,6 +112,10 @@ class LineEditor:
                 self._session.history.append_string(line)
         return [*first.split("\n"), *self._pasted]  # Ctrl-Q can insert a literal newline
 
+    def take_typeahead(self) -> bytes:
+        """Remove and return the next key that was read together with the last line, or b"" if there is none."""
+        return self._input.take_key()
+
     def left_canonical_mode(self) -> None:
         """Note that the input now waiting was typed in canonical mode. Call this right after the mode changes."""
         self._input.canonical_bytes = pending_bytes()

@@ -20,8 +20,8 @@ from formats.output_paths import is_own_output
 from formats.text import stripped
 
 ENTER, ESCAPE = b"\r\n", b"\x1b"
-EOF_KEYS = (b"", b"\x04", b"\x00")
-"""End of file and Ctrl-D, which act like Escape. A Ctrl-D that was typed in canonical mode is read as NUL."""
+CANCEL_KEYS = (b"", b"\x03", b"\x04", b"\x00")
+"""End of file, Ctrl-C and Ctrl-D, which act like Escape. A Ctrl-D that was typed in canonical mode is read as NUL."""
 
 SEQUENCE_SECONDS = 0.05
 """How long to wait after Escape for the rest of an escape sequence, such as an arrow key."""
@@ -49,6 +49,9 @@ class PlayerConsole(Protocol):
 
     def interrupted(self) -> bool:
         """Check whether Ctrl-C was pressed since the script started."""
+
+    def take_typeahead(self) -> bytes:
+        """Remove and return the next key that the line editor has read but not used, or b"" if there is none."""
 
     def columns(self) -> int:
         """Return the width of the terminal."""
@@ -157,6 +160,12 @@ def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
 
 
 def _read_key(console: PlayerConsole) -> bytes:
+    """Return the next key. Those that the line editor has read were typed before those that are in the terminal."""
+    key = ESCAPE if console.interrupted() else console.take_typeahead() or _read_terminal(console)
+    return ESCAPE if key in CANCEL_KEYS else key
+
+
+def _read_terminal(console: PlayerConsole) -> bytes:
     """Read the next single-byte key, skipping escape sequences. Enter and Ctrl-C also end an incomplete one."""
     sequence = b""
     while True:
@@ -171,7 +180,7 @@ def _read_key(console: PlayerConsole) -> bytes:
         elif _INCOMPLETE_SEQUENCE.fullmatch(sequence) and b" " <= key <= b"~":
             sequence += key
         else:
-            return ESCAPE if key in EOF_KEYS else key
+            return key
 
 
 def _open(name: str) -> FileIO:

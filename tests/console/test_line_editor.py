@@ -17,6 +17,7 @@ from support.terminal import (
     CTRL_A,
     CTRL_B,
     CTRL_C,
+    CTRL_D,
     CTRL_E,
     CTRL_F,
     CTRL_P,
@@ -478,26 +479,53 @@ LINES_AND_KEYS = [
 ]
 
 
+both_timings = pytest.mark.parametrize("when", ["at an idle prompt", "during a command"])
+
+
+def type_keys(terminal: Terminal, keys: list[str], when: str) -> None:
+    """Start a cluster and a get. Type the keys one by one after it, or all at once while it waits."""
+    start_cluster(terminal)
+    server = freeze(terminal, "server 0") if when == "during a command" else None
+    terminal.type("get 5 first\r")
+    if server:
+        terminal.until_shown("waiting for")
+        terminal.type("".join(keys))
+        os.kill(server, signal.SIGCONT)
+    else:
+        for key in keys:
+            terminal.until_it_waits(0.02)
+            terminal.type(key)
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("when", ["at an idle prompt", "during a command"])
+@both_timings
 def test_keys_give_the_same_lines_whenever_they_are_typed(tmp_path: Path, when: str) -> None:
-    keys = [key for _, keys in LINES_AND_KEYS for key in keys]
     with Terminal(tmp_path) as terminal:
-        start_cluster(terminal)
-        server = freeze(terminal, "server 0") if when == "during a command" else None
-        terminal.type("get 5 first\r")
-        if server:
-            terminal.until_shown("waiting for")
-            terminal.type("".join(keys))
-            os.kill(server, signal.SIGCONT)
-        else:
-            for key in keys:
-                terminal.until_it_waits(0.02)
-                terminal.type(key)
+        type_keys(terminal, [key for _, keys in LINES_AND_KEYS for key in keys], when)
         terminal.type("# end\r")
         terminal.until(lambda: terminal.lines[-2].endswith("# end"), "the last line")
         entered = [line.removeprefix(PROMPT) for line in terminal.lines[:-1] if line.startswith(PROMPT)]
         assert entered[4:] == ["get 5 first", *(line for line, _ in LINES_AND_KEYS), "# end"]
+
+
+@pytest.mark.long
+@both_timings
+def test_keys_answer_step_whenever_they_are_typed(tmp_path: Path, when: str) -> None:
+    (tmp_path / "s").write_text("joinServer 2\nget 5 a\nget 5 b\nget 5 never\n")
+    keys = ["step ~/s\r", "k", "\r", UP, "\x1b[99~", "\r", CTRL_D, "get 5 k\r", "step\r", "\r", "\x1b"]
+    with Terminal(tmp_path) as terminal:
+        type_keys(terminal, keys, when)
+        terminal.until_shown("paused before line 4")
+        terminal.until_prompt()
+        answers = [line for line in terminal.lines if re.match(r"\w+:|\(paused", line)]
+        assert [line.split(";")[0] for line in answers] == [
+            "first:ERR_KEY",
+            "a:ERR_KEY",
+            "(paused before line 3",
+            "k:some value",
+            "b:ERR_KEY",
+            "(paused before line 4",
+        ]
 
 
 @pytest.mark.long
