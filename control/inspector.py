@@ -28,7 +28,7 @@ class Inspector:
 
         A server that does not answer within `PROBE_SECONDS`, or before Ctrl-C, is left out but not killed.
         """
-        self._supervisor.report_deaths()
+        self._supervisor.report_deaths_promptly()
         packed, reachable = self._supervisor.ask_skipping_slow(("context", b""), ("reachable",))
         links = self._members.links
         return self.overview()._replace(
@@ -92,7 +92,7 @@ class Inspector:
 
         Raises CommandError if it is not running or does not answer within the timeout. It is not killed for that.
         """
-        self._supervisor.report_deaths()
+        self._supervisor.report_deaths_promptly()
         if node_id not in self._members.clients and node_id not in self._members.servers:
             raise CommandError(f"there is no server or client {node_id}")
         member, seconds = self._members.member(node_id), self._supervisor.limit

@@ -26,6 +26,9 @@ These values keep stabilize within 5 s even if five servers freeze one after ano
 more time.
 """
 
+CRASH_REPORT_TIMEOUT_SECONDS = 0.8
+"""The timeout while stabilize or a query reports earlier crashes. Watchdogs get half of it, plus `DYING_SECONDS`."""
+
 PROBE_SECONDS = 0.5
 """The timeout of a probe. It is also limited to half the current server timeout."""
 

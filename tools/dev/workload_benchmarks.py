@@ -86,7 +86,7 @@ def non_ascii() -> list[Row]:
 
 
 def frozen_servers() -> list[Row]:
-    """Check stabilize's bound of 5 s while some of 5 servers don't respond."""
+    """Check stabilize's bound of 5 s while some of 5 servers don't respond, and others have crashed."""
     chain = "".join(f"breakConnection {a} {b}\n" for a in range(5) for b in range(a + 2, 5)) + puts(8, 8, 1 << 20, 1)
     cases = {
         "one frozen server": _stabilize_frozen({"server 2": 0}),
@@ -95,12 +95,22 @@ def frozen_servers() -> list[Row]:
         "servers of a chain freezing in turn": _stabilize_frozen(
             {"server 2": 0, "server 0": 1.4, "server 4": 2.8}, chain
         ),
+        "a frozen and a crashed server": _stabilize_frozen({"server 2": 0}, crashed=(3,)),
+        "a frozen and three crashed servers, all watchdogs frozen": _stabilize_frozen(
+            {"server 2": 0} | {f"watchdog {number}": 0 for number in range(5)}, crashed=(0, 1, 3)
+        ),
+        "a crash, and servers of a chain freezing in turn": _stabilize_frozen(
+            {"server 2": 0, "server 0": 1.4, "server 4": 2.8}, chain, crashed=(3,)
+        ),
     }
     return [Row(f"stabilize of 5 with {name}", f"{took:.2f} s", "", took, "s", 5) for name, took in cases.items()]
 
 
-def _stabilize_frozen(delays: dict[str, float], setup: str = "") -> float:
-    """Time a stabilize during which each named process is frozen after its delay, in seconds."""
+def _stabilize_frozen(delays: dict[str, float], setup: str = "", crashed: tuple[int, ...] = ()) -> float:
+    """Time a stabilize during which each named process is frozen after its delay, in seconds.
+
+    The *crashed* servers are killed just before it.
+    """
     with MasterProcess("--gossip-interval", "0") as master:
         master.do(cluster(5, 5) + puts(5, 5, 16, 5) + setup)
         timers = []
@@ -110,6 +120,8 @@ def _stabilize_frozen(delays: dict[str, float], setup: str = "") -> float:
                 timers[-1].start()
             else:
                 master.signal(name, signal.SIGSTOP)
+        for number in crashed:
+            master.signal(f"server {number}", signal.SIGKILL)
         start = time.perf_counter()
         master.do("stabilize")
         seconds = time.perf_counter() - start
