@@ -97,7 +97,7 @@ def frozen_servers() -> list[Row]:
         ),
         "a frozen and a crashed server": _stabilize_frozen({"server 2": 0}, crashed=(3,)),
         "a frozen and three crashed servers, all watchdogs frozen": _stabilize_frozen(
-            {"server 2": 0} | {f"watchdog {number}": 0 for number in range(5)}, crashed=(0, 1, 3)
+            {"server 2": 0, **{f"watchdog {number}": 0 for number in range(5)}}, crashed=(0, 1, 3)
         ),
         "a crash, and servers of a chain freezing in turn": _stabilize_frozen(
             {"server 2": 0, "server 0": 1.4, "server 4": 2.8}, chain, crashed=(3,)
