@@ -10,6 +10,9 @@ from control.concurrent_calls import await_answers, send
 from control.membership import ServerEntry
 from rpc import transport
 
+MAX_PARALLEL_HANDSHAKES = 8
+"""A connection to another host begins with a TLS handshake, for which a frozen server uses up the whole timeout."""
+
 
 class ProbeResult(NamedTuple):
     """What a probe has found out about one server."""
@@ -30,6 +33,15 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
     remotes: dict[int, transport.Remote] = {}
     failures: dict[int, transport.CallError] = {}
 
+    def connect(server: ServerEntry) -> None:
+        assert server.host is not None
+        try:
+            remotes[server.id] = connections.enter_context(closing(server.host.connect(server.address, seconds)))
+        except transport.UnresponsiveError:
+            pass
+        except transport.CallError as failure:
+            failures[server.id] = failure
+
     def ask(server_ids: Iterable[int], name: str, timeout: float) -> dict[int, Any]:
         results = await_answers(send({server_id: (remotes[server_id], name) for server_id in server_ids}), timeout)
         if results.interrupted:
@@ -38,14 +50,14 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
         return results.answers
 
     with ExitStack() as connections:
-        for server in servers:
-            assert server.host is not None
-            try:
-                remotes[server.id] = connections.enter_context(closing(server.host.connect(server.address, seconds)))
-            except transport.UnresponsiveError:
-                pass
-            except transport.CallError as failure:
-                failures[server.id] = failure
+        if any(server.host is not None and not server.host.is_local for server in servers):
+            from concurrent.futures import ThreadPoolExecutor  # a local run starts faster without it
+
+            with ThreadPoolExecutor(MAX_PARALLEL_HANDSHAKES) as threads:
+                list(threads.map(connect, servers))
+        else:
+            for server in servers:
+                connect(server)
         is_writing = ask(remotes, "ping", seconds)
         writers = {server_id for server_id in is_writing if is_writing[server_id]}
         steps = ask(is_writing.keys() - writers, "await_progress", seconds)
