@@ -25,13 +25,19 @@ class KeyInput(Vt100Input):
     """Terminal input that drops unknown control sequences, and preserves a Ctrl-D sent before the first prompt.
 
     Until then the terminal is in canonical mode, in which Linux stores Ctrl-D as a NUL byte. Later, NUL is Ctrl-Space.
+    Between two lines, this is the `Keyboard` of console/questions.py.
     """
+
+    keeps_cr = True
 
     def __init__(self, stdin: TextIO) -> None:
         super().__init__(stdin)
         self.canonical_bytes = 0
         """How many of the unread bytes arrived in canonical mode."""
+        self.may_be_in_crlf = False
         self._waiting: deque[KeyPress] = deque()
+        self._pastes: list[KeyPress] = []  # those that `take_key` has passed over
+        self._taken: KeyPress
         self._is_in_sequence = False
 
     @contextmanager
@@ -54,6 +60,8 @@ class KeyInput(Vt100Input):
                 if self._waiting:
                     schedule()
 
+        self._waiting.extendleft(reversed(self._pastes))
+        self._pastes = []
         with super().attach(schedule):
             if self._waiting:
                 schedule()
@@ -62,18 +70,41 @@ class KeyInput(Vt100Input):
     def read_keys(self) -> list[KeyPress]:
         """Return the next run of text, or else one other key."""
         waiting = self._waiting
-        if not waiting:  # Later keys stay in the terminal, where `step` may read them.
+        if not waiting:  # Later keys stay in the terminal, where Ctrl-C discards them.
             waiting += self._without_unknown_sequences(self._read_terminal())
         keys = []
         while waiting and _is_text(waiting[0]):
             keys.append(waiting.popleft())
-        return keys or self._pop_key()
+        if keys := keys or self._pop_key():
+            self.may_be_in_crlf = keys[-1].key == Keys.ControlM
+        return keys
+
+    @property
+    def has_keys(self) -> bool:
+        """Whether more keys have been typed than the editor has received."""
+        return bool(self._waiting or pending_bytes())
 
     def take_key(self) -> bytes:
-        """Remove the first waiting key and return its bytes, or b"" if there is none. Never reads the terminal."""
+        """Remove the next key and return its bytes, or b"" if there is none. A bracketed paste waits for the editor."""
+        while self._fill():
+            self._taken = key = self._waiting.popleft()
+            if key.key == Keys.BracketedPaste:
+                self._pastes.append(key)
+            elif key.data:  # Alt-Left, for example, is two keys, of which the first has all the bytes
+                return key.data.encode("utf-8", "surrogateescape")
+        return b""
+
+    def put_back(self) -> None:
+        """Undo the last `take_key`."""
+        self._waiting.appendleft(self._taken)
+
+    def _fill(self) -> bool:
+        """Read from the terminal until a key is waiting. Return False if none has been typed."""
+        while not self._waiting and pending_bytes():
+            self._waiting += self._without_unknown_sequences(self._read_terminal())
         if not self._waiting:
             self._waiting += self.flush_keys()
-        return "".join(key.data for key in self._pop_key()).encode("utf-8", "surrogateescape")
+        return bool(self._waiting)
 
     def flush_keys(self) -> list[KeyPress]:
         """Return the keys of a sequence that has timed out, such as a single Escape."""
@@ -94,7 +125,7 @@ class KeyInput(Vt100Input):
             self.canonical_bytes -= len(key.data.encode("utf-8", "surrogateescape"))
             if key.key == Keys.ControlAt:
                 keys[index] = KeyPress(Keys.ControlD, "\x04")
-        if not pending_bytes():  # `step` may have read some of them
+        if not pending_bytes():  # Ctrl-C may have discarded some of them
             self.canonical_bytes = 0
         return keys
 

@@ -79,7 +79,7 @@ class LineEditor:
             output.enable_cpr = False  # cursor position reports would mix with typeahead
         assert isinstance(sys.stdin, io.TextIOWrapper)
         sys.stdin.reconfigure(encoding="utf-8", errors="surrogateescape")
-        self._input = KeyInput(sys.stdin)
+        self.input = KeyInput(sys.stdin)
         self._pasted: list[str] = []
         self._unfinished = ""
         self._session: PromptSession[str] = PromptSession(
@@ -92,7 +92,7 @@ class LineEditor:
             input_processors=[_HintProcessor(colours)],
             key_bindings=self._bindings(),
             style=STYLE,
-            input=self._input,
+            input=self.input,
             output=output,
         )
 
@@ -112,13 +112,9 @@ class LineEditor:
                 self._session.history.append_string(line)
         return [*first.split("\n"), *self._pasted]  # Ctrl-Q can insert a literal newline
 
-    def take_typeahead(self) -> bytes:
-        """Remove and return the next key that was read together with the last line, or b"" if there is none."""
-        return self._input.take_key()
-
     def left_canonical_mode(self) -> None:
         """Note that the input now waiting was typed in canonical mode. Call this right after the mode changes."""
-        self._input.canonical_bytes = pending_bytes()
+        self.input.canonical_bytes = pending_bytes()
 
     def discard_paste(self) -> None:
         """Discard the unterminated last line of a paste, which would otherwise be offered for editing."""
@@ -166,7 +162,11 @@ class LineEditor:
 
         @bindings.add("tab")
         def _(event: KeyPressEvent) -> None:
-            _complete(event.current_buffer)
+            buffer = event.current_buffer
+            if buffer.text.strip() or buffer.complete_state or is_searching() or not self.input.has_keys:
+                _complete(buffer)
+            else:  # the indentation of a paste without brackets
+                buffer.insert_text(" ")
 
         @bindings.add("enter", filter=completion_is_selected)
         def _(event: KeyPressEvent) -> None:

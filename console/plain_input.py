@@ -15,7 +15,13 @@ class LineCutError(Exception):
 
 
 class PlainInput:
-    """The fallback for `LineEditor`, with only the terminal driver's own line editing."""
+    """The fallback for `LineEditor`, with only the terminal driver's own line editing.
+
+    It is also the `Keyboard` of console/questions.py. Keys that a question leaves are out of the terminal's hands, so
+    `read` echoes them itself.
+    """
+
+    keeps_cr = False  # only an LF ends a line in canonical mode
 
     def __init__(self, prompt: str, terminal_fd: int, wakeup_fd: int, interrupted: Callable[[], bool]) -> None:
         """Watch *wakeup_fd* for signals. *interrupted* reports whether a signal was Ctrl-C."""
@@ -23,11 +29,47 @@ class PlainInput:
         self._terminal_fd = terminal_fd
         self._wakeup_fd = wakeup_fd
         self._interrupted = interrupted
+        self._waiting = b""  # read from the terminal, but not used yet
+        self._taken = b""
+        self._was_empty = False  # the last line
+        self.may_be_in_crlf = False
 
     def read(self) -> list[str]:
-        """Wait for one or more lines. Raises EOFError (Ctrl-D), KeyboardInterrupt (Ctrl-C) or LineCutError."""
+        """Wait for a line. Raises EOFError (Ctrl-D), KeyboardInterrupt (Ctrl-C) or LineCutError."""
+        was_idle = not self._has_input()
         terminal.write(self._terminal_fd, self._prompt)
-        data, is_cut = b"", False
+        line = self._read_line()
+        # The terminal delivers a CR LF as two Enters. Suspect one if more input came at the same moment as this line,
+        # or if the line before it ended in two Enters.
+        self.may_be_in_crlf = self._has_input() and (was_idle or self._was_empty)
+        self._was_empty = not line
+        return [line]
+
+    def take_key(self) -> bytes:
+        """Remove and return the next byte, or b"" if there is none."""
+        if count := terminal.pending_bytes():
+            self._waiting += terminal.read(count)
+        self._taken, self._waiting = self._waiting[:1], self._waiting[1:]
+        return self._taken
+
+    def put_back(self) -> None:
+        """Undo the last `take_key`."""
+        self._waiting = self._taken + self._waiting
+
+    def discard_paste(self) -> None:
+        """Discard the keys that a question has left, as the terminal discards its own at Ctrl-C."""
+        self._waiting = b""
+
+    def _has_input(self) -> bool:
+        return bool(self._waiting or terminal.pending_bytes())
+
+    def _read_line(self) -> str:
+        if self._waiting.startswith(terminal.EOF_KEYS):
+            raise EOFError
+        data = self._first_line(self._waiting)
+        text, newline, _ = to_text(data).partition("\n")
+        terminal.write(self._terminal_fd, terminal.blank_unprintable(text) + newline)
+        is_cut = may_be_cut(0, data)
         while not data.endswith(b"\n"):
             if self._wakeup_fd in select.select([0, self._wakeup_fd], [], [])[0]:
                 if self._interrupted():
@@ -36,7 +78,7 @@ class PlainInput:
                 continue
             if terminal.wait_for_debugger():
                 continue
-            chunk = terminal.read(65536)
+            chunk = self._first_line(terminal.read(65536))
             if not chunk:
                 break
             data += chunk
@@ -45,8 +87,9 @@ class PlainInput:
             raise LineCutError
         if not data:
             raise EOFError
-        return to_text(data).removesuffix("\n").split("\n")
+        return to_text(data).removesuffix("\n")
 
-    def take_typeahead(self) -> bytes:
-        """Return b"", because `read` keeps nothing back."""
-        return b""
+    def _first_line(self, data: bytes) -> bytes:
+        """Return the first line with its LF, if it has one. The rest waits, since it may answer a question."""
+        line, newline, self._waiting = data.partition(b"\n")
+        return line + newline

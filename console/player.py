@@ -3,61 +3,39 @@
 from __future__ import annotations
 
 import os
-import re
-import select
 import shutil
 import stat
 import tempfile
 from io import FileIO
 from typing import Literal, Protocol
 
-from console import terminal
+from console.questions import ENTER, ESCAPE, QuestionConsole, asking, is_text, read_key
 from console.status import wrapped
+from console.terminal import blank_unprintable
 from console.text_output import line_formatter
 from control.examples import DIRECTION, script_path
 from control.script_reader import Script, ScriptStep
 from formats.output_paths import is_own_output
 from formats.text import stripped
 
-ENTER, ESCAPE = b"\r\n", b"\x1b"
-CANCEL_KEYS = (b"", b"\x03", b"\x04", b"\x00")
-"""End of file, Ctrl-C and Ctrl-D, which act like Escape. A Ctrl-D that was typed in canonical mode is read as NUL."""
-
-SEQUENCE_SECONDS = 0.05
-"""How long to wait after Escape for the rest of an escape sequence, such as an arrow key."""
-
-_INCOMPLETE_SEQUENCE = re.compile(rb"\x1b([\[O][ -?]*|\[\[)?")
-"""An escape sequence without its final byte. The function keys of the Linux console start with `ESC [ [`."""
-
 MAX_SHOWN_BYTES = 64 << 10
 """Longer lines are shortened on the screen."""
 
 SERVERS_EXIST = "(the cluster already has servers, and this script starts its own)\n"
 RESET_QUESTION = "Enter: reset first, k: keep them, Esc: cancel "
+NOT_RUN = "(the script was not run)\n"
 
 STEP_QUESTION = "s: status, w: why, Enter runs it, Esc pauses "
 INSPECT_KEYS = {b"s": "status", b"w": "why"}
 
 
-class PlayerConsole(Protocol):
+class PlayerConsole(QuestionConsole, Protocol):
     """The part of the prompt that a `Player` uses."""
 
     terminal_fd: int
-    supports_ansi: bool
-    wakeup_fd: int
-    """A descriptor that becomes readable when a signal arrives."""
-
-    def interrupted(self) -> bool:
-        """Check whether Ctrl-C was pressed since the script started."""
-
-    def take_typeahead(self) -> bytes:
-        """Remove and return the next key that the line editor has read but not used, or b"" if there is none."""
 
     def columns(self) -> int:
         """Return the width of the terminal."""
-
-    def show(self, text: str) -> None:
-        """Write to the terminal."""
 
     def run_step(self, step: ScriptStep) -> None:
         """Run one step, and print its answer or error."""
@@ -116,7 +94,7 @@ class Player:
         self._line = line
         if len(line) > MAX_SHOWN_BYTES:
             line = line[:MAX_SHOWN_BYTES] + f"… ({len(line)} bytes)".encode()
-        text = "".join(c if c.isprintable() else " " for c in line.decode("utf-8", "replace"))
+        text = blank_unprintable(line.decode("utf-8", "replace"))
         number = f"{self._script.number:3} "
         parts = [text]
         if stripped(line).startswith(b"#") and len(number + text) > self._console.columns():
@@ -129,58 +107,39 @@ class Player:
 
     def _confirm_step(self) -> bool:
         """Wait for Enter (True) or Escape (False)."""
-        while (key := ask(self._console, STEP_QUESTION, ENTER + b"sw")) in INSPECT_KEYS:
+        while (key := _ask_about_step(self._console)) in INSPECT_KEYS:
             self._console.inspect(INSPECT_KEYS[key])
         return key != ESCAPE
 
 
-# -- keys --------------------------------------------------------------------------------------------------
-
-
-def ask_about_servers(console: PlayerConsole) -> Literal["reset", "keep", "cancel"]:
-    """Ask what to do with the existing servers before running a script that starts its own."""
-    console.show(SERVERS_EXIST)
-    key = ask(console, RESET_QUESTION, ENTER + b"k")
-    if key in ENTER:
-        return "reset"
-    return "keep" if key == b"k" else "cancel"
-
-
-def ask(console: PlayerConsole, question: str, keys: bytes) -> bytes:
-    """Show a question until Escape or one of *keys* is pressed, and return that key.
-
-    Ctrl-C, Ctrl-D and end of file count as Escape.
-    """
-    with terminal.cbreak_mode(resumed=lambda: console.show(f"\r{question}")):
-        console.show(question)
-        while (key := _read_key(console)) != ESCAPE and key not in keys:
+def _ask_about_step(console: PlayerConsole) -> bytes:
+    """Show the question before a step until one of its keys is pressed, and return that key."""
+    with asking(console, STEP_QUESTION):
+        while (key := read_key(console)) not in (*ENTER, ESCAPE, *INSPECT_KEYS):
             pass
-    console.show(terminal.ERASE_LINE if console.supports_ansi else "\n")
     return key
 
 
-def _read_key(console: PlayerConsole) -> bytes:
-    """Return the next key. Those that the line editor has read were typed before those that are in the terminal."""
-    key = ESCAPE if console.interrupted() else console.take_typeahead() or _read_terminal(console)
-    return ESCAPE if key in CANCEL_KEYS else key
+def ask_about_servers(console: PlayerConsole) -> Literal["reset", "keep", "cancel"]:
+    """Ask what to do with the existing servers before running a script that starts its own.
 
-
-def _read_terminal(console: PlayerConsole) -> bytes:
-    """Read the next single-byte key, skipping escape sequences. Enter and Ctrl-C also end an incomplete one."""
-    sequence = b""
-    while True:
-        if console.wakeup_fd in select.select([0, console.wakeup_fd], [], [])[0]:
-            if console.interrupted():
-                return ESCAPE
-            os.read(console.wakeup_fd, 4096)
-            continue
-        key = terminal.read(1)
-        if key == ESCAPE and select.select([0], [], [], SEQUENCE_SECONDS)[0]:
-            sequence = key
-        elif _INCOMPLETE_SEQUENCE.fullmatch(sequence) and b" " <= key <= b"~":
-            sequence += key
-        else:
-            return key
+    The first key decides. Other text may begin a command that was typed ahead, whose Enter must not reset the cluster.
+    """
+    console.show(SERVERS_EXIST)
+    with asking(console, RESET_QUESTION):
+        key = read_key(console)
+        if key == b"\n" and console.keyboard.may_be_in_crlf:
+            key = read_key(console)
+        while key not in (*ENTER, ESCAPE) and not is_text(key):
+            key = read_key(console)
+    if key in ENTER:
+        return "reset"
+    if key == b"k":
+        return "keep"
+    if key != ESCAPE:
+        console.keyboard.put_back()
+        console.show(NOT_RUN)
+    return "cancel"
 
 
 def _open(name: str) -> FileIO:

@@ -20,6 +20,9 @@ from rpc import debugging
 
 ERASE_LINE = "\r\x1b[K"
 
+EOF_KEYS = (b"\x04", b"\x00")
+"""Ctrl-D, as it is read in cbreak mode. It is NUL if it was typed in canonical mode."""
+
 DEFAULT_COLUMNS = 80
 DEFAULT_ROWS = 24
 
@@ -61,6 +64,11 @@ def write(fd: int, text: str) -> None:
             data = data[os.write(fd, data) :]
 
 
+def blank_unprintable(text: str) -> str:
+    """Replace the characters that could act on a terminal with spaces."""
+    return "".join(c if c.isprintable() else " " for c in text)
+
+
 def draw(fd: int, text: str) -> None:
     """Draw or erase a progress line. In the background, do nothing, because the user is typing in that line."""
     if is_in_foreground(fd):
@@ -93,8 +101,10 @@ def pending_bytes() -> int:
 
 
 @contextmanager
-def cbreak_mode(resumed: Callable[[], None] | None = None) -> Iterator[None]:
+def cbreak_mode(keeps_cr: bool, resumed: Callable[[], None] | None = None) -> Iterator[None]:
     """Deliver keys one by one and without echo in this block. Ctrl-C still sends SIGINT.
+
+    With *keeps_cr*, the terminal doesn't turn CR into LF, so a CR LF differs from two Enters.
 
     A shell resets the mode after Ctrl-Z. If *resumed* is given, `fg` restores the mode and then calls it.
     """
@@ -105,6 +115,8 @@ def cbreak_mode(resumed: Callable[[], None] | None = None) -> Iterator[None]:
         return
     changed = [*saved]
     changed[tty.LFLAG] &= ~(termios.ICANON | termios.ECHO | termios.IEXTEN)
+    if keeps_cr:
+        changed[tty.IFLAG] &= ~termios.ICRNL
     termios.tcsetattr(0, termios.TCSADRAIN, changed)
 
     def resume(*_: object) -> None:

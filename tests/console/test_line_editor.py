@@ -408,6 +408,16 @@ def test_unbracketed_paste(tmp_path: Path) -> None:
         terminal.until_prompt()
 
 
+@pytest.mark.long
+def test_pasted_tabs_on_a_blank_line_are_whitespace(tmp_path: Path) -> None:
+    with Terminal(tmp_path, stdout=tmp_path / "out") as terminal:
+        start_cluster(terminal)
+        terminal.type("\t")  # by itself, it opens the menu
+        terminal.until_shown("start or restart server ID")
+        assert terminal.end("\t\r2\r\t\tput 5 a 1\r\t\t\r \t\tge\t5 a\rkillServer 2\rexit\r") == 0
+    assert (tmp_path / "out").read_text() == "a:1\n"
+
+
 def test_exit_within_paste(tmp_path: Path) -> None:
     with Terminal(tmp_path) as terminal:
         terminal.until_prompt()
