@@ -38,6 +38,7 @@ class KeyInput(Vt100Input):
         self._waiting: deque[KeyPress] = deque()
         self._pastes: list[KeyPress] = []  # those that `take_key` has passed over
         self._taken: KeyPress
+        self._has_read_for_question = False  # since the last line
         self._is_in_sequence = False
 
     @contextmanager
@@ -61,7 +62,7 @@ class KeyInput(Vt100Input):
                     schedule()
 
         self._waiting.extendleft(reversed(self._pastes))
-        self._pastes = []
+        self._pastes, self._has_read_for_question = [], False
         with super().attach(schedule):
             if self._waiting:
                 schedule()
@@ -98,9 +99,16 @@ class KeyInput(Vt100Input):
         """Undo the last `take_key`."""
         self._waiting.appendleft(self._taken)
 
+    def discard_read_ahead(self) -> None:
+        """Discard the keys that `take_key` has read ahead, as the terminal discards its own at Ctrl-C."""
+        if self._has_read_for_question:
+            self._waiting.clear()
+            self._pastes = []
+
     def _fill(self) -> bool:
         """Read from the terminal until a key is waiting. Return False if none has been typed."""
         while not self._waiting and pending_bytes():
+            self._has_read_for_question = True
             self._waiting += self._without_unknown_sequences(self._read_terminal())
         if not self._waiting:
             self._waiting += self.flush_keys()

@@ -117,8 +117,9 @@ class LineEditor:
         self.input.canonical_bytes = pending_bytes()
 
     def discard_paste(self) -> None:
-        """Discard the unterminated last line of a paste, which would otherwise be offered for editing."""
+        """Discard the unterminated last line of a paste, and the keys that a question has left."""
         self._unfinished = ""
+        self.input.discard_read_ahead()
 
     @contextmanager
     def _deferring_signals(self) -> Iterator[list[int]]:

@@ -129,6 +129,18 @@ def test_ctrl_c_cancels(terminal: Terminal) -> None:
 
 
 @both_terminals
+def test_ctrl_c_discards_the_keys_after_an_answer(terminal: Terminal) -> None:
+    server = freeze(terminal, "server 0")
+    type_after(terminal, RUN, "kreset\r", "at the question")
+    terminal.until_shown("> get 5 script")
+    terminal.type(CTRL_C)
+    terminal.until_prompt()
+    assert RESET not in terminal.lines
+    os.kill(server, signal.SIGCONT)
+    assert terminal.do("get 5 k") == [KEPT]
+
+
+@both_terminals
 def test_ctrl_d_after_the_next_line_ends_the_session(terminal: Terminal) -> None:
     assert results(terminal, RUN + GET + CTRL_D) == [NOT_RUN, KEPT]
 
