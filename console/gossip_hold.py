@@ -36,12 +36,15 @@ BLOCK_BYTES = 4096
 PAUSE_SECONDS = 0.8
 """How long a streaming writer may leave the input empty. It is less than the gossip interval, so gossip isn't late."""
 
-MAX_HOLD_SECONDS = 10.0
-"""How long an open input can hold gossip back. It may never end."""
+ENDLESS_SECONDS, ENDLESS_LINES = 10.0, 100_000
+"""An input that is still open after both of these seems endless, and no longer holds gossip back.
+
+By time alone, what a piped file prints would depend on the speed of the machine.
+"""
 
 WARNING = (
-    f"the input is still open after {MAX_HOLD_SECONDS:g} s without a pause, so gossip starts now and answers may "
-    "depend on timing; use `< FILE` for repeatable answers, or set --gossip-interval"
+    f"the input is still open after {ENDLESS_SECONDS:g} s and {ENDLESS_LINES:,} lines without a pause, so gossip "
+    "starts now and answers may depend on timing; use `< FILE` for repeatable answers, or set --gossip-interval"
 )
 
 _CLOSED = select.POLLHUP | getattr(select, "POLLRDHUP", 0)  # Linux reports a half-closed socket only as POLLRDHUP
@@ -78,23 +81,26 @@ class GossipHold:
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
 
-    def before_step(self, is_command: bool) -> None:
-        """Release gossip if the input has paused while the master was busy, or seems endless. Never blocks."""
+    def before_step(self, is_command: bool, lines: int = 1) -> None:
+        """Release gossip if the input has paused while the master was busy, or seems endless. Never blocks.
+
+        The step is the last *lines* that were taken from the reader.
+        """
         self._has_begun |= is_command
-        self._check(may_wait=False)
+        self._check(may_wait=False, pending_lines=lines)
 
     def _before_wait(self) -> None:
         """Wait for input as long as that is not a pause, and then release gossip."""
-        self._check(may_wait=True)
+        self._check(may_wait=True, pending_lines=0)
 
-    def _check(self, may_wait: bool) -> None:
+    def _check(self, may_wait: bool, pending_lines: int) -> None:
         reader = self._reader
         if reader is None or not self._has_begun or not self._is_held():
             return
         self._since = self._since or time.monotonic()
         if self._has_paused(reader, may_wait):
             self._release()
-        elif time.monotonic() - self._since >= MAX_HOLD_SECONDS:
+        elif time.monotonic() - self._since >= ENDLESS_SECONDS and reader.consumed - pending_lines >= ENDLESS_LINES:
             self._reader = None
             if not is_complete(reader.fd):
                 self._warn(WARNING)

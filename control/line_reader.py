@@ -53,7 +53,7 @@ class LineReader:
         self._allow_json = allow_json
         self._decoder = Decoder()
         self._partial: bytearray | OversizedLine = bytearray()  # the line whose end has not arrived
-        self._seen_lf = False
+        self._line_feeds = 0
         self._at_eof = False
         self.lines: deque[bytes | OversizedLine] = deque()
         """The complete lines that have been read but not consumed."""
@@ -91,6 +91,11 @@ class LineReader:
         return len(self.lines) > 1 or self.is_within_line
 
     @property
+    def consumed(self) -> int:
+        """How many lines have been consumed. It is exact until the end of the input has been read."""
+        return self._line_feeds - len(self.lines)
+
+    @property
     def is_within_line(self) -> bool:
         """Whether a line has begun whose end has not been read."""
         return bool(self._partial)
@@ -120,7 +125,7 @@ class LineReader:
         first, *others = data.split(b"\n")
         self._extend(first)
         if others:
-            self._seen_lf = True
+            self._line_feeds += len(others)
             line = self._pop_partial()
             self.lines.append(_trim(line) if isinstance(line, bytes) else line)
             *complete, last = others
@@ -146,10 +151,10 @@ class LineReader:
         if isinstance(rest, OversizedLine):
             self.lines.append(rest)
             return
-        if self._seen_lf and rest.endswith(b"\r"):  # a CRLF that has lost its LF
+        if self._line_feeds and rest.endswith(b"\r"):  # a CRLF that has lost its LF
             self.lines.append(_trim(rest))
             return
-        if not self._seen_lf:
+        if not self._line_feeds:
             rest = rest.removesuffix(b"\r")
             if _has_command_after_cr(rest):
                 if all(is_blank_or_comment(line) or grammar.leading_command(line) for line in _cr_lines(rest)):

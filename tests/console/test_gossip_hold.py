@@ -89,7 +89,8 @@ def script(monkeypatch: pytest.MonkeyPatch) -> Iterator[Input]:
         script, monotonic = Input(ours, writer), time.monotonic
         monkeypatch.setattr(time, "monotonic", lambda: monotonic() + script.skipped_seconds)
         monkeypatch.setattr(gossip_hold, "PAUSE_SECONDS", LONG_SECONDS)
-        monkeypatch.setattr(gossip_hold, "MAX_HOLD_SECONDS", 10 * LONG_SECONDS)
+        monkeypatch.setattr(gossip_hold, "ENDLESS_SECONDS", 10 * LONG_SECONDS)
+        monkeypatch.setattr(gossip_hold, "ENDLESS_LINES", 3)
         yield script
 
 
@@ -142,7 +143,7 @@ def test_gaps_add_up_if_the_writer_may_await_answers(script: Input, data: bytes,
 
 @pytest.mark.parametrize("is_closed", [False, True])
 def test_writer_that_keeps_ahead(script: Input, is_closed: bool) -> None:
-    script.execute(LINE)
+    script.execute(LINE * 10)
     script.writer.sendall(LINE)
     script.advance(9)
     assert script.events == []
@@ -151,6 +152,29 @@ def test_writer_that_keeps_ahead(script: Input, is_closed: bool) -> None:
     script.advance(2)
     script.advance(20)
     assert script.events == ([] if is_closed else [gossip_hold.WARNING, "release"])
+
+
+def test_time_alone_does_not_make_an_input_endless(script: Input) -> None:
+    """Lines count once they have run, not when they are read or collected for a batch."""
+    script.execute(LINE)
+    script.writer.sendall(LINE * 10)
+    script.reader.wait()
+    script.writer.sendall(LINE)
+    script.skipped_seconds = 100 * LONG_SECONDS
+    for lines in (1, 1, 5):
+        assert script.events == []
+        for _ in range(lines):
+            script.reader.next()
+        script.hold.before_step(is_command=True, lines=lines)
+    assert script.events == [gossip_hold.WARNING, "release"]
+
+
+def test_endless_comments_release_gossip(script: Input) -> None:
+    script.execute(LINE + b"#\n" * 2)
+    script.writer.sendall(b"#\n")
+    script.skipped_seconds = 100 * LONG_SECONDS
+    script.reader.wait()
+    assert script.events == [gossip_hold.WARNING, "release"]
 
 
 # -- real processes ------------------------------------------------------------------------------------------
