@@ -28,13 +28,10 @@ class KeyInput(Vt100Input):
     Between two lines, this is the `Keyboard` of console/questions.py.
     """
 
-    keeps_cr = True
-
     def __init__(self, stdin: TextIO) -> None:
         super().__init__(stdin)
         self.canonical_bytes = 0
         """How many of the unread bytes arrived in canonical mode."""
-        self.may_be_in_crlf = False
         self._waiting: deque[KeyPress] = deque()
         self._pastes: list[KeyPress] = []  # those that `take_key` has passed over
         self._taken: KeyPress
@@ -76,9 +73,7 @@ class KeyInput(Vt100Input):
         keys = []
         while waiting and _is_text(waiting[0]):
             keys.append(waiting.popleft())
-        if keys := keys or self._pop_key():
-            self.may_be_in_crlf = keys[-1].key == Keys.ControlM
-        return keys
+        return keys or self._pop_key()
 
     @property
     def has_keys(self) -> bool:

@@ -21,8 +21,6 @@ class PlainInput:
     `read` echoes them itself.
     """
 
-    keeps_cr = False  # only an LF ends a line in canonical mode
-
     def __init__(self, prompt: str, terminal_fd: int, wakeup_fd: int, interrupted: Callable[[], bool]) -> None:
         """Watch *wakeup_fd* for signals. *interrupted* reports whether a signal was Ctrl-C."""
         self._prompt = prompt
@@ -31,19 +29,11 @@ class PlainInput:
         self._interrupted = interrupted
         self._waiting = b""  # read from the terminal, but not used yet
         self._taken = b""
-        self._was_empty = False  # the last line
-        self.may_be_in_crlf = False
 
     def read(self) -> list[str]:
         """Wait for a line. Raises EOFError (Ctrl-D), KeyboardInterrupt (Ctrl-C) or LineCutError."""
-        was_idle = not self._has_input()
         terminal.write(self._terminal_fd, self._prompt)
-        line = self._read_line()
-        # The terminal delivers a CR LF as two Enters. Suspect one if more input came at the same moment as this line,
-        # or if the line before it ended in two Enters.
-        self.may_be_in_crlf = self._has_input() and (was_idle or self._was_empty)
-        self._was_empty = not line
-        return [line]
+        return [self._read_line()]
 
     def take_key(self) -> bytes:
         """Remove and return the next byte, or b"" if there is none."""
@@ -59,9 +49,6 @@ class PlainInput:
     def discard_paste(self) -> None:
         """Discard the keys that a question has left, as the terminal discards its own at Ctrl-C."""
         self._waiting = b""
-
-    def _has_input(self) -> bool:
-        return bool(self._waiting or terminal.pending_bytes())
 
     def _read_line(self) -> str:
         if self._waiting.startswith(terminal.EOF_KEYS):

@@ -7,9 +7,9 @@ import shutil
 import stat
 import tempfile
 from io import FileIO
-from typing import Literal, Protocol
+from typing import Protocol
 
-from console.questions import ENTER, ESCAPE, QuestionConsole, asking, is_text, read_key
+from console.questions import ENTER, ESCAPE, QuestionConsole, asking, read_key
 from console.status import wrapped
 from console.terminal import blank_unprintable
 from console.text_output import line_formatter
@@ -20,10 +20,6 @@ from formats.text import stripped
 
 MAX_SHOWN_BYTES = 64 << 10
 """Longer lines are shortened on the screen."""
-
-SERVERS_EXIST = "(the cluster already has servers, and this script starts its own)\n"
-RESET_QUESTION = "Enter: reset first, k: keep them, Esc: cancel "
-NOT_RUN = "(the script was not run)\n"
 
 STEP_QUESTION = "s: status, w: why, Enter runs it, Esc pauses "
 INSPECT_KEYS = {b"s": "status", b"w": "why"}
@@ -118,28 +114,6 @@ def _ask_about_step(console: PlayerConsole) -> bytes:
         while (key := read_key(console)) not in (*ENTER, ESCAPE, *INSPECT_KEYS):
             pass
     return key
-
-
-def ask_about_servers(console: PlayerConsole) -> Literal["reset", "keep", "cancel"]:
-    """Ask what to do with the existing servers before running a script that starts its own.
-
-    The first key decides. Other text may begin a command that was typed ahead, whose Enter must not reset the cluster.
-    """
-    console.show(SERVERS_EXIST)
-    with asking(console, RESET_QUESTION):
-        key = read_key(console)
-        if key == b"\n" and console.keyboard.may_be_in_crlf:
-            key = read_key(console)
-        while key not in (*ENTER, ESCAPE) and not is_text(key):
-            key = read_key(console)
-    if key in ENTER:
-        return "reset"
-    if key == b"k":
-        return "keep"
-    if key != ESCAPE:
-        console.keyboard.put_back()
-        console.show(NOT_RUN)
-    return "cancel"
 
 
 def _open(name: str) -> FileIO:

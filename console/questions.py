@@ -1,4 +1,4 @@
-"""Questions at the prompt that are answered with a single key, which may have been typed ahead."""
+"""The question before each step of a script. It is answered with a single key, which may have been typed ahead."""
 
 from __future__ import annotations
 
@@ -24,11 +24,6 @@ _INCOMPLETE_SEQUENCE = re.compile(rb"\x1b([\[O][ -?]*|\[\[)?")
 
 class Keyboard(Protocol):
     """The keys after the last line. Those that no question takes become the next lines."""
-
-    keeps_cr: bool
-    """Whether the terminal should deliver CR unchanged, rather than as LF."""
-    may_be_in_crlf: bool
-    """Whether an LF right after the last line would belong to that line's ending."""
 
     def take_key(self) -> bytes:
         """Remove and return the next key or its first byte, or b"" if there is none. Doesn't wait for one."""
@@ -58,7 +53,7 @@ class QuestionConsole(Protocol):
 @contextmanager
 def asking(console: QuestionConsole, question: str) -> Iterator[None]:
     """Show a question during this block, in which `read_key` may be called."""
-    with terminal.cbreak_mode(console.keyboard.keeps_cr, resumed=lambda: console.show(f"\r{question}")):
+    with terminal.cbreak_mode(resumed=lambda: console.show(f"\r{question}")):
         console.show(question)
         yield
     console.show(terminal.ERASE_LINE if console.supports_ansi else "\n")
@@ -79,11 +74,6 @@ def read_key(console: QuestionConsole) -> bytes:
         if not _INCOMPLETE_SEQUENCE.fullmatch(sequence):
             return ESCAPE if sequence in CANCEL_KEYS else sequence
     return ESCAPE
-
-
-def is_text(key: bytes) -> bool:
-    """Check whether a key is a character that a line may begin with, rather than a control key."""
-    return key == b"\t" or (key >= b" " and key != b"\x7f")
 
 
 def _wait_for_key(console: QuestionConsole, timeout: float | None) -> bytes:

@@ -101,10 +101,8 @@ def pending_bytes() -> int:
 
 
 @contextmanager
-def cbreak_mode(keeps_cr: bool, resumed: Callable[[], None] | None = None) -> Iterator[None]:
+def cbreak_mode(resumed: Callable[[], None] | None = None) -> Iterator[None]:
     """Deliver keys one by one and without echo in this block. Ctrl-C still sends SIGINT.
-
-    With *keeps_cr*, the terminal doesn't turn CR into LF, so a CR LF differs from two Enters.
 
     A shell resets the mode after Ctrl-Z. If *resumed* is given, `fg` restores the mode and then calls it.
     """
@@ -115,8 +113,6 @@ def cbreak_mode(keeps_cr: bool, resumed: Callable[[], None] | None = None) -> It
         return
     changed = [*saved]
     changed[tty.LFLAG] &= ~(termios.ICANON | termios.ECHO | termios.IEXTEN)
-    if keeps_cr:
-        changed[tty.IFLAG] &= ~termios.ICRNL
     termios.tcsetattr(0, termios.TCSADRAIN, changed)
 
     def resume(*_: object) -> None:

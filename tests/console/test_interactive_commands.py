@@ -181,23 +181,26 @@ def test_long_comments_wrap(tmp_path: Path) -> None:
 
 
 @both_terminals
-def test_run_offers_reset(tmp_path: Path, term: str) -> None:
+def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, term: str) -> None:
     """Without a reset, the script sees the data of its previous run."""
     script = write_script(tmp_path, "# A comment\njoinServer 0\njoinClient 5 0\nget 5 k\nput 5 k v\n")
-    again = f"error: {script}: line 2: joinServer: server 0 is already running"
     with Terminal(tmp_path, term=term) as terminal:
-        assert terminal.do(f"run {script}")[-2:] == ["k:ERR_KEY", "  5 > put 5 k v"]
-        for key, notice, answer in (("\r", RESET_NOTICE, "k:ERR_KEY"), ("k", "", "k:v"), (ESCAPE, "", "")):
-            count, row = terminal.prompts(), terminal.screen.cursor.y
-            terminal.type(f"run {script}\r")
-            terminal.until_shown("(the cluster already has servers, and this script starts its own)")
-            terminal.until(lambda: terminal.line.startswith("Enter: reset first"), "the question")
-            terminal.type(key)
-            terminal.until_prompt(count + (2 if notice else 1))
-            shown = terminal.lines[row:]
-            assert (notice or "  1 # A comment") in shown or not answer
-            assert (again in shown) == (key == "k")
-            assert [line for line in shown if line.startswith("k:")] == [answer] * bool(answer)
+        first = terminal.do(f"run {script}")
+        assert first[-2:] == ["k:ERR_KEY", "  5 > put 5 k v"]
+        assert terminal.do(f"step {script}") == [
+            "(paused before line 1, because the cluster already has servers and this script starts its own)",
+            "(step without a FILE uses the existing servers; to start afresh, type reset and then step FILE again)",
+        ]
+        assert terminal.do("reset") == [RESET_NOTICE]
+        assert terminal.do(f"run {script}") == first
+        terminal.do(f"run {script}")
+        assert terminal.do("run") == [
+            *first[:2],
+            f"error: {script}: line 2: joinServer: server 0 is already running",
+            *first[2:4],
+            "k:v",
+            first[-1],
+        ]
 
 
 @both_terminals

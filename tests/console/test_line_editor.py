@@ -522,14 +522,15 @@ def test_keys_give_the_same_lines_whenever_they_are_typed(tmp_path: Path, when: 
 @both_timings
 def test_keys_answer_step_whenever_they_are_typed(tmp_path: Path, when: str) -> None:
     (tmp_path / "s").write_text("joinServer 2\nget 5 a\nget 5 b\nget 5 never\n")
-    keys = ["step ~/s\r", "k", "\r", UP, "\x1b[99~", "\r", CTRL_D, "get 5 k\r", "step\r", "\r", "\x1b"]
+    keys = ["step ~/s\r", "step\r", "\r", UP, "\x1b[99~", "\r", CTRL_D, "get 5 k\r", "step\r", "\r", "\x1b"]
     with Terminal(tmp_path) as terminal:
         type_keys(terminal, keys, when)
         terminal.until_shown("paused before line 4")
         terminal.until_prompt()
         answers = [line for line in terminal.lines if re.match(r"\w+:|\(paused", line)]
-        assert [line.split(";")[0] for line in answers] == [
+        assert [re.split("[,;]", line)[0] for line in answers] == [
             "first:ERR_KEY",
+            "(paused before line 1",
             "a:ERR_KEY",
             "(paused before line 3",
             "k:some value",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 import termios
@@ -9,7 +10,7 @@ import tty
 from pathlib import Path
 
 import pytest
-from support.terminal import CTRL_D, Terminal
+from support.terminal import CTRL_D, Terminal, freeze
 
 from tools.dev.driver import send_signal
 
@@ -29,6 +30,26 @@ def test_cut_lines_are_refused(tmp_path: Path, options: tuple[str, ...]) -> None
     assert printed.count("x" * 4086) == (2 if "--json" in options else 1)  # --json repeats the line of the put
     error = "the line is longer than 4094 bytes; a terminal without the line editor cuts such lines"
     assert (printed + (tmp_path / "err").read_text()).count(error) == 1
+
+
+@pytest.mark.long
+def test_enter_stays_a_newline_outside_the_line_editor(tmp_path: Path) -> None:
+    """`input()` in changed code, pdb, and a shell after Ctrl-Z all rely on that."""
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("step first-steps\r")
+        terminal.until_shown("Esc pauses")
+        at_question = termios.tcgetattr(terminal.fd)
+        terminal.type("\x1b")
+        terminal.until_prompt()
+        terminal.do("joinServer 0")
+        server = freeze(terminal, "server 0")
+        terminal.type("printStore 0\r")
+        terminal.until_shown("Ctrl-C gives up")
+        in_command = termios.tcgetattr(terminal.fd)
+        os.kill(server, signal.SIGCONT)
+        terminal.until_prompt()
+    assert [mode[tty.IFLAG] & termios.ICRNL for mode in (at_question, in_command)] == [termios.ICRNL] * 2
 
 
 def test_step_works_after_fg(tmp_path: Path) -> None:
