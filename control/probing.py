@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from typing import Any, NamedTuple
 
 from control.concurrent_calls import await_answers, send
@@ -32,6 +32,7 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
     """
     remotes: dict[int, transport.Remote] = {}
     failures: dict[int, transport.CallError] = {}
+    tried: set[int] = set()
 
     def connect(server: ServerEntry) -> None:
         assert server.host is not None
@@ -41,6 +42,7 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
             pass
         except transport.CallError as failure:
             failures[server.id] = failure
+        tried.add(server.id)
 
     def ask(server_ids: Iterable[int], name: str, timeout: float) -> dict[int, Any]:
         results = await_answers(send({server_id: (remotes[server_id], name) for server_id in server_ids}), timeout)
@@ -53,10 +55,11 @@ def probe_servers(servers: Collection[ServerEntry], seconds: float, disk_seconds
         if any(server.host is not None and not server.host.is_local for server in servers):
             from concurrent.futures import ThreadPoolExecutor  # a local run starts faster without it
 
-            with ThreadPoolExecutor(MAX_PARALLEL_HANDSHAKES) as threads:
+            # If a thread can't be started, the remaining servers are tried one by one.
+            with suppress(RuntimeError), ThreadPoolExecutor(MAX_PARALLEL_HANDSHAKES) as threads:
                 list(threads.map(connect, servers))
-        else:
-            for server in servers:
+        for server in servers:
+            if server.id not in tried:
                 connect(server)
         is_writing = ask(remotes, "ping", seconds)
         writers = {server_id for server_id in is_writing if is_writing[server_id]}

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import socket
+import threading
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -18,23 +20,42 @@ from rpc import tls, transport
 from tools.dev.driver import LIMIT_SECONDS
 
 
-def test_handshakes_with_frozen_servers_overlap() -> None:
-    """The kernel accepts a connection to a frozen server, but the TLS handshake never ends."""
+@pytest.fixture
+def host() -> Iterator[RemoteHost]:
     tls.use(CertificateAuthority().issue("a test"))
-    with ThreadPoolExecutor(1) as thread, ExitStack() as sockets:
-        agent = sockets.enter_context(transport.listen(transport.new_address("tls:127.0.0.1", "agent")))
+    with ThreadPoolExecutor(1) as thread, transport.listen(transport.new_address("tls:127.0.0.1", "agent")) as agent:
         admitted = thread.submit(agent.admit)
         greeting = {"address": agent.address, "largest timestamp": 0, "stores": ""}
         host = RemoteHost(None, greeting, None, {}, LIMIT_SECONDS, LIMIT_SECONDS)
-        sockets.enter_context(admitted.result())
-        sockets.callback(host._agent.close)
+        with admitted.result(), closing(host._agent):
+            yield host
+
+
+def servers_at(host: RemoteHost, sock: socket.socket) -> list[ServerEntry]:
+    servers = [ServerEntry(number) for number in range(5)]
+    for server in servers:
+        server.host, server.address = host, f"tls:127.0.0.1:{sock.getsockname()[1]}"
+    return servers
+
+
+def test_handshakes_with_frozen_servers_overlap(host: RemoteHost) -> None:
+    """The kernel accepts a connection to a frozen server, but the TLS handshake never ends."""
+    with ThreadPoolExecutor(1) as thread, ExitStack() as sockets:
         frozen = sockets.enter_context(socket.create_server(("127.0.0.1", 0)))
         frozen.settimeout(LIMIT_SECONDS)
-        servers = [ServerEntry(number) for number in range(5)]
-        for server in servers:
-            server.host, server.address = host, f"tls:127.0.0.1:{frozen.getsockname()[1]}"
-
+        servers = servers_at(host, frozen)
         results = thread.submit(probe_servers, servers, 3600, 0)
         for connection in [sockets.enter_context(frozen.accept()[0]) for _ in servers]:
             connection.close()
         assert [type(result.failure) for result in results.result().values()] == [transport.UnreachableError] * 5
+
+
+def test_all_servers_are_probed_if_no_thread_can_be_started(host: RemoteHost) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as dead:
+        servers = servers_at(host, dead)
+    usual = threading.stack_size(1 << 60)  # larger than the address space
+    try:
+        results = probe_servers(servers, LIMIT_SECONDS, 0)
+    finally:
+        threading.stack_size(usual)
+    assert [type(result.failure) for result in results.values()] == [transport.UnreachableError] * 5
