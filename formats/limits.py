@@ -56,6 +56,13 @@ RECOVERY_TIMEOUTS = 2
 BATCH_TIMEOUTS = 2
 """How long a client may take to answer its part of a batch."""
 
+AGENT_KILL_TIMEOUTS = 1.5
+"""How long an agent may stall, beyond the time for the kill itself, before its whole host is given up.
+
+That is as long as an ordinary command waits for a server and its watchdog. Stabilize and queries shorten those two
+waits, which must not cost a stalled host its healthy servers.
+"""
+
 SLOWEST_BYTES_PER_SECOND = 8 << 20
 """The lowest expected rate at which a client forwards a large value on a busy machine."""
 

@@ -20,7 +20,7 @@ from typing import Any
 
 from control.remote.backend import Backend, HostInfo
 from control.remote.bootstrap import EXIT_SECONDS
-from formats.limits import EXIT_TIMEOUT_SECONDS
+from formats.limits import AGENT_KILL_TIMEOUTS, EXIT_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import tls, transport
 from rpc.deadline import Deadline
@@ -61,6 +61,7 @@ class RemoteHost:
         """The IP address and port at which the agent listens."""
         self.largest_timestamp = int(greeting["largest timestamp"])
         """The largest timestamp in the host's stores when its agent started."""
+        self._stall_seconds = AGENT_KILL_TIMEOUTS * timeout
         self._host_timeout = host_timeout
         self._stores = Path(greeting["stores"])
         self._backend = backend
@@ -149,7 +150,7 @@ class RemoteHost:
     def kill(self, pid: int, timeout: float) -> bool:
         """Kill a process. If the agent doesn't answer, kill the agent and everything that it started."""
         try:
-            return bool(self._agent.call("kill_process", pid, timeout, timeout=2 * timeout))
+            return bool(self._agent.call("kill_process", pid, timeout, timeout=2 * timeout + self._stall_seconds))
         except transport.CallInterruptedError:
             return True  # the agent will execute this call before any later one
         except transport.UnresponsiveError:
@@ -162,6 +163,7 @@ class RemoteHost:
 
     def kill_agent(self) -> bool:
         """Kill the agent and its children. Return whether they are known to be gone. Blocks."""
+        self._stall_seconds = 0.0  # nothing is left to save, so later kills must not wait as long again
         self._backend.stop_agent(self.info)
         return Deadline(EXIT_SECONDS + EXIT_TIMEOUT_SECONDS).wait(self._disconnected.wait)
 

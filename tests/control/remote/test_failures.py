@@ -50,6 +50,7 @@ DEFAULT_TESTS = {
         "ssh_session_killed",
         "agent_killed",
         "agent_frozen",
+        "crash_on_stalled_host",
         "agent_reaps_orphans",
         "host_disconnected",
         "host_lost_during_batch",
@@ -385,6 +386,22 @@ def test_agent_frozen(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster) as master:
         host.signal(agent(master, host), signal.SIGSTOP)
         assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+
+
+def test_crash_on_stalled_host(fresh_cluster: LabCluster) -> None:
+    """Stabilize waits only briefly for the watchdog, but the host gets its full time."""
+    host = beta(fresh_cluster)
+    with start_master(fresh_cluster, "--timeout", "3600") as master:
+        stalled = (agent(master, host), master.pids()["watchdog 1"])
+        for pid in stalled:
+            host.signal(pid, signal.SIGSTOP)
+        master.signal("server 1", signal.SIGKILL)
+        master.send("stabilize\n")
+        time.sleep(6)  # the stall itself
+        for pid in stalled[::-1]:
+            host.signal(pid, signal.SIGCONT)
+        output = master.do("createConnection 11 0\nget 11 a")
+        assert (output.stdout, deaths(output.errors)) == (b"a:1\n", ["server 1"])
 
 
 def test_frozen_agent_cannot_start_clients(fresh_cluster: LabCluster) -> None:
