@@ -164,8 +164,8 @@ MUTANTS = [
     ),
     Mutant(
         "a stopped run leaves part of a batch",
-        "control/cluster.py",
-        "if self._unfinished_batch is not None:",
+        "control/batches.py",
+        "if self._unfinished is not None:",
         "if False:",
         fails(
             "master/test_atomic_batches.py::test_stopped_run_leaves_no_part_of_a_batch[2]",

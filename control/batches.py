@@ -1,4 +1,4 @@
-"""The RPC side of the master's batches; protocol/batch.py has the logic."""
+"""The master's side of batches: their routes, their timestamps and their calls. protocol/batch.py has the logic."""
 
 from __future__ import annotations
 
@@ -7,14 +7,95 @@ from contextlib import suppress
 
 import msgpack
 
+from control import trace_events
 from control.concurrent_calls import CallResults, await_answers, send
-from control.membership import Membership
+from control.hybrid_clock import HybridClock
+from control.membership import Membership, State
+from control.script_reader import ScriptStep
 from control.settings import Settings
 from control.supervisor import Supervisor
 from formats.limits import BATCH_TIMEOUTS
 from formats.wal import StorageError
-from protocol.batch import MemberAnswer
-from rpc import transport
+from protocol.batch import Batch, Committed, Discarded, MemberAnswer, Route
+from rpc import tracing, transport
+
+
+class Batches:
+    """Runs the batches of a cluster, one at a time."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        members: Membership,
+        supervisor: Supervisor,
+        clock: HybridClock,
+        warn: Callable[[str], None],
+    ) -> None:
+        self._settings = settings
+        self._members = members
+        self._supervisor = supervisor
+        self._clock = clock
+        self._warn = warn
+        self._calls: BatchCalls
+        self._unfinished: tuple[set[int], int] | None = None  # that batch's servers and its id
+
+    def new(self, explains_err_dep: bool, predicts_misses: bool) -> Batch:
+        """Return an empty batch that knows which commands it can accept.
+
+        With *explains_err_dep*, every ERR_DEP is a miss, since the explanation needs the stores as that get left them.
+        With *predicts_misses*, the gets of a client whose last get missed are not accepted.
+        """
+        return Batch(lambda client_id: self._route(client_id, explains_err_dep, predicts_misses))
+
+    def _route(self, client_id: int, explains_err_dep: bool, predicts_misses: bool) -> Route | None:
+        """Return where a client's sub-batch goes, or None if its commands must run alone."""
+        client = self._members.clients.get(client_id)
+        servers = list(self._members.servers_of(client)) if client is not None and client.is_presumed_alive else []
+        if client is None or not servers or State.POSTPONED in (client.state, servers[0].state):
+            return None
+        shapes = self._members.shapes
+        if shapes is not None and shapes.has_shape(client_id, client.connections):
+            return None  # one slow client would keep all the others waiting
+        can_miss = explains_err_dep or len(servers) > 1
+        return Route(servers[0].id, can_miss, can_miss and predicts_misses and client.first_server_was_stale)
+
+    def report_new_deaths(self) -> None:
+        """Report new deaths. Those found in a discarded batch still wait for a command that uses the dead process."""
+        self._supervisor.report_deaths(used=())
+
+    def start(self, batch: Batch, steps: list[ScriptStep]) -> bool:
+        """Send a batch without waiting. Return False, having sent nothing, if a failure now rules the batch out.
+
+        Its *steps* are needed only in a traced run.
+        """
+        routes = batch.routes()
+        if routes is None:
+            return False
+        try:
+            first = self._clock.next(batch.size)
+            batch_id = self._clock.next()
+        except StorageError:
+            return False
+        if tracing.on:
+            trace_events.record_batch(steps)
+            tracing.event("issued", timestamps=list(range(first, first + batch.size)))
+        self._calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
+        self._unfinished = {route.server for route in routes.values()}, batch_id
+        batch.start(self._calls, batch_id, first, routes)
+        return True
+
+    def finish(self, batch: Batch) -> Committed | Discarded:
+        """Wait for a batch, and commit or discard it. Processes that fail are reported by later commands."""
+        result = batch.finish(self._calls)
+        self._unfinished = None
+        if isinstance(result, Discarded):
+            tracing.event("discarded", first=batch.timestamps.start, count=batch.size, cause=result.cause)
+        return result
+
+    def abandon(self) -> None:
+        """Remove an undecided batch from persisted stores, if there is one. Call this when the run stops."""
+        if self._unfinished is not None:
+            self._calls.abandon(*self._unfinished)
 
 
 class BatchCalls:
