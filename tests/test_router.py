@@ -294,10 +294,13 @@ def test_cut_and_restore() -> None:
     links = table_of(0, 1, 2)
     links.cut(2, 0)
     assert links == {0: {1}, 1: {0, 2}, 2: {1}}
+    assert not links.are_linked(0, 2) and not links.are_linked(2, 0)
+    assert links.are_linked(0, 1) and links.are_linked(1, 2)
     links.cut(0, 1)
     assert links == {0: set(), 1: {2}, 2: {1}}
     links.restore(0, 2)
     assert links == {0: {2}, 1: {2}, 2: {0, 1}}
+    assert links.are_linked(0, 2) and not links.are_linked(0, 1)
 
 
 @pytest.mark.parametrize("who", [0, 1])
