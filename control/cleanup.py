@@ -5,7 +5,8 @@ This module must work without any installed packages.
 A master is recognized by its command line: Python running this checkout's master.py or `daadkvs`. A run is recognized
 by its directory (control/run_directory.py), whose file `owner` names the master and the session of the other processes.
 It is also their working directory. macOS doesn't expose working directories, so there the session alone decides, and a
-master without a run directory is found only if its command line has an absolute path.
+master without a run directory is found only if its command line has an absolute path. If a run's directory has
+been emptied, its processes can be recognized only by their titles, which need setproctitle.
 
 Remote processes exit by themselves when their master is gone. An unreachable host is reported, because its state is
 unknown.

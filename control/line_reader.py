@@ -21,7 +21,10 @@ MAX_READY_READS = 64
 """The most reads that `LineReader.ready` makes, so that a huge line can't delay pending output."""
 
 CTRL_Z_SECONDS = 0.5
-"""How long a line that ends in Ctrl-Z waits for the end of the input. Its writer may be waiting for an answer."""
+"""How long a line that ends in Ctrl-Z waits for the end of the input, since its writer may be waiting for an answer.
+
+If the input is still open then, that Ctrl-Z wasn't final, and the line runs with it as data.
+"""
 
 TERMINAL_LINE_BYTES = 4094
 """The longest line that has certainly survived a terminal's own line editing. Linux keeps one byte more."""

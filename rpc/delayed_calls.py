@@ -7,7 +7,8 @@ until that is due. The callee is therefore busy no longer than usual, and the ca
 
 A call is a generator that yields the time at which to resume it, and holds no lock while suspended. During stabilize, a
 server interleaves many calls in one thread (`CallScheduler`). Gossip has a thread per call. A client has only one call,
-and blocks on it (`run_to_completion`).
+and blocks on it (`run_to_completion`). After Ctrl-C at the prompt, it thus keeps waiting for a slow link until the
+master sends it another command.
 """
 
 from __future__ import annotations

@@ -10,7 +10,16 @@
                                         NAMEs select its workloads; with --large, for 2,000 restarts and 1,000 servers
     scripts/bench.py --plot FILE        chart the figures against cluster and store size (needs matplotlib)
 
-docs/performance.md describes the method.
+docs/performance.md has the figures and the baselines.
+
+Most rows alternate a workload with its baseline several times, and report the median of the ratios, which needn't
+equal the ratio of the medians. Load distorts even ratios, so a fixed workload is timed before and after. A warning says
+if the machine's speed changed or other programs were busy.
+
+--release runs the same scripts in both checkouts, with gossip off. It compares the CPU time of all processes: the
+median ratio of 15 pairs of runs, or of 3 pairs if a run takes 6 s or more. For memory, it runs one pair, and adds up
+the peak resident sizes of the master, the servers and the clients, so a shared page counts several times. A goal such
+as "1.15 × 0.7.0" is checked only if the other checkout is that release.
 """
 
 from __future__ import annotations

@@ -97,7 +97,8 @@ def join_costs(sizes: list[int]) -> list[float]:
     """Return the total CPU seconds of one of the last joins, including its gossip, for each cluster size.
 
     The clusters run side by side and take turns. Much of a join is page allocation, which a virtual machine may do
-    several times more slowly once any program uses a few gigabytes.
+    several times more slowly once any program uses a few gigabytes. A small cluster on its own may thus join twice as
+    fast.
     """
     with ExitStack() as stack:
         masters = {size: stack.enter_context(timed_master()) for size in sizes}
