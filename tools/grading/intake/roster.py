@@ -57,6 +57,8 @@ class Student(NamedTuple):
     """Moodle only."""
     status: tuple[str, ...] = ()
     """Moodle only: the parts of the column Status, such as "Submitted for grading" and "2 hours late"."""
+    may_have_override: bool = False
+    """Moodle only: whether there is a column Due date. Moodle adds it for everyone if anyone has an override."""
 
 
 @dataclass(frozen=True)
@@ -150,5 +152,6 @@ def _student(kind: RosterKind, row: int, cells: Mapping[str, str]) -> Student | 
         return Student(row, name, cells["id"], logins) if cells["id"] else None
     if number := re.fullmatch(r"\D*(\d+)", cells["identifier"]):
         name, status = cells["full name"] or cells["identifier"], tuple(filter(None, cells["status"].split(" - ")))
-        return Student(row, name, number[1], logins, team=cells["group"], status=status)
+        has_due_date = "due date" in cells
+        return Student(row, name, number[1], logins, team=cells["group"], status=status, may_have_override=has_due_date)
     return None

@@ -16,6 +16,7 @@ from tools.grading.results.gradebook import Gradebook
 from tools.grading.results.scoring import SubmissionResult
 
 _CANVAS_GROUP = "no submission was found; in a group assignment, Canvas files it under another member"
+_NOT_OVERDUE = "no submission was found, but Moodle doesn't call it overdue; an override may have moved the due date"
 _ANONYMOUS = (
     "The download comes from Canvas's anonymous grading, which hides whose work each file is, so it can't fill a "
     "gradebook. Download the submissions again once Canvas shows the names."
@@ -146,6 +147,8 @@ class Marksheet:
         if _may_have_work(student):
             problem = f"no submission was found, but the status in Moodle is {' - '.join(student.status)!r}"
             return Submission(student.name, problem=problem, fault=Fault.REVIEW)
+        if student.may_have_override and not _is_overdue(student):
+            return Submission(student.name, problem=_NOT_OVERDUE, fault=Fault.REVIEW)
         doubts = (_CANVAS_GROUP,) if self._may_hide_members else ()
         return Submission(student.name, problem="nothing was handed in", fault=Fault.EMPTY, doubts=doubts)
 
@@ -166,6 +169,10 @@ def _may_have_work(student: Student) -> bool:
     """Check whether Moodle says that a student has handed something in, or may still do so."""
     has_extension = any(part.startswith("Extension granted") for part in student.status)
     return has_extension or (bool(student.status) and student.status[0] != NO_SUBMISSION)
+
+
+def _is_overdue(student: Student) -> bool:
+    return any(part.startswith("Assignment is overdue") for part in student.status)
 
 
 def _is_unfinished(student: Student) -> bool:

@@ -108,6 +108,20 @@ def fill_in(folder: Path, rows: list[list[object]], files: dict[str, int]) -> tu
     return [row[-1] for row in read_roster(folder / "upload.csv").rows], listed
 
 
+@pytest.mark.parametrize(("column", "not_overdue"), [("Due date", ""), ("Last modified (grade)", "0.00")])
+def test_with_due_dates_only_overdue_work_gets_zero(tmp_path: Path, column: str, not_overdue: str) -> None:
+    rows: list[list[object]] = [
+        ["Identifier", "Full name", "Username", "Status", column, "Maximum Grade", "Grade"],
+        ["Participant 1", "Ann", "ann", "Submitted for grading", "1 May", "10", ""],
+        ["Participant 2", "Bob", "bob", "No submission - Assignment is overdue by: 2 days -  - ", "1 May", "10", ""],
+        ["Participant 3", "Cy", "cy", "No submission -  - ", "1 June", "10", ""],
+        ["Participant 4", "Di", "di", "No submission", "", "10", ""],
+    ]
+    cells, listed = fill_in(tmp_path, rows, {"Ann_1_assignsubmission_file_master.py": LINES})
+    assert cells[1:] == ["10.00", "0.00", not_overdue, not_overdue]
+    assert [*listed.values()] == [not cell for cell in cells[1:]]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("platform", ["Canvas", "Moodle", "Moodle teams"])
 @pytest.mark.parametrize("is_certain", [True, False], ids=["certain", "doubtful"])
