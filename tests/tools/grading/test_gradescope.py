@@ -9,6 +9,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import zipfile
 from collections.abc import Iterator
@@ -146,6 +147,26 @@ def test_problem_is_shown(tests: Path, tmp_path: Path) -> None:
     found = gradescope(tests, hand_in(tmp_path / "ann", {"a.py": CORRECT, "b.py": CORRECT}))
     assert (found["score"], found["tests"]) == (0, [])
     assert found["output"] == "the program is ambiguous: the candidates are a.py and b.py"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("executable", [False, True])
+def test_python_program_gets_the_chosen_interpreter(tests: Path, tmp_path: Path, executable: bool) -> None:
+    """/bin/false stands for a `python3` that is too old."""
+    ann = hand_in(tmp_path / "ann", {"master.py": f"#!/bin/false\n{CORRECT}"}, executable)
+    assert gradescope(tests, ann)["tests"][0]["status"] == "passed"
+
+
+@pytest.mark.long
+def test_wrapper_can_import_the_packages_of_the_chosen_interpreter(tests: Path, tmp_path: Path) -> None:
+    root = tmp_path / "autograder"
+    hand_in(root / "submission", {"master": f"#!/bin/sh\n{base_python()} -c 'import rpyc' && echo a:b\n"})
+    grade(tests, "-o", tmp_path / "packed.zip", script="autograder.py")
+    shutil.unpack_archive(tmp_path / "packed.zip", root / "source")
+    hand_in(root / "source", {"interpreter": sys.executable})
+    variables = {"PATH": "/usr/bin:/bin", "AUTOGRADER_ROOT": str(root)}
+    subprocess.run(["sh", root / "source" / "run_autograder"], env=variables, timeout=LIMIT_SECONDS, check=True)
+    assert read_results(tests)["tests"][0]["status"] == "passed"
 
 
 @pytest.mark.long

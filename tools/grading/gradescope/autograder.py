@@ -9,6 +9,7 @@ import json
 import os
 import pwd
 import signal
+import sys
 import time
 import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from formats.text import listed, printable
+from tools.grading.intake.interpreters import own_packages
 from tools.grading.intake.submissions import Fault, Submission, choose_python, prepare
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
@@ -65,8 +67,9 @@ def main(source: Path, root: Path, started: float) -> int:
         if name.casefold() in submitters:
             rules = rules.changed(overrides)
     environment = root / "python" / "bin" / "python3"  # setup.sh creates it if there are requirements.
-    python = choose_python(str(environment)) if environment.exists() else None
-    submission = Submission("submission", root / "submission", rules)
+    python = choose_python(str(environment)) if environment.exists() else sys.executable  # setup.sh chose it.
+    packages = () if environment.exists() else own_packages()  # for a wrapper that starts another Python
+    submission = Submission("submission", root / "submission", rules, packages=packages)
     finished: dict[int, CaseResult] = {}
     _save(results, submission, cases, finished)
     workers = Workers(1, user=_student_user(), hidden=[source / PREPARED, results.parent, metadata])
