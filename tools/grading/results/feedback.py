@@ -18,7 +18,7 @@ from tools.grading.intake.roster import normalise
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import NOTHING, Difference, Mark
 from tools.grading.results.explain import reference_timeline
-from tools.grading.results.reporters import hidden_subtotal, printable, repeated_errors, summary
+from tools.grading.results.reporters import hidden_subtotal, made_unique, printable, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
 from tools.grading.running.grader_failures import concerning
 from tools.report.builder import PRINTED_BYTES
@@ -58,12 +58,8 @@ figure { margin: 1rem 0; overflow-x: auto }
 
 def page_paths(folder: Path, titles: Iterable[str]) -> Iterator[Path]:
     """Yield a different path for the page of each title."""
-    taken: set[str] = set()
-    for number, title in enumerate(titles, 1):
-        name = title.replace("/", "-")
-        while normalise(name) in taken:  # The pages may be copied to a file system that ignores letter case.
-            name += f" ({number})"
-        taken.add(normalise(name))
+    names = (title.replace("/", "-") for title in titles)
+    for name in made_unique(names, key=normalise):  # The pages may be copied to a file system that ignores letter case.
         yield folder / f"{name}.html"
 
 

@@ -11,7 +11,7 @@ import io
 import json
 import os
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -51,6 +51,16 @@ def write(
         return
     with open(path, "a" if format_name == "summary" else "w", encoding="utf-8") as file:
         file.write(content)
+
+
+def made_unique(titles: Iterable[str], key: Callable[[str], str] = str) -> Iterator[str]:
+    """Yield each title, with its position appended if an earlier one has the same *key*."""
+    taken: set[str] = set()
+    for number, title in enumerate(titles, 1):
+        while key(title) in taken:
+            title += f" ({number})"
+        taken.add(key(title))
+        yield title
 
 
 # -- text ---------------------------------------------------------------------------------------------------
