@@ -63,6 +63,11 @@ def made_unique(titles: Iterable[str], key: Callable[[str], str] = str) -> Itera
         yield title
 
 
+def _with_titles(results: Sequence[SubmissionResult]) -> Iterator[tuple[str, SubmissionResult]]:
+    """Pair each result with a title that no other has."""
+    return zip(made_unique(result.title for result in results), results, strict=True)
+
+
 # -- text ---------------------------------------------------------------------------------------------------
 
 
@@ -221,10 +226,10 @@ def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
     rows = csv.writer(buffer, lineterminator="\n")
     rows.writerow(["submission", "score", *(_escape_formula(case.name) for case in cases), "problem"])
     rows.writerow(["(points)", total_points(cases), *(case.settings.points for case in cases), ""])
-    for result in results:
+    for title, result in _with_titles(results):
         scores = [item.score for item in result.cases] or [0] * len(cases)
         message = result.problem or " ".join(result.notes)
-        name = f"'{result.name}" if _is_converted(result.name) else _escape_formula(result.name)
+        name = f"'{title}" if _is_converted(title) else _escape_formula(title)
         rows.writerow([name, result.score, *scores, _escape_formula(message)])
     text = buffer.getvalue()
     return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
@@ -270,12 +275,12 @@ def junit(results: Sequence[SubmissionResult]) -> str:
         return case if result.passed else failed(case, summary(result), "\n".join(failure_details(result)))
 
     document = JUnitXml("grading")
-    for result in results:
-        suite = TestSuite(printable(result.name))
+    for title, result in _with_titles(results):
+        suite = TestSuite(printable(title))
         if result.problem:
-            suite.add_testcase(failed(TestCase("submission", printable(result.name)), result.problem, ""))
+            suite.add_testcase(failed(TestCase("submission", printable(title)), result.problem, ""))
         for item in result.cases:
-            suite.add_testcase(tested(result.name, item))
+            suite.add_testcase(tested(title, item))
         document.add_testsuite(suite)
     buffer = io.BytesIO()
     document.write(buffer)
