@@ -235,10 +235,13 @@ def to_csv(results: Sequence[SubmissionResult], cases: Sequence[Case]) -> str:
     return text if text.isascii() else f"\ufeff{text}"  # the byte-order mark tells Excel that this is UTF-8
 
 
+_BEFORE_FORMULA = re.compile(r'(^|; *)(?=[ "]*[=+@-])')
+"""In many locales, spreadsheets split at semicolons, and so begin a cell in the middle of ours, even a quoted one."""
+
+
 def _escape_formula(text: str) -> str:
-    """Escape text that a spreadsheet would treat as a formula."""
-    text = printable(text)
-    return f"'{text}" if text[:1] in ("=", "+", "-", "@") else text
+    """Put an apostrophe before text that a spreadsheet would treat as a formula."""
+    return _BEFORE_FORMULA.sub(r"\1'", printable(text))
 
 
 _DATE_OR_NUMBER = re.compile(

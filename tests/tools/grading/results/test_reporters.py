@@ -36,3 +36,14 @@ def test_junit_tells_namesakes_apart(namesakes: list[SubmissionResult]) -> None:
     document = ElementTree.fromstring(junit(namesakes))
     assert [suite.get("name") for suite in document.iter("testsuite")] == TITLES
     assert [test.get("classname") for test in document.iter("testcase")] == TITLES
+
+
+@pytest.mark.parametrize("text", ["a;=1+1;", "a, b;+1", "a;;-1;@b", 'a;"=1+1";', "a; =1+1", "a\t=1+1"])
+def test_csv_has_no_formula_with_any_delimiter(text: str) -> None:
+    lines = to_csv([SubmissionResult(text, (), text)], []).splitlines()
+    cells = [cell for delimiter in ",;\t" for row in csv.reader(lines, delimiter=delimiter) for cell in row]
+    assert [cell for cell in cells if cell.lstrip().startswith(("=", "+", "-", "@"))] == []
+
+
+def test_csv_keeps_ordinary_semicolons() -> None:
+    assert to_csv([SubmissionResult("a;b", (), "x=1; y-z")], []).endswith("\na;b,0,x=1; y-z\n")
