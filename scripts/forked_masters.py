@@ -20,6 +20,7 @@ from typing import NamedTuple, NoReturn
 import master
 from control.hosts import load_roles
 from rpc import module_output
+from scripts.stopping import END_TIMEOUT_SECONDS, SignalRelay, deferred_signals
 
 
 def preload() -> None:
@@ -40,10 +41,6 @@ def run_master(options: Sequence[str]) -> NoReturn:
         traceback.print_exc()
     finally:
         os._exit(status if isinstance(status, int) else 1)
-
-
-END_TIMEOUT_SECONDS = 5.0
-"""The grace period between SIGTERM and SIGKILL for a run that has timed out."""
 
 
 class ScriptJob(NamedTuple):
@@ -67,7 +64,10 @@ class JobResult(NamedTuple):
 class _Run:
     """A run in progress."""
 
-    def __init__(self, number: int, job: ScriptJob, time_limit: float, run_master: Callable[[], NoReturn]) -> None:
+    def __init__(
+        self, number: int, job: ScriptJob, time_limit: float, run_master: Callable[[], NoReturn], relay: SignalRelay
+    ) -> None:
+        self._relay = relay
         self.number = number
         self.job = job
         self.started = time.monotonic()
@@ -75,9 +75,11 @@ class _Run:
         self.timed_out = False
         sys.stdout.flush()  # don't duplicate buffered output in the child
         self.ended, alive = os.pipe()  # reaches end of file when the master exits
-        self.pid = os.fork()
-        if self.pid == 0:
-            _run_child(job, run_master)
+        with deferred_signals():
+            self.pid = os.fork()
+            if self.pid == 0:
+                _run_child(job, run_master, relay)
+            relay.children.add(self.pid)
         os.close(alive)
 
     def end(self) -> None:
@@ -89,15 +91,16 @@ class _Run:
     def result(self) -> JobResult:
         """Wait for the run to exit and return its result."""
         status = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+        self._relay.children.remove(self.pid)
         os.close(self.ended)
         status = status if status >= 0 else 128 - status
         return JobResult(self.job.script, status, time.monotonic() - self.started, self.timed_out)
 
 
 def run_all(
-    jobs: list[ScriptJob], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn]
+    jobs: list[ScriptJob], max_parallel: int, time_limit: float, run_master: Callable[[], NoReturn], relay: SignalRelay
 ) -> Iterator[JobResult]:
-    """Run the jobs and yield their results in order. Closing the iterator stops any that are still running.
+    """Run the jobs and yield their results in order. The *relay* stops any that are left running.
 
     *time_limit* is in seconds per run. *run_master* is called in each forked child, with the script on stdin. The
     calling process must be single-threaded.
@@ -107,32 +110,27 @@ def run_all(
     running: dict[int, _Run] = {}
     results: dict[int, JobResult] = {}
     poller = select.poll()
-    try:
-        for number in range(len(jobs)):
-            while number not in results:
-                while waiting and len(running) < max_parallel:
-                    run = _Run(*waiting.pop(), time_limit, run_master)
-                    running[run.ended] = run
-                    poller.register(run.ended, select.POLLIN)
-                first = min(run.deadline for run in running.values())
-                for ended, _ in poller.poll(max(0.0, 1000 * (first - time.monotonic()))):
-                    poller.unregister(ended)
-                    run = running.pop(ended)
-                    results[run.number] = run.result()
-                for run in running.values():
-                    if time.monotonic() >= run.deadline:
-                        run.end()
-            yield results.pop(number)
-    finally:
-        for run in running.values():
-            run.end()
-        for run in running.values():
-            run.result()
+    for number in range(len(jobs)):
+        while number not in results:
+            while waiting and len(running) < max_parallel:
+                run = _Run(*waiting.pop(), time_limit, run_master, relay)
+                running[run.ended] = run
+                poller.register(run.ended, select.POLLIN)
+            first = min(run.deadline for run in running.values())
+            for ended, _ in poller.poll(max(0.0, 1000 * (first - time.monotonic()))):
+                poller.unregister(ended)
+                run = running.pop(ended)
+                results[run.number] = run.result()
+            for run in running.values():
+                if time.monotonic() >= run.deadline:
+                    run.end()
+        yield results.pop(number)
 
 
-def _run_child(job: ScriptJob, run_master: Callable[[], NoReturn]) -> NoReturn:
+def _run_child(job: ScriptJob, run_master: Callable[[], NoReturn], relay: SignalRelay) -> NoReturn:
     """Redirect the standard streams of a forked child and run the master."""
     try:
+        relay.prepare_child()
         for fd, path, flags in (
             (0, job.script, os.O_RDONLY),
             (1, job.out, os.O_WRONLY | os.O_CREAT | os.O_TRUNC),

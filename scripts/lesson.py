@@ -21,6 +21,7 @@ from console import environment
 environment.enter(__name__)
 
 import argparse
+import signal
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -33,6 +34,7 @@ from formats.text import NotTextError, clean, read_file, read_stream
 from scripts import check, report
 from scripts.generate import add_options
 from scripts.shared import ROOT, make_parser, run_main
+from scripts.stopping import SignalRelay, deferred_signals
 from tools.workload import Workload, WorkloadPlan
 
 DEFAULT_WORKLOAD = (
@@ -128,12 +130,18 @@ def _run(folder: Path, options: list[str]) -> int:
     """Run the script in *folder* and return the master's exit status. Raises OSError."""
     recorded = [f"--history={folder / 'history'}", f"--trace={folder / 'trace'}"]
     command = [sys.executable, "-E", f"{ROOT}/master.py", *options, *recorded, "--", str(folder / "script")]
-    with (folder / "printed").open("wb") as printed, subprocess.Popen(command, stdout=printed) as master:
-        try:
-            return master.wait()
-        except KeyboardInterrupt:
-            master.wait()  # the master received the signal too, and is cleaning up
-            raise
+
+    def prepare_master() -> None:
+        relay.prepare_child()
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until Python has started, as the launcher does
+
+    with (folder / "printed").open("wb") as printed, SignalRelay() as relay:
+        with deferred_signals():
+            master = subprocess.Popen(command, stdout=printed, preexec_fn=prepare_master)
+            relay.children.add(master.pid)
+        status = master.wait()
+        relay.children.remove(master.pid)
+    return status
 
 
 if __name__ == "__main__":

@@ -30,6 +30,7 @@ from control.examples import script_path
 from formats.output_paths import OutputError, check_outputs
 from scripts.forked_masters import JobResult, ScriptJob, preload, run_all, run_master
 from scripts.shared import at_least, make_parser, run_main
+from scripts.stopping import SignalRelay
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -68,9 +69,10 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         parser.error(str(error))
     failed = False
     preload()
-    for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options)):
-        print(_as_json(result) if arguments.json else _as_line(result), flush=True)
-        failed = failed or result.status != 0
+    with SignalRelay() as relay:
+        for result in run_all(jobs, arguments.jobs, arguments.time_limit, lambda: run_master(options), relay):
+            print(_as_json(result) if arguments.json else _as_line(result), flush=True)
+            failed = failed or result.status != 0
     return 1 if failed else 0
 
 

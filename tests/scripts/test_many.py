@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +11,7 @@ from pathlib import Path
 import pytest
 from support import forking
 
-from tools.dev.driver import ROOT, run, run_directory, wait_until
+from tools.dev.driver import ROOT, run
 
 MANY = [sys.executable, str(ROOT / "scripts" / "many.py")]
 UP = "joinServer 0\njoinClient 5 0\n"
@@ -65,19 +64,6 @@ def test_timeout_stops_only_the_slow_run(folder: Path, tmp_path: Path) -> None:
     (ended,) = [line for line in done.stdout.splitlines() if "timed out" in line]
     assert ended.startswith(f"{folder}/long.txt: timed out")
     assert len(done.stdout.splitlines()) == len(SCRIPTS) + 1
-
-
-def test_ctrl_c_stops_all_runs(folder: Path) -> None:
-    (folder / "long.txt").write_text(UP + "put 5 k v\nget 5 k\n" * 1_000_000)
-    process = subprocess.Popen([*MANY, folder / "long.txt", "--", "--no-pipeline"], stderr=subprocess.PIPE, text=True)
-    children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
-    wait_until(lambda: children.read_text() and run_directory(int(children.read_text())), "the run to be up")
-    directory = run_directory(int(children.read_text()))
-    process.send_signal(signal.SIGINT)
-    assert process.communicate()[1] == ""
-    assert process.returncode == 130
-    assert directory is not None
-    wait_until(lambda: not directory.exists(), "the run to be gone")
 
 
 @pytest.mark.parametrize(

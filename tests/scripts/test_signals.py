@@ -1,0 +1,101 @@
+"""A tool that is stopped by a signal leaves no process, and no half of an output."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from rpc.process_table import children, descendants
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, send_signal, state, wait_until
+
+pytestmark = pytest.mark.long
+
+STATUSES = {signal.SIGINT: 130, signal.SIGTERM: -signal.SIGTERM, signal.SIGHUP: -signal.SIGHUP}
+"""The exit status of a tool, as `subprocess` reports it."""
+
+ENDLESS = "joinServer 0\njoinServer 1\njoinClient 5 0\nshapeConnection 0 1 500ms\n" + "put 5 k v\nstabilize\n" * 5000
+
+each_signal = pytest.mark.parametrize("signum", STATUSES, ids=lambda signum: signum.name)
+each_tool = pytest.mark.parametrize("tool", ["many", "lesson"])
+only_linux = pytest.mark.skipif(sys.platform != "linux", reason="not applicable: only Linux has a parent-death signal")
+
+
+def has_ended(*pids: int) -> bool:
+    return all(state(pid) in "xXZ" for pid in pids)
+
+
+@contextmanager
+def started(*command: str | Path, cwd: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a command in a process group of its own, and kill that group at the end."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, cwd=cwd, stdin=pipe, stdout=pipe, stderr=pipe, process_group=0) as process:
+        try:
+            yield process
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+@contextmanager
+def running(tool: str, folder: Path, *wrapper: str) -> Iterator[tuple[subprocess.Popen[bytes], list[int]]]:
+    """Start a tool on a script that takes hours, and yield it and its masters once they have started servers.
+
+    At the end, wait until those runs have left nothing.
+    """
+    (folder / "endless.txt").write_text(ENDLESS)
+    more = ["endless.txt", "--jobs=2", "--time-limit=9999"] if tool == "many" else []
+    with started(
+        *wrapper, sys.executable, ROOT / "scripts" / f"{tool}.py", "endless.txt", *more, cwd=folder
+    ) as process:
+
+        def masters() -> list[int]:
+            return [pid for pid in children(process.pid) if len(descendants(pid)) >= 6]
+
+        wait_until(lambda: len(masters()) == (2 if more else 1), "the clusters")
+        pids, directories = descendants(process.pid), [*map(run_directory, masters())]
+        yield process, masters()
+        wait_until(lambda: has_ended(*pids) and not any(map(Path.exists, directories)), "the end of the runs")
+
+
+@each_tool
+@each_signal
+@pytest.mark.parametrize("send", [os.kill, os.killpg], ids=["tool", "group"])
+def test_masters_end_before_the_tool(tool: str, signum: signal.Signals, send, tmp_path: Path) -> None:
+    with running(tool, tmp_path) as (process, masters):
+        directories = [*map(run_directory, masters)]
+        send(process.pid, signum)
+        assert process.wait(LIMIT_SECONDS) == STATUSES[signum]
+        assert has_ended(*masters) and not any(map(Path.exists, directories))
+        assert process.communicate() == (b"", b"")
+
+
+def test_master_that_does_not_react_is_killed(tmp_path: Path) -> None:
+    with running("lesson", tmp_path) as (process, (master,)):
+        send_signal(master, signal.SIGSTOP, "the master")
+        process.terminate()
+        assert process.wait(LIMIT_SECONDS) == -signal.SIGTERM
+        assert has_ended(master)
+
+
+@each_tool
+def test_ignored_sighup_stays_ignored(tool: str, tmp_path: Path) -> None:
+    with running(tool, tmp_path, "sh", "-c", 'trap "" HUP; exec "$@"', "sh") as (process, masters):
+        os.killpg(process.pid, signal.SIGHUP)
+        for master in masters:
+            os.kill(master, signal.SIGTERM)
+        output, _ = process.communicate(timeout=LIMIT_SECONDS)
+        assert (process.returncode, output.count(b"status 143")) == ((1, 2) if tool == "many" else (143, 0))
+
+
+@only_linux
+@each_tool
+def test_masters_end_with_a_killed_tool(tool: str, tmp_path: Path) -> None:
+    with running(tool, tmp_path) as (process, _):
+        process.kill()
