@@ -15,13 +15,14 @@ environment.enter(__name__)
 import argparse
 import secrets
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from string import Template
 
 from formats.output_paths import OutputError, check_outputs
 from scripts.shared import at_least, called, make_parser, run_main
-from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, write_private_tests
+from scripts.stopping import deferred_signals
+from tools.grading.hidden_tests import MAX_HIDDEN_TESTS, private_tests
 from tools.grading.judging.case import Case
 from tools.grading.judging.suite import ASSIGNMENT, FILE, read_suite
 from tools.grading.results.scoring import total_points
@@ -47,12 +48,11 @@ def main(argv: Sequence[str] | None = None, prog: str | None = None) -> int:
             parser.exit(2, f"error: {path} already exists\n")
     try:
         check_outputs(folders=[options.folder])
-        _write_tests(tests, options)
-        handout.write_text(_handout(options), "utf-8")
+        folders = {tests: _public_tests(options), options.folder: {handout.name: _handout(options).encode()}}
         if options.hidden:
-            write_private_tests(
-                private, tests, options.hidden, secrets.randbits(56) if options.seed is None else options.seed
-            )
+            seed = secrets.randbits(56) if options.seed is None else options.seed
+            folders[private] = private_tests(folders[tests], options.hidden, seed)
+        _write(folders)
     except OutputError as error:
         parser.exit(2, f"error: {error}\n")
     except OSError as error:
@@ -106,19 +106,27 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
     return parser
 
 
-def _write_tests(folder: Path, options: argparse.Namespace) -> None:
-    folder.mkdir(parents=True)
-    for part in ["tests", "durability"] if options.durable else ["tests"]:
-        for path in (ASSIGNMENT / part).iterdir():
-            (folder / path.name).write_bytes(path.read_bytes())
-    settings = (folder / FILE).read_text("utf-8")
+def _write(folders: Mapping[Path, Mapping[str, bytes]]) -> None:
+    """Create files, given by folder and name. A signal waits until all are complete. Raises OSError."""
+    with deferred_signals():
+        for folder, files in folders.items():
+            folder.mkdir(parents=True, exist_ok=True)
+            for name, content in files.items():
+                with (folder / name).open("xb") as file:
+                    file.write(content)
+
+
+def _public_tests(options: argparse.Namespace) -> dict[str, bytes]:
+    """Return the files of the suite, by name."""
+    parts = ["tests", "durability"] if options.durable else ["tests"]
+    files = {path.name: path.read_bytes() for part in parts for path in (ASSIGNMENT / part).iterdir()}
     if options.durable:
-        settings = settings.replace("durable = false", "durable = true")
+        files[FILE] = files[FILE].replace(b"durable = false", b"durable = true")
     if not options.client_cache:
-        settings = settings.replace("client_cache = true", "client_cache = false")
+        files[FILE] = files[FILE].replace(b"client_cache = true", b"client_cache = false")
     if options.allow_err_key:
-        settings = settings.replace("allow_err_key = false", "allow_err_key = true")
-    (folder / FILE).write_text(settings, "utf-8")
+        files[FILE] = files[FILE].replace(b"allow_err_key = false", b"allow_err_key = true")
+    return files
 
 
 def _handout(options: argparse.Namespace) -> str:

@@ -20,11 +20,13 @@ environment.enter(__name__)
 
 import argparse
 from collections.abc import Sequence
+from contextlib import nullcontext
 from pathlib import Path
 
 from formats.output_paths import OutputError, check_outputs
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
+from scripts.stopping import deferred_signals
 from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests
 from tools.grading.judging.suite import SuiteError, read_suite
 from tools.grading.results.explain import explain
@@ -68,7 +70,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     show_progress("")
     try:
         requirements = read_file(options.requirements) if options.requirements else None
-        pack(options.output, explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
+        archive = pack(explained, rules, suite.exceptions, _limits(options), options.total_time, requirements)
+        _write(options.output, archive)
     except OSError as error:
         parser.exit(2, f"error: {error.filename or options.output}: {error.strerror}\n")
     points = total_points(cases)
@@ -77,6 +80,12 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         names = ", ".join(map(printable, suite.exceptions))
         print(f"[submissions.NAME] settings apply to the Gradescope students with these names or emails: {names}")
     return 2 if suite.problems else 0
+
+
+def _write(path: Path, content: bytes) -> None:
+    """Write a file. A signal waits until it is complete, unless it is a pipe or a device, which can block for ever."""
+    with nullcontext() if path.exists() and not path.is_file() else deferred_signals():
+        path.write_bytes(content)
 
 
 def _report(severity: str, messages: Sequence[str]) -> None:

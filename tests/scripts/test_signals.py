@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
+from support.grades import SCRIPT, grade, hand_in
 
 from rpc.process_table import children, descendants
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, send_signal, state, wait_until
@@ -99,3 +100,51 @@ def test_ignored_sighup_stays_ignored(tool: str, tmp_path: Path) -> None:
 def test_masters_end_with_a_killed_tool(tool: str, tmp_path: Path) -> None:
     with running(tool, tmp_path) as (process, _):
         process.kill()
+
+
+SIGNAL_AT_OPEN = """
+import os, runpy, sys
+signum, opening, sys.argv = int(sys.argv[1]), sys.argv[2], sys.argv[3:]
+def hook(event, arguments):
+    if event == "open" and opening in "{} {}".format(*arguments):
+        os.kill(os.getpid(), signum)
+sys.addaudithook(hook)
+runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+"""Runs a program, and sends it a signal when it opens a file, which is given as a part of "PATH MODE"."""
+
+
+def interrupt(signum: int, opening: str, tool: str, *arguments: str | Path) -> int:
+    """Run a tool, with a signal when it opens a certain file, and return its exit status."""
+    command = [sys.executable, "-c", SIGNAL_AT_OPEN, f"{signum:d}", opening, ROOT / "scripts" / f"{tool}.py"]
+    return subprocess.run([*command, *arguments], capture_output=True, timeout=LIMIT_SECONDS).returncode
+
+
+def contents(folder: Path) -> dict[Path, bytes]:
+    return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@each_signal
+def test_assignment_is_written_whole_or_not_at_all(signum: signal.Signals, tmp_path: Path) -> None:
+    options = ["--hidden=1", "--seed=0"]
+    assert grade(tmp_path / "whole", *options, script="assignment.py").returncode == 0
+    for opening, expected in (("assignment/handout.md", {}), ("stopped/handout.md", contents(tmp_path / "whole"))):
+        assert interrupt(signum, opening, "assignment", tmp_path / "stopped", *options) == STATUSES[signum]
+        assert contents(tmp_path / "stopped") == expected
+
+
+@each_signal
+@pytest.mark.parametrize("has_begun", [False, True], ids=["while it packs", "while it writes"])
+def test_autograder_is_replaced_whole(signum: signal.Signals, has_begun: bool, tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+    assert grade(tests, "-o", tmp_path / "new.zip", script="autograder.py").returncode == 0
+    archive = hand_in(tmp_path, {"old.zip": "old"}) / "old.zip"
+    status = interrupt(signum, "old.zip w" if has_begun else "run_autograder", "autograder", tests, "-o", archive)
+    assert status == STATUSES[signum]
+    assert archive.read_bytes() == ((tmp_path / "new.zip").read_bytes() if has_begun else b"old")
+
+
+def test_autograder_can_be_stopped_while_it_waits_for_a_pipe(tmp_path: Path) -> None:
+    tests = hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
+    os.mkfifo(tmp_path / "fifo")
+    assert interrupt(signal.SIGTERM, "fifo", "autograder", tests, "-o", tmp_path / "fifo") == -signal.SIGTERM

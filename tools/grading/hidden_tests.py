@@ -15,19 +15,16 @@ from __future__ import annotations
 
 import math
 import re
-import shutil
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
-from pathlib import Path
 from typing import NamedTuple
 
 from formats.commands import Command
 from tools.grading.bug_search.portable import Commands
 from tools.grading.judging.script_rules import CLIENT_IDS, MAX_KEY_LENGTH, MAX_VALUE_LENGTH, SERVER_IDS
-from tools.grading.judging.settings import GENERATED_TAG, CaseSettings
-from tools.grading.judging.suite import FILE, make_case, read_settings, read_suite
-from tools.grading.results.scoring import total_points
+from tools.grading.judging.settings import GENERATED_TAG, CaseSettings, parse_settings
+from tools.grading.judging.suite import FILE, make_case
 from tools.grading.short_scripts import partitioned_scripts
 from tools.grading.wrong_stores import Bug, detects
 
@@ -41,28 +38,30 @@ _MAX_SPARE_CANDIDATES = 300
 _OUTAGE_CHOICE = 3
 """The number of candidates for each script with an outage."""
 
-_POINTS = re.compile(r"^#: points = .*$", re.MULTILINE)
+_POINTS = re.compile(rb"^#: points = (.*)$", re.MULTILINE)
 
 
-def write_private_tests(folder: Path, public: Path, count: int, seed: int) -> None:
-    """Copy the *public* suite and add *count* hidden tests, which get half of its points. Raises OSError."""
-    cases = read_suite(public).cases
-    scripts = hidden_scripts(count, seed, read_settings(public).defaults)
-    shutil.copytree(public, folder)
+def private_tests(public: Mapping[str, bytes], count: int, seed: int) -> dict[str, bytes]:
+    """Return the files of the *public* suite, by name, and *count* hidden tests, which get half of its points."""
+    scripts = hidden_scripts(count, seed, parse_settings(public[FILE].decode()).defaults)
     warning = (
         f"# Don't hand out this folder. Its hidden tests come from --seed {seed}.\n"
-        f"# If you change a setting here, change it in the students' {public.name}/{FILE} too.\n"
+        f"# If you change a setting here, change it in the students' tests/{FILE} too.\n"
     )
-    (folder / FILE).write_text(warning + (public / FILE).read_text("utf-8"), "utf-8")
-    for case in cases:
-        path = folder / f"{case.name}.txt"
-        path.write_text(_POINTS.sub(f"#: points = {case.settings.points / 2:g}", path.read_text("utf-8")), "utf-8")
-    hundredths, spare = divmod(round(50 * total_points(cases)), count)
+    files = {name: _POINTS.sub(_with_half_the_points, text) for name, text in public.items()}
+    files[FILE] = warning.encode() + public[FILE]
+    total = sum(float(points) for text in public.values() for points in _POINTS.findall(text))
+    hundredths, spare = divmod(round(50 * total), count)
     for index, script in enumerate(scripts):
         points = (hundredths + (index < spare)) / 100
         header = f'#: points = {points:g}\n#: visibility = "hidden"\n#: tags = ["{GENERATED_TAG}"]\n'
-        path = folder / f"hidden-{index + 1:0{len(str(count))}}.txt"
-        path.write_bytes(header.encode() + b"".join(command.line + b"\n" for command in script))
+        name = f"hidden-{index + 1:0{len(str(count))}}.txt"
+        files[name] = header.encode() + b"".join(command.line + b"\n" for command in script)
+    return files
+
+
+def _with_half_the_points(setting: re.Match[bytes]) -> bytes:
+    return b"#: points = %g" % (float(setting[1]) / 2)
 
 
 def hidden_scripts(count: int, seed: int, settings: CaseSettings) -> list[Commands]:

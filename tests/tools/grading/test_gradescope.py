@@ -126,7 +126,7 @@ def test_results_come_before_the_deadline(tests: Path, tmp_path: Path) -> None:
     cases = [replace(case, settings=replace(case.settings, timeout=1e5)) for case in read_suite(tests).cases]
     root = tmp_path / "autograder"
     hand_in(root / "submission", {"master": "#!/bin/sh\nsleep 100000\n"})
-    pack(tmp_path / "packed.zip", cases, SubmissionSettings(), {}, Limits(), total_seconds=1)
+    (tmp_path / "packed.zip").write_bytes(pack(cases, SubmissionSettings(), {}, Limits(), total_seconds=1))
     shutil.unpack_archive(tmp_path / "packed.zip", root / "source")
     hand_in(root / "source", {"interpreter": base_python()})
     variables = {"PATH": "/usr/bin:/bin", "AUTOGRADER_ROOT": str(root)}

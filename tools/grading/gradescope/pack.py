@@ -6,6 +6,7 @@ only the standard library and spends its time on the submission.
 
 from __future__ import annotations
 
+import io
 import json
 import zipfile
 from collections.abc import Iterable, Mapping, Sequence
@@ -60,15 +61,14 @@ def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], flo
 
 
 def pack(
-    path: Path,
     cases: Sequence[Case],
     rules: SubmissionSettings,
     exceptions: Mapping[str, Mapping[str, Any]],
     limits: Limits,
     total_seconds: float,
     requirements: bytes | None = None,
-) -> None:
-    """Write the zip file. Raises OSError.
+) -> bytes:
+    """Return the contents of the zip file. Raises OSError.
 
     *exceptions* overrides *rules* for individual students, by name or email address. *total_seconds* is Gradescope's
     timeout. *requirements* is a pip requirements file with the packages that submissions may import.
@@ -80,7 +80,8 @@ def pack(
         "limits": limits._asdict(),
         "deadline": max(_TIME_BUDGET * total_seconds, total_seconds - _RESERVE_SECONDS),
     }
-    with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name in ("setup.sh", "run_autograder"):
             _add(archive, name, Path(__file__).with_name(name).read_bytes(), 0o755)
         for package in ("tools", "formats", "rpc"):
@@ -90,6 +91,7 @@ def pack(
         if requirements is not None:
             _add(archive, "requirements.txt", requirements, 0o600)
         _add(archive, PREPARED, json.dumps(prepared, indent=1).encode(), 0o600)
+    return buffer.getvalue()
 
 
 def _add(archive: zipfile.ZipFile, name: str, data: bytes, mode: int) -> None:
