@@ -25,13 +25,31 @@ import sys
 import threading
 import weakref
 from contextlib import suppress
-from functools import cache
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, SupportsIndex
 
-if sys.version_info < (3, 11):  # noqa: UP036 - the importing interpreter may be older
-    raise ImportError("Daadkvs needs Python 3.11 or later")
 if TYPE_CHECKING:
     from typing import Self
+
+_HERE = os.path.dirname(os.path.realpath(__file__))
+_INSTALLED_APP = os.path.join(_HERE, "daadkvs", "app")
+_APP = _INSTALLED_APP if os.path.isdir(_INSTALLED_APP) else _HERE
+"""The directory that contains master.py."""
+
+
+def main() -> NoReturn:
+    """Replace this process with the `daadkvs` command, which ignores PYTHONPATH and modules in the current folder."""
+    if __name__ != "__main__":
+        os.environ["DAADKVS_COMMAND"] = "daadkvs"  # shown by --help
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until the command can handle Ctrl-C
+    os.execv(sys.executable, [sys.executable, "-E", os.path.join(_APP, "scripts", "subcommands.py"), *sys.argv[1:]])
+
+
+# Everything up to here must work in Python 3.8. The command then finds a newer one, or says that it needs one.
+if __name__ == "__main__":
+    main()
+if sys.version_info < (3, 11):  # noqa: UP036 - the importing interpreter may be older
+    raise ImportError("Daadkvs needs Python 3.11 or later")
 
 __all__ = [
     "Answer",
@@ -57,11 +75,6 @@ END_SECONDS = 10.0
 """How long a master may take to shut down before it is killed."""
 
 _READ_BYTES = 64 << 10
-
-_HERE = os.path.dirname(os.path.realpath(__file__))
-_INSTALLED_APP = os.path.join(_HERE, "daadkvs", "app")
-_APP = _INSTALLED_APP if os.path.isdir(_INSTALLED_APP) else _HERE
-"""The directory that contains master.py."""
 
 
 # -- results and errors ------------------------------------------------------------------------------------
@@ -513,7 +526,7 @@ def _decode_script(data: bytes) -> bytes:
     return data.replace(b"\r", b"\n")
 
 
-@cache
+@lru_cache
 def _load_module(*path: str) -> Any:
     """Import one of our files that needs no others, without adding to `sys.path` or `sys.modules`."""
     spec = importlib.util.spec_from_file_location(f"daadkvs_{path[-1].removesuffix('.py')}", os.path.join(_APP, *path))
@@ -796,21 +809,9 @@ def _detach_after_fork() -> None:
 os.register_at_fork(after_in_child=_detach_after_fork)
 
 
-# -- entry points ------------------------------------------------------------------------------------------
-
-
-def main() -> NoReturn:
-    """Replace this process with the `daadkvs` command, which ignores PYTHONPATH and modules in the current folder."""
-    if __name__ != "__main__":
-        os.environ["DAADKVS_COMMAND"] = "daadkvs"  # shown by --help
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])  # until the command can handle Ctrl-C
-    os.execv(sys.executable, [sys.executable, "-E", os.path.join(_APP, "scripts", "subcommands.py"), *sys.argv[1:]])
+# -- the pytest plugin -------------------------------------------------------------------------------------
 
 
 def pytest_configure(config: Any) -> None:
     """Register the `daadkvs_run` fixture. pytest calls this hook if Daadkvs is installed."""
     config.pluginmanager.register(_load_module("scripts", "fixtures.py"))
-
-
-if __name__ == "__main__":
-    main()

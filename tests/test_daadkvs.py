@@ -344,6 +344,20 @@ def test_imports_only_stdlib() -> None:
     assert loaded <= sys.stdlib_module_names
 
 
+AS_OLD = "import runpy, sys; sys.version_info = (3, 9, 6); runpy.run_module('daadkvs', run_name=sys.argv.pop(1))"
+
+
+@pytest.mark.long
+def test_old_python_can_run_the_module_but_not_import_it() -> None:
+    """The command has its own check of the version, like every program."""
+    ran, imported = (
+        subprocess.run([sys.executable, "-c", AS_OLD, name, "--version"], cwd=ROOT, capture_output=True, text=True)
+        for name in ("__main__", "daadkvs")
+    )
+    assert (ran.stdout.split()[:1], ran.stderr) == (["Daadkvs"], "")
+    assert imported.stderr.endswith("ImportError: Daadkvs needs Python 3.11 or later\n")
+
+
 @pytest.mark.long
 def test_matches_plain_output(daadkvs_run: Run) -> None:
     script = (ROOT / "examples" / "5-chain.txt").read_text()
