@@ -213,6 +213,10 @@ class Diagram(NamedTuple):
 
     svg: str
 
+    def __repr__(self) -> str:
+        return "<Diagram: shown only in HTML output; .svg has its source>"
+
+    # With a `_repr_svg_`, exporting a notebook to PDF would fail unless Inkscape is installed.
     def _repr_html_(self) -> str:
         return f'<div style="overflow: auto; max-height: 40em">{self.svg}</div>'
 

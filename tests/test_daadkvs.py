@@ -292,6 +292,8 @@ def test_history_report_and_diagram(daadkvs_run: Run, tmp_path: Path) -> None:
     for text in ("client 5", "server 1", "put 5 colour red", "get colour → ERR_DEP", "partition 1", "Read Your Writes"):
         assert text in diagram.svg
     assert diagram.svg in diagram._repr_html_()
+    assert re.fullmatch(r"<.{0,80}\.svg.{0,80}>", repr(diagram))
+    assert not hasattr(diagram, "_repr_svg_")  # a notebook's export to PDF would need Inkscape
     with pytest.raises(DaadkvsError, match="No such file or directory"):
         daadkvs_run.report(tmp_path / "nowhere" / "report.html")
 
