@@ -23,7 +23,9 @@ import signal
 import subprocess
 import sys
 import threading
+import warnings
 import weakref
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, SupportsIndex
@@ -75,6 +77,10 @@ END_SECONDS = 10.0
 """How long a master may take to shut down before it is killed."""
 
 _READ_BYTES = 64 << 10
+
+_RECORDING_GONE = "the recording is gone; a run's temporary files are deleted when its master exits"
+
+_MAX_LISTED_ERRORS = 5
 
 
 # -- results and errors ------------------------------------------------------------------------------------
@@ -240,8 +246,8 @@ class Run:
     ) -> None:
         """Start an empty cluster. Raises DaadkvsError.
 
-        *options* are passed to the master, for example "--timeout=2" or "--fsync=always". *trace* records the run,
-        which `history`, `report` and `diagram` require.
+        *options* are passed to the master, for example "--timeout=2" or "--fsync=always". Script files are refused; use
+        `script`. *trace* records the run, which `history`, `report` and `diagram` require.
         """
         arguments = []
         if gossip_interval is not None:
@@ -298,7 +304,7 @@ class Run:
         self, one: SupportsIndex, other: SupportsIndex, delay: str, jitter: str = "0ms", loss: str = "0%"
     ) -> Answer:
         """Add delay, jitter and message loss to a connection, for example "200ms", "50ms" and "10%"."""
-        return self._execute("shapeConnection", one, other, f"{delay} {jitter} {loss}")
+        return self._execute("shapeConnection", one, other, data=[_to_bytes(f"{delay} {jitter} {loss}")])
 
     def stabilize(self) -> Answer:
         """Wait until all servers that can reach each other hold the same store."""
@@ -319,14 +325,13 @@ class Run:
     def _execute_with_key(self, name: str, node: SupportsIndex, **data: bytes) -> Answer:
         """Send a script line if that expresses the key and value exactly, and a JSON object otherwise."""
         if _fits_on_line(**data):
-            return self._execute(name, node, *data.values())
-        node_id = int(node) if isinstance(node, Text) else operator.index(node)
+            return self._execute(name, node, data=data.values())
+        node_id = int(_to_id(name, node).decode("utf-8", "replace"))
         fields = {field: raw.decode("utf-8", "surrogateescape") for field, raw in data.items()}
         return self.command(json.dumps({"f": name, "ids": [node_id], **fields}))
 
-    def _execute(self, *words: SupportsIndex | Text) -> Answer:
-        encoded = [_to_bytes(word) if isinstance(word, Text) else b"%d" % operator.index(word) for word in words]
-        return self.command(b" ".join(encoded))
+    def _execute(self, name: str, *ids: SupportsIndex, data: Iterable[bytes] = ()) -> Answer:
+        return self.command(b" ".join([name.encode(), *(_to_id(name, node) for node in ids), *data]))
 
     def command(self, line: Text) -> Answer:
         """Execute one line of a script."""
@@ -342,6 +347,8 @@ class Run:
         *text* may have any encoding and line endings that a script file may have. All lines run even if some fail. With
         *check*, the first error is then raised, with all answers in `answers`.
         """
+        if isinstance(check, Text | bytearray | memoryview):
+            raise TypeError("script takes one script; its second argument, check, must be True or False")
         return self._run_lines(_decode_script(_to_bytes(text)), check)
 
     def _run_lines(self, lines: bytes, check: bool) -> list[Answer]:
@@ -428,8 +435,11 @@ class Run:
 
     def history(self) -> list[dict[str, Any]]:
         """Return the history so far: a header, then an entry for the start and the end of each command."""
-        with open(self._recording(self._history), encoding="ascii") as file:
-            *lines, _ = file.read().split("\n")  # another thread's command may have left half a line
+        try:
+            with open(self._recording(self._history), encoding="ascii") as file:
+                *lines, _ = file.read().split("\n")  # another thread's command may have left half a line
+        except FileNotFoundError:  # the master is cleaning up right now
+            raise DaadkvsError(_RECORDING_GONE) from None
         return [json.loads(line) for line in lines]
 
     def report(self, path: str | os.PathLike[str], title: str | None = None) -> None:
@@ -457,6 +467,8 @@ class Run:
             raise DaadkvsError("nothing is recorded: use Run(trace=True)")
         if not self._finalizer.alive:
             raise DaadkvsError("the run has ended, and its recording was deleted")
+        if not os.path.exists(path):
+            raise DaadkvsError(_RECORDING_GONE)
         return path
 
 
@@ -486,12 +498,19 @@ class Outcomes(NamedTuple):
 def outcomes(script: Text, limit: int = 1000, deaths: int = 0) -> Outcomes:
     """List up to *limit* possible outputs of the text of a script, without running it. Raises DaadkvsError.
 
-    With `deaths=1`, any one server may also crash between two commands.
+    With `deaths=1`, any one server may also crash between two commands. Lines that don't parse cause a warning, or an
+    error if no line is a command.
     """
     result = _run_tool("outcomes.py", "--json", f"--limit={limit}", f"--deaths={deaths}", "-", stdin=_to_bytes(script))
     if result.returncode not in (0, 1) or not result.stdout:  # 1 means that there are several outputs
         raise DaadkvsError(_failure_reason("outcomes", result.returncode, result.stderr).removeprefix("-: "))
     analysis = json.loads(result.stdout)
+    if errors := analysis.pop("syntax_errors", []):
+        more = len(errors) - _MAX_LISTED_ERRORS
+        listed = "\n".join(errors[:_MAX_LISTED_ERRORS]) + f"\nand {more} more" * (more > 0)
+        if not analysis.pop("has_commands"):
+            raise DaadkvsError(f"no line is a command; pass the text of a script, not its file name\n{listed}")
+        warnings.warn(f"these lines of the script have no effect:\n{listed}", stacklevel=2)
     return Outcomes(
         stdouts={_to_bytes(output["stdout"]) for output in analysis["outputs"]},
         is_always_the_same=analysis["same"],
@@ -557,6 +576,16 @@ def _to_bytes(text: Text) -> bytes:
     raise TypeError(f"expected str or bytes, not {type(text).__name__}")
 
 
+def _to_id(command: str, node: SupportsIndex | Text) -> bytes:
+    """Format an id for a script line. Raises DaadkvsError for text that would shift the other arguments."""
+    if not isinstance(node, Text):
+        return b"%d" % operator.index(node)
+    word = _to_bytes(node)
+    if len(word.decode("utf-8", "replace").split()) != 1:
+        raise DaadkvsError(f"{command}: not an id: {node!r:.80}")
+    return word
+
+
 def _from_json(text: str) -> Text:
     """Convert a key or value from JSON, where lone surrogates represent bytes that are not valid UTF-8."""
     raw = _to_bytes(text)
@@ -595,6 +624,7 @@ def _to_answer(message: dict[str, Any], events: tuple[Event, ...]) -> Answer:
 
 def _absolute_path(path: str | os.PathLike[str]) -> str:
     """Resolve a path as the command line does: expand `~`, unless a file with that literal name exists."""
+    path = os.fsdecode(path)
     return os.path.abspath(path if os.path.lexists(path) else os.path.expanduser(path))
 
 
@@ -615,9 +645,15 @@ def _program(*path: str) -> list[str]:
     return [venv_python if use_venv else sys.executable or "python3", "-E", os.path.join(_APP, *path)]
 
 
+def _child_environment() -> dict[str, str]:
+    """Return our variables, and one that tells a program that the API has started it (console/command_line.py)."""
+    return {**os.environ, "DAADKVS_FOR_API": "1"}
+
+
 def _run_tool(name: str, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     try:
-        return subprocess.run([*_program("scripts", name), *arguments], input=stdin, capture_output=True, check=False)
+        command = [*_program("scripts", name), *arguments]
+        return subprocess.run(command, input=stdin, capture_output=True, env=_child_environment(), check=False)
     except OSError as error:
         raise DaadkvsError(f"{name} could not be started: {error.strerror}") from error
 
@@ -672,6 +708,7 @@ class _MasterConnection:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
+                env=_child_environment(),
                 start_new_session=True,  # the caller's Ctrl-C must not reach the master
             )
         except OSError as error:

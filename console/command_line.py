@@ -24,6 +24,9 @@ LONG_DASHES = tuple("‐‑‒–—―−")
 COMMAND_VARIABLE = "DAADKVS_COMMAND"
 """The environment variable in which the launcher passes its own name, for --help."""
 
+API_VARIABLE = "DAADKVS_FOR_API"
+"""The private environment variable that daadkvs.py sets for the programs that it starts."""
+
 
 def seconds(text: str) -> float:
     """Parse a number of seconds, as an argparse type."""
@@ -92,7 +95,9 @@ class _PrintAndExit(argparse.Action):
         super().__init__(option_strings, argparse.SUPPRESS, nargs=0, default=argparse.SUPPRESS, help=help)
         self._text = text
 
-    def __call__(self, *_: Any) -> NoReturn:
+    def __call__(self, parser: argparse.ArgumentParser, *_: Any) -> NoReturn:
+        if API_VARIABLE in os.environ:
+            parser.exit(2, f"error: {self.option_strings[-1]} would only print a text, and start no cluster\n")
         try:
             write_all(1, self._text().encode())
         except OutputClosedError as error:
@@ -109,6 +114,8 @@ def parse(version: str) -> Arguments:
     # argparse takes only the first run of file names, and parse_intermixed_args mishandles `--` in several Pythons.
     arguments, rest = parser.parse_known_args(namespace=Arguments())
     arguments.scripts += parser.parse_args(rest).scripts
+    if os.environ.pop(API_VARIABLE, None):  # the run's other processes must not inherit it
+        _refuse_script_files(parser, arguments.scripts)
     if arguments.timeout < SHORTEST_TIMEOUT_SECONDS:
         parser.error(f"argument --timeout: must be at least {SHORTEST_TIMEOUT_SECONDS:g}")
     try:
@@ -121,6 +128,13 @@ def parse(version: str) -> Arguments:
         parser.error("argument --record: only with --json, which reports the paths of the recording")
     _check_engine(parser, arguments)
     return arguments
+
+
+def _refuse_script_files(parser: argparse.ArgumentParser, scripts: list[str]) -> None:
+    """Exit unless all commands come from stdin. The API would take the replies to a file's lines for its own."""
+    for name in scripts:
+        if name != "-" and os.path.realpath(name) != os.path.realpath("/dev/stdin"):
+            parser.exit(2, f"error: {name!r} is not an option; to run a script, pass its text to Run.script\n")
 
 
 def _check_engine(parser: argparse.ArgumentParser, arguments: Arguments) -> None:

@@ -19,17 +19,21 @@ from console import environment
 environment.enter(__name__, ("msgpack", "rpyc"))
 
 import json
+import select
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from checking.outcomes.analysis import LIMIT, outcomes
-from checking.outcomes.plan import check_line_count
+from checking.outcomes.plan import check_line_count, make_plan
 from checking.outcomes.render import page, text, to_dict
+from console.command_line import API_VARIABLE
 from control.examples import script_path
 from formats.commands import UnsupportedCommandError
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, read_file, read_stream
 from scripts.shared import at_least, make_parser, run_main
+from scripts.stopping import try_to_die_with_parent
 
 DEFAULT_SCHEDULES = 20
 
@@ -56,6 +60,8 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     add("--json", action="store_true", help="print one JSON object")
     add("--report", type=Path, metavar="FILE", help="also write an HTML report to FILE")
     arguments = parser.parse_args(argv)
+    if is_for_api := API_VARIABLE in os.environ:
+        _die_with_caller()
     try:
         check_outputs([arguments.report], inputs=[0 if arguments.script == "-" else arguments.script])
         script = read_stream(sys.stdin.buffer) if arguments.script == "-" else read_file(Path(arguments.script))
@@ -79,11 +85,28 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2
     if arguments.json:
-        print(json.dumps(to_dict(found, arguments.schedules)))
+        private_fields = _describe_syntax(script) if is_for_api and found.errors else {}
+        print(json.dumps(to_dict(found, arguments.schedules) | private_fields))
     else:
         for line in text(found, arguments.schedules):
             print(line)
     return 0 if found.is_always_the_same else 1
+
+
+def _die_with_caller() -> None:
+    """Make sure that the analysis doesn't outlive the call of `daadkvs.outcomes` that is reading our stdout."""
+    try_to_die_with_parent()
+    poller = select.poll()
+    poller.register(1, select.POLLERR)
+    if poller.poll(0):  # it has died already; our parent's pid can't show that, since it may be a wrapper of Python
+        sys.exit(2)
+
+
+def _describe_syntax(script: bytes) -> dict[str, Any]:
+    """Tell `daadkvs.outcomes` which lines don't parse, if any, and whether there are commands too."""
+    plan = make_plan(script)
+    errors = [f"line {line}: {error}" for line, error in plan.errors.items() if line not in plan.texts]
+    return {"syntax_errors": errors, "has_commands": bool(plan.texts)} if errors else {}
 
 
 if __name__ == "__main__":

@@ -125,6 +125,44 @@ def test_wrong_types(daadkvs_run: Run) -> None:
 
 
 @pytest.mark.long
+def test_id_as_text_must_be_one_word(daadkvs_run: Run) -> None:
+    """Otherwise the other arguments would shift."""
+    run = populate(daadkvs_run)
+    for call in (
+        lambda: run.put("5 a", "b", "c"),
+        lambda: run.put("5\xa0a", "b", "c"),
+        lambda: run.put(b"", "5", "b c"),
+        lambda: run.put("5 a", "", ""),
+        lambda: run.versions("", "0"),
+        lambda: run.shape_connection("0 1", "9ms", "1ms", ""),
+    ):
+        with pytest.raises(DaadkvsError, match="not an id"):
+            call()
+    for client in ("5", b"05", " 5\t", "5\xa0"):
+        run.put(client, "colour", "blue")
+    run.put("5", "", "")
+    assert run.store("0") == {"": "", "colour": "blue"}
+
+
+@pytest.mark.long
+def test_second_script_is_refused(daadkvs_run: Run) -> None:
+    for second in ("joinServer 1", b"joinServer 1"):
+        with pytest.raises(TypeError, match="takes one script"):
+            daadkvs_run.script("joinServer 0", second)
+    assert daadkvs_run.status().servers == {}
+    for check in (False, 0, None):
+        assert daadkvs_run.script("nonsense", check)[0].type == "error"
+
+
+@pytest.mark.long
+def test_paths_as_bytes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    with Run(data_dir=b"data") as run:
+        populate(run).report(b"report.html")
+    assert {path.name for path in tmp_path.iterdir()} == {"data", "report.html"}
+
+
+@pytest.mark.long
 def test_numpy_integers(daadkvs_run: Run) -> None:
     numpy = pytest.importorskip("numpy")
     server, client = numpy.int64(0), numpy.uint8(5)
@@ -155,6 +193,31 @@ def test_outcomes() -> None:
     assert not partial.is_complete and partial.allows(b"other") is None
     with pytest.raises(DaadkvsError, match=r"^this is an HTML page"):
         daadkvs.outcomes("<html>")
+
+
+@pytest.mark.long
+def test_outcomes_refuses_text_without_commands() -> None:
+    with pytest.raises(DaadkvsError, match=r"not its file name\nline 1: unknown command: script\.txt"):
+        daadkvs.outcomes("script.txt")
+
+
+@pytest.mark.long
+def test_outcomes_warns_of_lines_that_do_not_parse() -> None:
+    script = "killServer 0\njoinclent 6 1\n" + "get 6\n" * 6
+    with pytest.warns(
+        UserWarning, match="(?s):.line 2: unknown command: joinclent.*line 3: get: .*and 2 more"
+    ) as warned:
+        result = daadkvs.outcomes(script)
+    assert [warning.filename for warning in warned] == [__file__]
+    command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "--json", "-"]
+    assert result.json == json.loads(subprocess.check_output(command, input=script.encode()))
+
+
+@pytest.mark.long
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("script", ["", "# a comment\n", "killServer 0\nget 5 k\n"])
+def test_outcomes_of_empty_or_failing_script(script: str) -> None:
+    assert daadkvs.outcomes(script).stdouts == {b""}
 
 
 @pytest.mark.long
@@ -254,11 +317,22 @@ def test_deaths_and_uncertain_put() -> None:
         (("--show",), "argument --show: not allowed with argument --json"),
         (("--data-dir=/proc/none",), "/proc/none: "),
         (("--timeout=soon",), "not a number of seconds"),
+        (("--help",), "--help would only print"),
+        (("--vers",), "--version would only print"),
+        (("tour",), "tour.txt' is not an option; to run a script, pass its text to Run.script"),
+        (("-", "--timeout", "5", "--", __file__), "is not an option"),
     ],
 )
 def test_startup_errors(options: tuple[str, ...], why: str) -> None:
     with pytest.raises(DaadkvsError, match=re.escape(why)):
         Run(*options)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [["-"], ["/dev/stdin"], ["/dev/fd/0"], ["--timeout", "5"]], ids=" ".join)
+def test_arguments_that_are_not_script_files(options: list[str]) -> None:
+    with Run(*options, trace=False) as run:
+        assert run.join_server(0).command == "joinServer 0"
 
 
 @pytest.mark.long

@@ -218,6 +218,19 @@ def test_killed_master() -> None:
 
 
 @pytest.mark.long
+def test_recording_after_the_masters_death(tmp_path: Path) -> None:
+    with Run() as run, Run(f"--history={tmp_path}/history") as keeping:
+        for one in (run, keeping):
+            directory = directory_of(one)
+            os.kill(one.pid, signal.SIGTERM)
+            wait_for_cleanup(directory)
+        for ask in (run.history, run.diagram, lambda: run.report(tmp_path / "report.html")):
+            with pytest.raises(DaadkvsError, match="deleted when its master exits"):
+                ask()
+        assert keeping.history()
+
+
+@pytest.mark.long
 def test_close_during_command() -> None:
     run = populate(Run(gossip_interval=0))
     directory = directory_of(run)

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from support.grades import SCRIPT, grade, hand_in
 
-from rpc.process_table import children, descendants
+from rpc.process_table import activity, children, descendants
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, send_signal, state, wait_until
 
 pytestmark = pytest.mark.long
@@ -100,6 +100,27 @@ def test_ignored_sighup_stays_ignored(tool: str, tmp_path: Path) -> None:
 def test_masters_end_with_a_killed_tool(tool: str, tmp_path: Path) -> None:
     with running(tool, tmp_path) as (process, _):
         process.kill()
+
+
+@only_linux
+@pytest.mark.parametrize("has_begun", [False, True], ids=["while it starts", "while it computes"])
+def test_analysis_ends_with_its_caller(has_begun: bool) -> None:
+    """The analysis of this script would take hours."""
+    program = """if True:
+        import daadkvs
+        lines = [f"joinServer {n}\\njoinClient 1{n} {n}" for n in range(5)]
+        lines += [f"put 1{n % 5} k{n % 3} {n}\\nget 1{n % 4} k{n % 2}" for n in range(1500)]
+        daadkvs.outcomes("\\n".join(lines), limit=10**9, deaths=1)
+    """
+    with started(sys.executable, "-c", program, cwd=ROOT) as caller:
+        wait_until(lambda: children(caller.pid), "the analysis")
+        (child,) = children(caller.pid)
+        if has_begun:
+            wait_until(lambda: activity(child)[0] > 1, "a second of computation")
+        else:
+            wait_until(lambda: b"outcomes.py" in Path(f"/proc/{child}/cmdline").read_bytes(), "its program")
+        caller.kill()
+        wait_until(lambda: has_ended(child), "the end of the analysis")
 
 
 SIGNAL_AT_OPEN = """
