@@ -1,4 +1,4 @@
-"""The transcripts pass in a Python without Linux-only APIs, which approximates macOS."""
+"""The transcripts pass in a Python without Linux-only APIs, as some builds for Linux are."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ALL_NINE = ROOT / "tests" / "commands" / "all-nine-commands.txt"
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return environment(tmp_path_factory.mktemp("elsewhere"))
+    return environment(tmp_path_factory.mktemp("elsewhere"), is_macos=False)
 
 
 class OtherSystem(Backend):
