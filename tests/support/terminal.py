@@ -22,7 +22,7 @@ import pytest
 
 from console.environment import OPTIONAL
 from support import forking
-from tools.dev.driver import LIMIT_SECONDS, command, processes, run_directory, send_signal, wait_until
+from tools.dev.driver import LIMIT_SECONDS, command_with_titles, processes, run_directory, send_signal, wait_until
 
 PROMPT = "daadkvs> "
 USER_VARIABLES = ("NO_COLOR", "XDG_STATE_HOME", "BROWSER", "DISPLAY", "WAYLAND_DISPLAY")
@@ -71,7 +71,7 @@ class Terminal:
                 for path, mode in ((stdin, "rb"), (stdout, "wb"), (stderr, "wb"))
             ]
             self.process = forking.Popen(
-                [*program, *options] if program else command(*options),
+                [*program, *options] if program else command_with_titles(*options),
                 stdin=streams[0],
                 stdout=streams[1],
                 stderr=streams[2],

@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, NamedTuple, Self
@@ -28,7 +29,8 @@ LIMIT_SECONDS = float(os.environ.get("DAADKVS_PATIENCE", "300"))
 """The timeout for events that should always happen. It only detects hangs, so it must be far above the slowest
 workload, which takes half a minute alone and several times that beside other tests. Mutants that hang lower it."""
 
-_HAS_TITLES = find_spec("setproctitle") is not None
+_IS_MACOS = sys.platform == "darwin"
+_HAS_TITLES = not _IS_MACOS and find_spec("setproctitle") is not None
 
 
 class Result(NamedTuple):
@@ -46,6 +48,13 @@ class Result(NamedTuple):
 def command(*options: str) -> list[str]:
     """Return the command line that starts a master."""
     return [sys.executable, str(ROOT / "master.py"), *options]
+
+
+def command_with_titles(*options: str) -> list[str]:
+    """Return the command line of a master whose processes can be found by name, even on macOS."""
+    if _IS_MACOS:
+        return [sys.executable, str(ROOT / "tools" / "dev" / "master_with_titles.py"), *options]
+    return command(*options)
 
 
 launcher: Any = subprocess
@@ -93,7 +102,7 @@ class MasterProcess:
         begin: tuple[str, ...] = (),
     ) -> None:
         """Start a master. *prefix* is a wrapper that execs it; *begin* replaces `python master.py`."""
-        argv = [*prefix, *((*begin, *options) if begin else command(*options))]
+        argv = [*prefix, *((*begin, *options) if begin else command_with_titles(*options))]
         pipe, variables = subprocess.PIPE, {**os.environ, **(environment or {})}
         self.process: subprocess.Popen[bytes] = launcher.Popen(
             argv, stdin=pipe, stdout=pipe, stderr=pipe, env=variables
@@ -236,13 +245,10 @@ class MasterProcess:
 
 def run_directory(master: int) -> Path | None:
     """Return a master's run directory, or None if it doesn't exist."""
+    identity = ["master", str(master), started(master)]
     for owner in Path("/tmp").glob(f"daadkvs-{os.geteuid()}-*/owner"):
         try:
-            if owner.parent.lstat().st_uid == os.geteuid() and owner.read_text().split()[:3] == [
-                "master",
-                str(master),
-                started(master),
-            ]:
+            if owner.parent.lstat().st_uid == os.geteuid() and owner.read_text().split()[:3] == identity:
                 return owner.parent
         except OSError:
             pass  # removed in the meantime
@@ -274,11 +280,29 @@ def send_signal(pid: int, signum: int, name: str) -> None:
 def titles(*pids: int) -> dict[int, str]:
     """Return the command lines of these processes (default: all), by pid.
 
-    Raises ModuleNotFoundError without setproctitle, because a search for a title would silently find nothing.
+    On macOS, only a run that was started by `command_with_titles` has titles, and only while its directory exists.
+    Elsewhere, raises ModuleNotFoundError without setproctitle, since a search for a title would silently find nothing.
     """
-    if not _HAS_TITLES:
+    if not _HAS_TITLES and not _IS_MACOS:
         raise ModuleNotFoundError("No module named 'setproctitle'", name="setproctitle")
-    return {pid: " ".join(words).strip() for pid, words in commands(*pids).items()}
+    recorded = _recorded_titles() if _IS_MACOS else {}
+    return {pid: recorded.get(pid) or " ".join(words).strip() for pid, words in commands(*pids).items()}
+
+
+def _recorded_titles() -> dict[int, str]:
+    """Read the titles that master_with_titles.py has written for this user's runs."""
+    found = {}
+    for path in Path("/tmp").glob(f"daadkvs-{os.geteuid()}-*/titles"):
+        try:
+            lines = path.read_text("utf-8").splitlines()
+        except OSError:
+            continue  # removed in the meantime
+        run = {int(pid): title for pid, _, title in (line.partition(" ") for line in lines)}
+        for pid, title in run.items():
+            with suppress(ProcessLookupError):
+                if os.getsid(pid) in run:  # the spawner leads the session; otherwise the id has been reused
+                    found[pid] = title
+    return found
 
 
 def wait_until(
