@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import faulthandler
+import fcntl
 import gc
 import os
 import re
 import signal
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -27,7 +30,7 @@ from support.checkouts import checkout
 from support.command_pairs import CommandPair
 from support.hosts import cluster, fresh_cluster, needs_dask_lab, needs_lab
 from support.lone_server import host
-from support.storage_fixtures import eager, folders
+from support.storage_fixtures import eager, folders, full_device
 
 from tools.dev import driver
 
@@ -40,6 +43,7 @@ __all__ = [
     "firefox",
     "folders",
     "fresh_cluster",
+    "full_device",
     "host",
     "needs_dask_lab",
     "needs_lab",
@@ -52,6 +56,8 @@ for variable in [name for name in os.environ if name.startswith("PYTHON")]:
 os.environ["PATH"] = os.pathsep.join(
     f"{sys.base_prefix}/bin:{folder}" if folder.endswith("/shims") else folder for folder in os.get_exec_path()
 )
+# Tests observe syncs, and make them fail, by replacing os.fsync. So this process must use it, even on macOS.
+vars(fcntl).pop("F_FULLFSYNC", None)
 if sys.flags.optimize:
     raise pytest.UsageError("python -O and PYTHONOPTIMIZE disable the tests' assertions")
 
@@ -79,6 +85,13 @@ def ordinary_signals() -> None:
     for signum in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
         if signal.getsignal(signum) == signal.SIG_IGN:
             signal.signal(signum, lambda *_: None)
+
+
+@pytest.fixture
+def socket_folder() -> Iterator[Path]:
+    """Provide a folder for Unix sockets. A path in `tmp_path` may be too long for one, and on macOS always is."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        yield Path(folder)
 
 
 LONGEST = (

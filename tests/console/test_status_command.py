@@ -16,7 +16,7 @@ from support.terminal import (
     status_rows,
 )
 
-from tools.dev.driver import processes, wait_until
+from tools.dev.driver import processes, state, wait_until
 
 
 @pytest.mark.long
@@ -72,7 +72,7 @@ def test_notices_dead_server(tmp_path: Path) -> None:
         directory = start_cluster(terminal)
         pid = processes(directory)["server 0"]
         os.kill(pid, signal.SIGKILL)
-        wait_until(lambda: not Path(f"/proc/{pid}").exists(), "its end")
+        wait_until(lambda: state(pid) == "x", "its end")
         shown = terminal.do("status")
         assert shown[0] == "error: status: server 0 died (SIGKILL)"
         assert status_rows(shown)["0"] == "killed"

@@ -136,9 +136,9 @@ def test_clock_is_overwritten_in_place(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["clock", "clock.part"])
-def test_clock_on_full_disk(tmp_path: Path, name: str) -> None:
+def test_clock_on_full_disk(tmp_path: Path, full_device: Path, name: str) -> None:
     directory = DataDirectory(tmp_path)
-    (tmp_path / name).symlink_to("/dev/full")
+    (tmp_path / name).symlink_to(full_device)
     with pytest.raises(StorageError, match="/clock: No space left on device"):
         directory.write_clock(8)
     (tmp_path / name).unlink(missing_ok=True)

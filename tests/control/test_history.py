@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import sys
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -268,6 +269,7 @@ def test_unwritable_file(name: str, tmp_path: Path) -> None:
     assert "Traceback" not in result.stderr
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /dev/full")
 def test_full_disk() -> None:
     result = run(f"{PAIR}put 5 k v\nget 5 k\n", "--history", "/dev/full")
     assert (result.stdout, result.status) == (b"k:v\n", 0)

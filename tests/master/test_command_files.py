@@ -49,6 +49,7 @@ def test_exactly_the_nine_commands_are_used() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.skipif(sys.platform != "linux", reason="grading requires Linux")
 def test_grade_gives_full_marks() -> None:
     command = [sys.executable, "scripts/grade.py", "tests/commands", "--master", ROOT / "master.py"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)

@@ -37,6 +37,6 @@ def test_setproctitle_is_not_imported() -> None:
     assert run_python(AS_MACOS + program) == "False"
 
 
-def test_refusal_is_retried(tmp_path: Path) -> None:
+def test_refusal_is_retried(socket_folder: Path) -> None:
     """A socket that isn't listening yet gives the ECONNREFUSED that a full backlog gives on macOS."""
-    assert run_python(AS_MACOS + REFUSED_AT_FIRST, tmp_path / "s") == "3"
+    assert run_python(AS_MACOS + REFUSED_AT_FIRST, socket_folder / "s") == "3"

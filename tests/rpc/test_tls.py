@@ -26,6 +26,8 @@ pytest.importorskip("cryptography", reason="needs scripts/requirements-cluster.t
 from control.remote.certificates import CertificateAuthority
 from rpc import tls
 
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="runs on several machines need Linux")
+
 PREFIX = "tls:127.0.0.1"
 AUTHORITY = CertificateAuthority()
 

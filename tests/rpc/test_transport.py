@@ -17,7 +17,7 @@ from tools.dev.driver import LIMIT_SECONDS
 from vector_clock import Replica
 
 
-def test_notifications_never_block_the_peer(tmp_path: Path) -> None:
+def test_notifications_never_block_the_peer(socket_folder: Path) -> None:
     """Their answers are larger than the socket's buffer in all, so the caller must read them."""
     handled = threading.Semaphore(0)
 
@@ -26,7 +26,7 @@ def test_notifications_never_block_the_peer(tmp_path: Path) -> None:
             handled.release()
             return bytes(1000)
 
-    address = transport.new_address(str(tmp_path), "peer")
+    address = transport.new_address(str(socket_folder), "peer")
     with transport.listen(address) as listener, closing(transport.Remote(address, LIMIT_SECONDS)) as remote:
         transport.start_thread(transport.serve, listener.admit(), Peer())
         for _ in range(1000):

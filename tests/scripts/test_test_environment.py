@@ -210,14 +210,14 @@ def test_large_copy_is_announced(project: Path) -> None:
 def test_crash_is_saved_with_its_output(project: Path) -> None:
     code = """\
 import sys, store
-print("bind: Address already in use", "." * 100_000, sep="\\n", file=sys.stderr)
+print("OSError: a server is down", "." * 100_000, sep="\\n", file=sys.stderr)
 raise ConnectionRefusedError"""
     hand_in(project, {"master.py": code}, executable=False)
     report = run_test(project, status=1).stdout
-    assert "First error on stderr: bind: Address already in use. End of stderr: ConnectionRefusedError;" in report
+    assert "First error on stderr: OSError: a server is down. End of stderr: ConnectionRefusedError;" in report
     assert (project / "failures" / "crash.stdout.log").read_text() == "a:b\n"
     stderr = (project / "failures" / "crash.stderr.log").read_text()
-    assert stderr.startswith(f"bind: Address already in use\n{'.' * 100_000}\nTraceback")
+    assert stderr.startswith(f"OSError: a server is down\n{'.' * 100_000}\nTraceback")
 
 
 def test_output_must_not_replace_a_test(project: Path) -> None:

@@ -9,6 +9,7 @@ import sys
 import threading
 import zlib
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -146,10 +147,10 @@ def test_rollback_without_log(folders: Folders) -> None:
 # -- disk errors -------------------------------------------------------------------------------------------
 
 
-def test_full_disk_at_start(folders: Folders) -> None:
+def test_full_disk_at_start(folders: Folders, full_device: Path) -> None:
     folder = folders.new()
     folder.mkdir()
-    (folder / "log.0").symlink_to("/dev/full")
+    (folder / "log.0").symlink_to(full_device)
     with pytest.raises(StorageError, match=r"/log\.0: No space left on device"):
         Incarnation(folder)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import tempfile
 from collections.abc import Iterator
@@ -21,6 +22,23 @@ def folders(tmp_path: Path) -> Iterator[Folders]:
         factory = Folders(Path(folder))
         yield factory
         factory.close()
+
+
+@pytest.fixture
+def full_device(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return /dev/full or, on macOS, a file for which `os.pwrite` fails in the same way."""
+    if os.path.exists("/dev/full"):
+        return Path("/dev/full")
+    path, real_pwrite = tmp_path / "full", os.pwrite
+    path.touch()
+
+    def pwrite(fd: int, data: bytes, offset: int) -> int:
+        if os.path.samestat(os.fstat(fd), path.stat()):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        return real_pwrite(fd, data, offset)
+
+    monkeypatch.setattr(os, "pwrite", pwrite)
+    return path
 
 
 @pytest.fixture
