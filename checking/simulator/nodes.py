@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Executor, Future
@@ -201,13 +202,16 @@ def _fail(*_: object) -> None:
 
 @contextmanager
 def _replacing_in_os(functions: Mapping[str, Callable[..., None]]) -> Iterator[None]:
-    """Replace functions of `os`, by name, within this block."""
+    """Replace functions of `os`, by name, within this block. Syncs use `os.fsync` meanwhile, even on macOS."""
+    full_sync = vars(fcntl).pop("F_FULLFSYNC", None)
     original = {name: getattr(os, name) for name in functions}
     vars(os).update(functions)
     try:
         yield
     finally:
         vars(os).update(original)
+        if full_sync is not None:
+            vars(fcntl).update(F_FULLFSYNC=full_sync)
 
 
 class GossipMessage(NamedTuple):

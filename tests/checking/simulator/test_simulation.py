@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import sys
 from pathlib import Path
@@ -28,6 +29,14 @@ def test_random_schedules(request: pytest.FixtureRequest) -> None:
 def test_saved_schedules(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """They pass on the real code. tests/mutants checks that each fails with the mutant that it is named after."""
     assert replay(path) == 0, capsys.readouterr().out
+
+
+def test_syncs_are_seen_on_macos(monkeypatch: pytest.MonkeyPatch) -> None:
+    """They use F_FULLFSYNC there. If the simulator missed one, it would report a discarded batch that came back."""
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", lambda *_: 0)
+    assert replay(ROOT / "tests" / "schedules" / "the-truncation-of-a-discarded-batch-is-not-synced.txt") == 0
+    assert fcntl.F_FULLFSYNC == 51
 
 
 def test_schedules_are_deterministic(tmp_path: Path) -> None:
