@@ -7,11 +7,11 @@ import signal
 import subprocess
 import sys
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 from support import forking
 
+from rpc.process_table import children
 from tools.dev.driver import LIMIT_SECONDS, ROOT, wait_until
 
 
@@ -78,8 +78,11 @@ def test_ctrl_c_is_silent() -> None:
     import_module("hypothesis")  # simulate.py needs it
     command = [sys.executable, str(ROOT / "scripts" / "simulate.py"), "--schedules", "1000000", "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True) as process:
-        children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
-        wait_until(lambda: children.read_text().split(), "the search to begin")
-        os.killpg(process.pid, signal.SIGINT)  # as a terminal does
-        stdout, stderr = process.communicate(timeout=LIMIT_SECONDS)
+        try:
+            wait_until(lambda: children(process.pid), "the search to begin")
+            os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+            stdout, stderr = process.communicate(timeout=LIMIT_SECONDS)
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGKILL)
     assert (stdout, stderr, process.returncode) == (b"", b"", 130)
