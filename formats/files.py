@@ -14,6 +14,9 @@ from pathlib import Path
 
 LOCK_RETRY_SECONDS = 0.01
 
+_NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
+"""How F_FULLFSYNC fails on volumes that support only fsync: network file systems, FUSE and some external disks."""
+
 
 def write_all(fd: int, data: bytes, offset: int) -> None:
     """Write all of *data* at *offset*. Raises OSError."""
@@ -75,7 +78,7 @@ def sync(fd: int) -> None:
             fcntl.fcntl(fd, full_sync)
             return
         except OSError as error:
-            if error.errno != errno.ENOTSUP:  # network file systems support only fsync
+            if error.errno not in _NO_FULL_SYNC:
                 raise
     os.fsync(fd)
 
