@@ -280,10 +280,8 @@ class ForkServer:
         poller.register(self._children_sentinel, select.POLLIN)
         after_kill = Deadline(timeout)
         if not Deadline(timeout).wait(lambda seconds: poller.poll(seconds * 1000)):
-            try:
+            with suppress(ProcessLookupError, PermissionError):  # macOS gives the latter if all are already exiting
                 os.killpg(self.pid, signal.SIGKILL)
-            except ProcessLookupError:
-                pass
             after_kill.wait(lambda seconds: poller.poll(seconds * 1000))
         after_kill.poll(lambda: os.waitpid(self.pid, os.WNOHANG)[0], process_table.EXIT_POLL_SECONDS)
         os.close(self._children_sentinel)

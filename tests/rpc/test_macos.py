@@ -40,3 +40,31 @@ def test_setproctitle_is_not_imported() -> None:
 def test_refusal_is_retried(socket_folder: Path) -> None:
     """A socket that isn't listening yet gives the ECONNREFUSED that a full backlog gives on macOS."""
     assert run_python(AS_MACOS + REFUSED_AT_FIRST, socket_folder / "s") == "3"
+
+
+END_OF_A_DYING_GROUP = """
+import os, sys
+from support import elsewhere
+
+elsewhere.imitate_macos()
+from rpc.spawner import ForkServer
+from tools.dev.driver import state, wait_until
+
+def keep_write_end(real_pipe=os.pipe):  # like a process that is slow to exit, so that the sentinel stays open
+    reader, writer = real_pipe()
+    os.dup(writer)
+    return reader, writer
+
+os.pipe, real_pipe = keep_write_end, os.pipe
+server = ForkServer(sys.exit, sys.argv[1], lambda: None, 1.0)
+os.pipe = real_pipe
+wait_until(lambda: state(server.pid) == "Z", "the fork server's exit")
+server.end(0.01)
+print(state(server.pid))
+"""
+
+
+@pytest.mark.long
+def test_group_of_zombies_is_not_an_error(tmp_path: Path) -> None:
+    """Killing it fails with EPERM."""
+    assert run_python(END_OF_A_DYING_GROUP, tmp_path) == "x"

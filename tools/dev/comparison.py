@@ -10,6 +10,7 @@ import statistics
 import subprocess
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import IO, NamedTuple
 
 from tools.dev.measure import (
@@ -121,7 +122,8 @@ def _lock_step(command: list[str]) -> float:
         return seconds
     finally:
         if program.poll() is None:
-            os.killpg(program.pid, signal.SIGKILL)
+            with suppress(PermissionError):  # macOS, if it has just exited
+                os.killpg(program.pid, signal.SIGKILL)
             program.wait()
         program.stdout.close()
 
