@@ -53,6 +53,18 @@ choose_python() { # sets `chosen`
     fail "Daadkvs needs Python 3.11 or later, with its modules venv, ensurepip and ssl (${reasons:-no python3})"
 }
 
+create_venv() {
+    "$chosen" -I -m venv .venv >/dev/null 2>&1 && return
+    # Older builds from uv fail if they are started through a symlink. The real path comes second, because Homebrew's
+    # changes with each upgrade. Any other cause is reported now.
+    "$chosen" -I -c '
+import os, sys
+
+real = os.path.realpath(sys.executable)
+os.execv(real, [real, "-I", "-m", "venv", "--clear", ".venv"])
+' >&2
+}
+
 install_packages() {
     .venv/bin/python -I -c 'import pip' 2>/dev/null || .venv/bin/python -I -m ensurepip --default-pip >/dev/null ||
         fail ".venv has no pip, and ensurepip could not add it (on Debian and Ubuntu, install python3-venv);" \
@@ -94,7 +106,7 @@ else
 fi
 choose_python
 echo "$action …" >&2
-"$chosen" -I -m venv .venv >&2
+create_venv
 install_packages
 trap - EXIT
 rm -rf "$old"

@@ -177,6 +177,19 @@ def test_python_variable_selects_interpreter(machine: Machine) -> None:
     assert (machine.make(f"PYTHON={chosen}").returncode, machine.set_up_by()) == (0, ["it's"])
 
 
+def test_python_that_needs_its_real_path(machine: Machine) -> None:
+    """Older builds from uv can't create an environment if they are started through a symlink."""
+    link = machine.pythons / "python3"
+    real = machine.add("real", 'sys.executable = \\"$0\\"')
+    link.symlink_to(real)
+    assert (machine.make().returncode, machine.set_up_by()) == (0, ["python3"])  # the real path may not last
+    shutil.rmtree(machine.checkout / ".venv")
+    real.write_text(real.read_text().replace("*'-m venv'*)", """*'-m venv'*) [ ! -L "$0" ] || ls /nowhere || exit;"""))
+    done = machine.make()
+    assert (done.returncode, machine.set_up_by()) == (0, ["python3", "real"])
+    assert errors(done) == ["setting up .venv …", "./master is ready: ./master < script"]
+
+
 @pytest.fixture
 def set_up(machine: Machine) -> Machine:
     machine.add("python3")
