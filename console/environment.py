@@ -30,6 +30,9 @@ OPTIONAL = {"setproctitle": "process titles", "prompt_toolkit": "line editing", 
 PACKAGES = ("rpyc", "msgpack", *OPTIONAL)
 """The packages that an installation brings."""
 
+_OLDEST_VERSIONS = {"rpyc": (5, 2), "msgpack": (1, 0)}
+"""Older versions can be imported, but fail in use. pyproject.toml asks for newer ones, which are the tested ones."""
+
 _EXTRAS = ("cryptography", "dask", "distributed", "hypothesis", "junitparser", "matplotlib", "mkdocs", "playwright")
 """The packages that only some options and tools import."""
 
@@ -110,6 +113,17 @@ def _require(packages: "Iterable[str]") -> None:
     missing = _missing(package for package in packages if package not in OPTIONAL)
     if missing:
         _fail(f"required packages are missing: {', '.join(missing)}; {advice(missing)}")
+
+
+def require_versions(*packages: str) -> None:
+    """Exit with an error if one of these packages is too old. Each must have been imported, so this costs nothing."""
+    for package in packages:
+        module, oldest = sys.modules[package], _OLDEST_VERSIONS[package]
+        version = getattr(module, "__version__", None) or module.version  # a string or a tuple
+        parts = version.split(".") if isinstance(version, str) else [str(part) for part in version]
+        if all(map(str.isdecimal, parts[:2])) and tuple(map(int, parts[:2])) < oldest:
+            found = f"{'.'.join(parts)} (in {module.__path__[0]})"
+            _fail("Daadkvs needs {} {}.{} or later, not {}; {}".format(package, *oldest, found, advice()))
 
 
 def describe_missing_optional() -> str:

@@ -27,6 +27,7 @@ def run(commands: Commands, version: str) -> int:
     streams.fill_closed_streams()
     os.umask(0o077)  # a run's files are private, and usable by their owner whatever the inherited umask is
     arguments = command_line.parse(version)
+    environment.require_versions("rpyc", "msgpack")
     debugging.install_hooks()
     if not module_output.is_under_pdb():
         sys.stdout = tagged_output.stream

@@ -124,6 +124,7 @@ def _page(timeline: RunTimeline, options: argparse.Namespace) -> str:
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     """Write the requested files and return the exit status."""
     options = _options(argv, program)
+    environment.require_versions("msgpack")
     gc.disable()  # the timeline lives until exit, and scanning it for garbage would take a quarter of the time
     folder, *others = options.folders
     output = options.output or (None if options.shiviz or options.svg else Path("report.html"))

@@ -168,6 +168,7 @@ def main() -> int:
     large.add_argument("--plot", type=Path, metavar="FILE", help="draw all topologies, up to --servers (default: 200)")
     large.add_argument("--plot-delay", type=Path, metavar="FILE", help="draw how long gossip takes over slow links")
     options = parser.parse_args()
+    environment.require_versions("msgpack")
     if (options.topology or options.writes) and (options.plot or not options.servers):
         parser.error("--topology and --writes require --servers, and cannot be used with --plot")
     try:

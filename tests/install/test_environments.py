@@ -155,6 +155,35 @@ def test_venv_wins_over_user_packages(checkout: Path, tmp_path: Path) -> None:
     assert found and found[2] == f"{site}/{found[1]}/__init__.py"
 
 
+def run_with_version(package: str, version: object, program: str, *options: str) -> subprocess.CompletedProcess[bytes]:
+    """Run a program with a package that claims to have this version. Old ones give it as a tuple."""
+    pretend = f"import runpy, sys, {package}; {package}.__version__ = {version!r}; del sys.argv[0]"
+    command = [sys.executable, "-c", f"{pretend}; runpy.run_path(sys.argv[0], run_name='__main__')", program, *options]
+    return subprocess.run(command, cwd=ROOT, input=SCRIPT, capture_output=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("package", "version", "command", "problem"),
+    [
+        ("rpyc", (5, 1, 0), "master.py", "rpyc 5.2 or later, not 5.1.0"),
+        ("msgpack", (0, 6, 2), "master.py", "msgpack 1.0 or later, not 0.6.2"),
+        ("msgpack", (0, 6, 2), "scripts/report.py nowhere", "msgpack 1.0 or later, not 0.6.2"),
+        ("msgpack", (0, 6, 2), "scripts/simulate.py --seed 0", "msgpack 1.0 or later, not 0.6.2"),
+    ],
+)
+def test_old_package_is_named(package: str, version: tuple[int, ...], command: str, problem: str) -> None:
+    done = run_with_version(package, version, *command.split())
+    (message,) = done.stderr.decode().splitlines()
+    assert (done.stdout, done.returncode) == (b"", 2)
+    assert message.startswith(f"error: Daadkvs needs {problem} (in /") and "run `make`" in message
+
+
+@pytest.mark.parametrize(("package", "version"), [("rpyc", "5.2.1"), ("rpyc", "10.0rc1"), ("msgpack", (1, 0, 0))])
+def test_usable_package_is_accepted(package: str, version: object) -> None:
+    done = run_with_version(package, version, "master.py")
+    assert (done.stdout, done.stderr, done.returncode) == (b"k:v\n", b"", 0)
+
+
 @pytest.mark.parametrize("is_stamped", [False, True], ids=["unstamped", "stamped"])
 @pytest.mark.parametrize("fault", ["no msgpack", "too old", "upgraded"])
 def test_unusable_venv_is_ignored(checkout: Path, tmp_path: Path, fault: str, is_stamped: bool) -> None:
