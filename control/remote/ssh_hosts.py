@@ -145,6 +145,7 @@ class SshHosts:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=stderr,
+                env={"SSH_ASKPASS_REQUIRE": "never", **os.environ},  # the ssh for a jump host doesn't get BatchMode
                 start_new_session=True,  # shield it from Ctrl-C at the terminal
             )
             return process
