@@ -50,8 +50,4 @@ jobs:
           python-version: "3.13"
           cache: pip
           cache-dependency-path: "**/requirements*.txt"
-      - run: make
-      - run: make run
-      - run: make test ARGS="tests/test_model.py tests/test_router.py tests/test_vector_clock.py tests/protocol tests/formats tests/master/test_transcripts.py tests/master/test_command_files.py tests/commands -n 3"
-      - run: make test ARGS="tests/scripts/test_test_environment.py -k 'not abandoned' -n 1"
-      - run: mkdir "$RUNNER_TEMP/empty" && cd "$RUNNER_TEMP/empty" && "$GITHUB_WORKSPACE/daadkvs" test --master "$GITHUB_WORKSPACE/master" --time 5
+      - run: .ci/macos
