@@ -7,6 +7,7 @@ import itertools
 import os
 import shutil
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -416,5 +417,6 @@ def test_clock_survives_power_loss(folders: Folders) -> None:
             image = folders.new()
             disk.image(image, image_rng)
             bound = max(bound for end, bound in written if end <= time)
-            assert bound <= DataDirectory(image / "new" / "data").read_clock() <= 1 << 60
+            with closing(DataDirectory(image / "new" / "data")) as recovered:
+                assert bound <= recovered.read_clock() <= 1 << 60
             shutil.rmtree(image)

@@ -37,6 +37,8 @@ def grade(
     tests: Path, *options: str | Path, script: str = "grade.py", wrapper: Sequence[str] = (), **variables: str
 ) -> subprocess.CompletedProcess[str]:
     """Run the script under the command *wrapper*, with its temporary files beside the folder of tests."""
+    if script == "grade.py" and sys.platform != "linux":
+        pytest.skip("grading requires Linux")
     return forking.run(
         [*wrapper, sys.executable, str(ROOT / "scripts" / script), str(tests), *map(str, options)],
         capture_output=True,
@@ -122,13 +124,14 @@ def tarred(files: Files, links: Mapping[str, str] = {}, compression: str = "gz")
 def require_namespaces() -> None:
     """Skip the test unless the kernel allows namespaces. The check doesn't depend on the grader's own."""
     if not _has_namespaces():
-        pytest.skip("the kernel forbids namespaces")
+        pytest.skip("the kernel forbids namespaces" if sys.platform == "linux" else "namespaces need Linux")
 
 
 @cache
 def _has_namespaces() -> bool:
     command = [*UNSHARE, "--pid", "--fork", "--mount-proc", "true"]
-    return bool(shutil.which("unshare")) and subprocess.run(command, capture_output=True).returncode == 0
+    has_unshare = sys.platform == "linux" and bool(shutil.which("unshare"))
+    return has_unshare and subprocess.run(command, capture_output=True).returncode == 0
 
 
 DOCKER_CAPABILITIES = (

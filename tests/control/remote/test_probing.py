@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,8 @@ from control.remote.certificates import CertificateAuthority
 from control.remote.host import RemoteHost
 from rpc import tls, transport
 from tools.dev.driver import LIMIT_SECONDS
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="runs on several machines need Linux")
 
 
 @pytest.fixture

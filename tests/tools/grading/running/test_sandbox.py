@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -35,10 +37,10 @@ import os, sys
 from pathlib import Path
 from tools.grading.running.sandbox import Input, Limits, Program, run
 
-CODE = "print(*(line for line in open('/proc/self/status') if line.startswith('SigIgn')), flush=True)"
+CODE = "from signal import *; print([n for n in range(1, 32) if getsignal(n) == SIG_IGN], flush=True)"
 
 def fork(_):
-    exec(CODE)
+    exec(CODE, {})
     os._exit(0)
 
 for own in (fork, None):
@@ -50,7 +52,7 @@ def test_warm_start_ignores_sigpipe() -> None:
     """A forked master must ignore the same signals as a new interpreter, or a lost connection kills a server."""
     done = subprocess.run([sys.executable, "-c", FORKED_AND_STARTED], capture_output=True, text=True, cwd=ROOT)
     forked, started = done.stdout.split("\n\n", 1)
-    assert forked.startswith("SigIgn:")
+    assert signal.SIGPIPE in json.loads(forked)
     assert forked.strip() == started.strip()
 
 
