@@ -23,8 +23,6 @@ from formats.wal import StorageError
 from storage import cut_batch, sync_logs
 from vector_clock import Replica
 
-pytestmark = pytest.mark.long
-
 State = tuple[list[Write], object]
 
 
@@ -149,6 +147,7 @@ def test_always_keeps_acknowledged_writes(
         assert restarted.state() in replica.states[number : number + 2], time
 
 
+@pytest.mark.long
 def test_always_with_zero_padding(eager: None, folders: Folders) -> None:
     """Zeros in place of a record look like corruption, so they are reported, but nothing is lost."""
     rng = Random(1)
@@ -250,6 +249,7 @@ def test_batch_rollback_is_durable(folders: Folders) -> None:
 # -- interval and never ------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
 def test_interval_keeps_synced_writes(eager: None, folders: Folders, seed: int, background: Background | None) -> None:
     """Later writes may survive too, and out of order, because a snapshot can reach the disk before the log."""
@@ -295,6 +295,7 @@ def test_never_is_safe(eager: None, folders: Folders) -> None:
         assert_safe(recover(image), replica.written)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seed", "background"), [(0, None), (1, Background())], ids=["inline", "background"])
 def test_compaction_loses_no_flushed_data(
     eager: None, folders: Folders, seed: int, background: Background | None
@@ -321,6 +322,7 @@ def test_compaction_loses_no_flushed_data(
 # -- syncs that fail ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("fsync", ["always", "interval"])
 def test_failing_syncs_lose_nothing(eager: None, folders: Folders, fsync: str, seed: int) -> None:
