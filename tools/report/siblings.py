@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from formats.messages import Write, shown_once
+from formats.omissions import abridged
 from formats.text import listed
 from model import merge
 from tools.report.timeline import Conflict, RunTimeline
@@ -76,7 +77,7 @@ def keeps_siblings(version: str) -> bool:
 
 def list_some(items: Sequence[str]) -> str:
     """List the first items and count the rest, as in "red, green, blue and 2 more"."""
-    return listed([*items[:MAX_LISTED], f"{len(items) - MAX_LISTED} more"] if len(items) > MAX_LISTED else items)
+    return listed(abridged(items, MAX_LISTED, mark="{}"))
 
 
 def list_values(timeline: RunTimeline, writes: Sequence[int]) -> str:
