@@ -83,6 +83,7 @@ COLUMNS = {
     "writes": {
         "key": "texts",
         "value": "texts",
+        "data_id": "numbers",
         "timestamp": "numbers",
         "rank": "numbers",
         "chain": "numbers",
@@ -113,7 +114,14 @@ COLUMNS = {
     "received": {"owner": "numbers", "sender": "numbers", "clock": "clocks"},
     "reasons": {"owner": "numbers", "text": "texts"},
     "uptimes": {"process": "numbers", "began": "numbers", "ended": "numbers"},
-    "lines": {"event": "numbers", "line": "numbers", "text": "texts", "answer": "texts", "error": "texts"},
+    "lines": {
+        "event": "numbers",
+        "line": "numbers",
+        "text": "texts",
+        "answer": "texts",
+        "output_lines": "numbers",
+        "error": "texts",
+    },
 }
 """The columns of each table, with their types. A nested record refers to its parent in the column *owner*."""
 

@@ -94,7 +94,9 @@ class TimelineEvent:
     operation: int | None = None
     writes: list[int] = field(default_factory=list)
     printed: str = ""
-    """What the command printed."""
+    """What the command printed, for display."""
+    output: bytes = b""
+    """All that it printed, without the last newline."""
     new_clock: str = ""
     """The process's vector clock for display, if the event changed it and it is short."""
     conflicts: tuple[Conflict, ...] = ()
@@ -166,9 +168,13 @@ class TimelineWrite:
 
     key: str
     value: str
+    data: bytes
+    """The whole value, of which *value* is the display."""
     timestamp: int
     version: Version
     clock: VectorClock
+    data_id: int = 0
+    """Tells apart values that look alike. It is 0 if *value* is exact, and otherwise equal only for equal data."""
     dot: str = ""
     """The dot for display, such as "0: 2" for the second write that server 0 accepted."""
     rank: int = 0
@@ -249,6 +255,8 @@ class TimelineOperation:
     event: int | None = None
     """The event in which the client received the outcome, or None if it never did."""
     outcome: str = ""
+    data: bytes = b""
+    """The whole value that a get read."""
     asked: list[ServerAnswer] = field(default_factory=list)
     write: int | None = None
     """The write that it made or read."""
@@ -320,9 +328,21 @@ class ScriptLine:
     """The command or comment; empty if the line could not be parsed."""
     command: Command | None = None
     answer: str = ""
-    """What it printed."""
+    """What it printed, for display."""
+    output_parts: tuple[bytes, ...] = ()
+    """The parts of `output`. They are not joined, to avoid a copy of a large value for each get."""
     error: str = ""
     """Its error message, without the location."""
+
+    @property
+    def output(self) -> bytes:
+        """All that it printed, without the last newline."""
+        return b"".join(self.output_parts)
+
+    @property
+    def output_lines(self) -> int:
+        """The number of lines in `output`, if there is any. `answer` may have only the first ones."""
+        return 1 + sum(part.count(b"\n") for part in self.output_parts)
 
 
 @dataclass(slots=True)
@@ -340,6 +360,8 @@ class RunTimeline:
     losses: list[LostMessage] = field(default_factory=list)
     operations: list[TimelineOperation] = field(default_factory=list)
     writes: list[TimelineWrite] = field(default_factory=list)
+    key_names: dict[bytes, str] = field(default_factory=dict)
+    """The display name of each key, which is unique within the run."""
     replicas: dict[Replica, str] = field(default_factory=dict)
     """The entries of a vector clock in order, with labels such as "0" or "0, incarnation 2"."""
     steps: list[ClockStep] = field(default_factory=list)
@@ -379,9 +401,10 @@ def list_script(timeline: RunTimeline) -> list[ScriptLine]:
     positions: dict[str, int] = {}  # where -> position in `lines`
     for number, event in enumerate(timeline.events):
         if event.kind == "command":
-            line = ScriptLine(number, event.where, event.line, event.text, event.command, _answer(timeline, event))
+            line = ScriptLine(number, event.where, event.line, event.text, event.command, *_answer(timeline, event))
             if event.where and event.where in positions:
-                lines[positions[event.where]].answer = line.answer
+                first = lines[positions[event.where]]
+                first.answer, first.output_parts = line.answer, line.output_parts
                 continue
         elif (problem := event.problem) is not None:
             where, error = problem.where, ": ".join(filter(None, (problem.command_name, problem.reason)))
@@ -398,14 +421,16 @@ def list_script(timeline: RunTimeline) -> list[ScriptLine]:
     return lines
 
 
-def _answer(timeline: RunTimeline, event: TimelineEvent) -> str:
-    """Return what a command printed."""
-    if event.operation is None:
-        return event.printed
+def _answer(timeline: RunTimeline, event: TimelineEvent) -> tuple[str, tuple[bytes, ...]]:
+    """Return what a command printed, for display and as parts."""
+    if event.command is None or event.operation is None:
+        return event.printed, (event.output,)
     operation = timeline.operations[event.operation]
     if operation.is_write or operation.outcome not in ("value", "ERR_KEY", "ERR_DEP"):
-        return ""
-    return f"{operation.key}:{operation.value if operation.outcome == 'value' else operation.outcome}"
+        return "", ()
+    if operation.outcome == "value":
+        return f"{operation.key}:{operation.value}", (event.command.key, b":", operation.data)
+    return f"{operation.key}:{operation.outcome}", (event.command.key, b":", operation.outcome.encode())
 
 
 def opening_event(timeline: RunTimeline, first_conflict: int | None) -> int | None:

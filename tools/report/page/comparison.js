@@ -15,7 +15,10 @@ class PairedScript extends Script {
     const [one, other] = line.pair.map((side) => (side === null ? "did not run" : resultOf(side)));
     const differs = line.pair[0] && line.pair[1] && line.pair[0].text !== line.pair[1].text;
     const instead = differs ? [["answer differs", `B: ${line.pair[1].text}`]] : [];
-    if (one === other) return [...instead, ...(one === "nothing" ? [] : [["answer", one]])];
+    if (one === other) {
+      if (!differs && line.isDifferent) instead.push(["answer differs", "differs in a part that is not shown"]);
+      return [...instead, ...(one === "nothing" ? [] : [["answer", one]])];
+    }
     const answers = [one, other].map((text, side) => ["answer differs", `${NAMES[side]}: ${text}`]);
     return [answers[0], ...instead, answers[1]];
   }
@@ -29,9 +32,10 @@ function resultOf({ answer, error }) {
 
 /** Returns the lines of both scripts as if they were one. */
 function pairedLines(runs) {
+  const differing = new Set(runs[0].differences.differing);
   return runs[0].differences.pairs.map((numbers, number) => {
     const pair = numbers.map((one, side) => (one === null ? null : runs[side].lines[one]));
-    return { ...(pair[0] ?? pair[1]), number, pair };
+    return { ...(pair[0] ?? pair[1]), number, pair, isDifferent: differing.has(number) };
   });
 }
 
@@ -74,8 +78,9 @@ function compare(runs) {
     };
   });
   showDifferences(byId("verdict"), differences, lines, go);
+  const differing = count(differences.differing.length, "line differs", "lines differ");
   byId("summary").textContent =
-    `${count(lines.length, "line")}; ${count(differences.differing.length, "line differs", "lines differ")}`;
+    `${count(lines.length, "line")}; ${differing}${differences.unaligned ? " by position" : ""}`;
   const begin = d3.min([differences.first, differences.stores].filter(Boolean), ([position]) => position);
   return {
     views,
@@ -84,8 +89,8 @@ function compare(runs) {
   };
 }
 
-function showDifferences(container, { first, stores }, lines, go) {
-  const items = [stores, first]
+function showDifferences(container, { first, stores, unaligned }, lines, go) {
+  const items = [stores, first, unaligned]
     .filter(Boolean)
     .map(([position, sentence]) =>
       element(

@@ -40,3 +40,13 @@ def test_two_runs_side_by_side(trace: Path, tmp_path: Path, chromium: Any) -> No
         assert_no_overlap(boxes(page, "header, nav, #script, .player, .viewport, .stores, footer"))
     with opened(chromium, make_report(tmp_path, trace, trace), viewport=size("laptop")) as page:
         assert "No difference" in page.locator("#verdict").inner_text()
+
+
+@pytest.mark.long
+def test_what_the_comparison_cannot_show(tmp_path: Path, chromium: Any) -> None:
+    start, middle = "joinServer 0\njoinClient 5 0\n", "get 5 other\n" * 1500
+    traces = [record(f"{start}put 5 k {'x' * 200}{end}\n{middle}put 5 k {end}\n", tmp_path / end) for end in "AB"]
+    with opened(chromium, make_report(tmp_path, *traces)) as page:
+        assert page.inner_text("#summary") == "1,504 lines; 2 lines differ by position"
+        assert "Too many lines to align" in page.inner_text("#verdict")
+        assert page.inner_text("#lines .current .differs") == "differs in a part that is not shown"
