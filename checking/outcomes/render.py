@@ -14,12 +14,15 @@ from checking.outcomes.analysis import LineAnswers, Outcome, Outcomes
 from checking.outcomes.knowledge import ScheduledExchange
 from checking.outcomes.plan import Get, Plan
 from checking.outcomes.schedules import play
+from formats.omissions import more
 from formats.text import clean, printable, to_text
 
 PAGE = Path(__file__).resolve().parent / "page.html"
 
 MAX_VALUE_LENGTH = 60
 """How many characters of a value are shown."""
+
+_INEXACT = "With this much data, exchanges are split into chunks, so some of these outputs may be impossible."
 
 
 def heading(found: Outcomes) -> str:
@@ -32,6 +35,11 @@ def heading(found: Outcomes) -> str:
     if found.at_least > len(found.outcomes) or found.at_least > 1:
         return f"It can print more than {found.at_least - 1} different outputs, depending on how gossip runs{died}."
     return "The search could not decide whether the output can vary: there are too many possible gossip schedules."
+
+
+def qualified_heading(found: Outcomes) -> str:
+    """Return the heading of a page, with a warning if it may count impossible outputs."""
+    return heading(found) if found.is_exact or found.is_always_the_same else f"{heading(found)} {_INEXACT}"
 
 
 def text(found: Outcomes, shown: int) -> Iterator[str]:
@@ -48,7 +56,7 @@ def text(found: Outcomes, shown: int) -> Iterator[str]:
         yield from (f"  line {line}: {error}" for line, error in found.errors.items())
     if not found.is_exact:
         yield ""
-        yield "With this much data, exchanges are split into chunks, so some of these outputs may be impossible."
+        yield _INEXACT
     if found.is_always_the_same:
         return
     for number, outcome in enumerate(found.outcomes[:shown], 1):
@@ -56,9 +64,17 @@ def text(found: Outcomes, shown: int) -> Iterator[str]:
         yield f"Output {number}: {'; '.join(schedule_of(outcome)) or 'no gossip'}"
         lines = outcome.stdout.decode("utf-8", "backslashreplace").split("\n")[:-1]
         yield from (f"    {_short(line, 2 * MAX_VALUE_LENGTH)}" for line in lines or ["(nothing)"])
-    if len(found.outcomes) > shown:
+    if rest := _other_outputs(found, shown):
         yield ""
-        yield f"… and {len(found.outcomes) - shown} more"
+        yield rest
+
+
+def _other_outputs(found: Outcomes, shown: int) -> str:
+    """Count the outputs after the first *shown*, including those that the search has not listed."""
+    rest = found.at_least - min(shown, len(found.outcomes))
+    if found.is_complete:
+        return f"… and {more(rest)}" if rest else ""
+    return f"… and at least {more(rest)}" if rest else "… and maybe others"
 
 
 def line_text(answers: LineAnswers) -> str:
@@ -68,11 +84,11 @@ def line_text(answers: LineAnswers) -> str:
 
 def answers_text(answers: LineAnswers) -> str:
     """Format possible answers: `red | ERR_DEP` for a get, `colour: red | blue; size: 7 | 8` for a printStore."""
-    more = "" if answers.is_complete else " | maybe others"
+    others = "" if answers.is_complete else " | maybe others"
     several = [(key, values) for key, values in answers.keys if len(values) > 1 or not answers.is_complete]
     if answers.is_get:
-        return f"{' | '.join(_value(v) for _, vs in several for v in vs)}{more}"
-    parts = [f"{_short(key)}: {' | '.join(map(_value, values))}{more}" for key, values in several]
+        return f"{' | '.join(_value(v) for _, vs in several for v in vs)}{others}"
+    parts = [f"{_short(key)}: {' | '.join(map(_value, values))}{others}" for key, values in several]
     return "; ".join(parts)
 
 
@@ -182,7 +198,9 @@ def _exchange_to_dict(plan: Plan, exchange: ScheduledExchange) -> dict[str, Any]
 
 def page(found: Outcomes, shown: int, title: str) -> str:
     """Render a self-contained HTML page with the script, each line's possible answers, and the schedules."""
-    fields = to_dict(found, shown) | {"script": [_decoded(line) for line in clean(found.script).split(b"\n")[:-1]]}
+    script = [_decoded(line) for line in clean(found.script).split(b"\n")[:-1]]
+    fields = to_dict(found, shown) | {"script": script, "rest": _other_outputs(found, shown)}
     data = json.dumps(fields, ensure_ascii=True, separators=(",", ":")).replace("<", "\\u003c")
-    substitutions = {"{{title}}": html.escape(title), "{{summary}}": html.escape(heading(found)), "{{data}}": data}
+    summary = html.escape(qualified_heading(found))
+    substitutions = {"{{title}}": html.escape(title), "{{summary}}": summary, "{{data}}": data}
     return re.sub(r"{{[a-z]+}}", lambda match: substitutions[match[0]], PAGE.read_text("utf-8"))

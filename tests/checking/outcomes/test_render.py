@@ -14,7 +14,7 @@ import pytest
 from support import forking
 
 from checking.outcomes.analysis import outcomes
-from checking.outcomes.render import page
+from checking.outcomes.render import page, text
 from tools.dev.browser import opened
 from tools.dev.driver import ROOT
 
@@ -93,3 +93,27 @@ def test_html_page(chromium: Any, tmp_path: Path) -> None:
         assert shown.inner_text("tr.gossip").strip() == "gossip 0→1 between line 6 and line 7"
         assert shown.inner_text(".printed") == "colour:<red>"
         assert "unknown command: jump" in shown.inner_text("tr.error")
+
+
+MANY = PAIR + "".join(f"put 5 k{number} v\nget 6 k{number}\n" for number in range(4))
+"""It has 16 outputs."""
+
+
+@pytest.mark.parametrize(("limit", "rest"), [(16, "… and 14 more"), (3, "… and at least {} more")])
+def test_other_outputs_are_counted(limit: int, rest: str) -> None:
+    found = outcomes(MANY.encode(), limit=limit)
+    assert [*text(found, 2)][-1] == rest.format(found.at_least - 2)
+
+
+@pytest.mark.long
+def test_page_says_what_it_leaves_out(chromium: Any, tmp_path: Path) -> None:
+    found = outcomes(MANY.encode(), limit=3)._replace(is_exact=False)
+    path = tmp_path / "page.html"
+    path.write_text(page(found, 20, "title"), "utf-8")
+    with opened(chromium, path) as shown:
+        assert shown.inner_text("#outputs p") == f"… and at least {found.at_least - len(found.outcomes)} more"
+        assert "may be impossible" in shown.inner_text("#summary")
+        assert "JavaScript" not in shown.inner_text("body")
+    with chromium.new_context(java_script_enabled=False) as context:
+        (blocked := context.new_page()).goto(path.as_uri())
+        assert "needs JavaScript" in blocked.inner_text("body")
