@@ -11,7 +11,7 @@ from typing import Any, get_args
 from checking.history.verdict import check
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.plan import check_line_count
-from checking.outcomes.render import answers_text, heading
+from checking.outcomes.render import answers_text, qualified_heading
 from control import grammar
 from formats.text import clean, lines_of, read_file, shown, stripped
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
@@ -99,8 +99,8 @@ def _summarize(entry: dict[str, Any]) -> str:
 # -- the script --------------------------------------------------------------------------------------------------
 
 
-def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
-    """Add a script's comments to the timeline, and return its possible outcomes (None if it is too long).
+def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any]:
+    """Add a script's comments to the timeline, and return its possible outcomes, or why they are not listed.
 
     Raises OSError, NotTextError, or MismatchError if the run executed a different script.
     """
@@ -114,14 +114,15 @@ def assess_script(timeline: RunTimeline, script: Path) -> dict[str, Any] | None:
             raise MismatchError(f"{script}: this is not the script of that run")
     timeline.lines = _with_comments(timeline.lines, raw, ran)
     if len(ran) > MAX_COMMANDS:
-        return None
+        reason = f"the script has {len(ran):,} commands, and the limit is {MAX_COMMANDS}"
+        return {"heading": f"Other possible outputs are not listed: {reason}. Try daadkvs outcomes.", "lines": []}
     found = outcomes(source, gossip=not _is_without_gossip(timeline.options), steps=COUNTING_STEPS)
     lines = [
         {"event": ran[answers.line].event, "line": answers.line, "text": answers_text(answers)}
         for answers in found.lines
         if answers.may_depend and answers.line in ran
     ]
-    return {"heading": heading(found), "lines": lines}
+    return {"heading": qualified_heading(found), "lines": lines}
 
 
 def _is_source_of(source: bytes, line: ScriptLine) -> bool:

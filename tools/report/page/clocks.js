@@ -1,6 +1,7 @@
 // Shows vector clocks as tables. All verdicts come from tools/report/clocks.py: nothing here compares two clocks.
 
-import { count, element, shorten } from "./elements.js";
+import { count, element, paragraph, shorten } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const INITIAL_ROWS = 12; // concurrent writes that are listed before "show all"
 const MAX_COLUMNS = 6; // with more replicas, a table omits those whose entries are all zero
@@ -87,10 +88,9 @@ export function allClocks(run, number) {
     run.steps.filter(({ event }) => event <= number).map(({ process, after }) => [process, after]),
   );
   const rows = d3.sort(clocks, ([process]) => process).map(([one, clock]) => ({ label: run.processes[one], clock }));
-  return [
-    clockTable(run, "process", rows.slice(0, MAX_PROCESSES), "all vector clocks"),
-    rows.length > MAX_PROCESSES ? element("p", {}, `and ${rows.length - MAX_PROCESSES} more`) : null,
-  ].filter(Boolean);
+  const listed = abridged(rows, MAX_PROCESSES, { mark: paragraph });
+  const mark = listed.splice(MAX_PROCESSES); // it goes below the table
+  return [clockTable(run, "process", listed, "all vector clocks"), ...mark];
 }
 
 /** Returns "S1" for server 1, and "S1′" for its second incarnation. */

@@ -1,7 +1,8 @@
 // The side panel, which explains the selected event.
 
 import { allClocks, clockSection, stepSection } from "./clocks.js";
-import { count, duration, element, joined, shorten } from "./elements.js";
+import { count, duration, element, joined, listItem, shorten } from "./elements.js";
+import { abridged } from "./omissions.js";
 import { siblingSections } from "./siblings.js";
 import { describeMessage } from "./tooltip.js";
 
@@ -75,11 +76,9 @@ export class Details {
       }
       parts.push(this.related(operation, number));
     }
-    if (event.kind === "learnt") {
-      const learnt = event.writes
-        .slice(0, MAX_LEARNT)
-        .map((write) => element("li", {}, this.writeLink(run.writes[write])));
-      if (learnt.length > 1) parts.push(element("ul", {}, learnt));
+    if (event.kind === "learnt" && event.writes.length > 1) {
+      const show = (write) => listItem(this.writeLink(run.writes[write]));
+      parts.push(element("ul", {}, abridged(event.writes, MAX_LEARNT, { show, mark: listItem })));
     }
     parts.push(...siblingSections(run, event, (write, text) => this.writeLink(write, text)));
     if (event.step) parts.push(stepSection(run, event.step));
@@ -134,20 +133,24 @@ export class Details {
         effect(server, event, won),
       ),
     );
-    const facts = [];
-    if (reads.length) {
-      const read = reads.slice(0, MAX_READS).filter((one) => run.operations[one].event !== null);
-      const links = read.map((one) => this.link(run.operations[one].event, run.processes[run.operations[one].client]));
-      facts.push(["read by", joined(links, ", ")]);
-    }
     return [
       element("h2", {}, `Replication of ${shorten(key, 40)} = ${shorten(value, 60)}`),
       arrivals.length
         ? element("ol", { class: "route" }, route)
         : element("p", {}, "It was recovered from the data of an earlier run."),
-      ...(facts.length ? [list(facts)] : []),
+      ...(reads.length ? [list([["read by", this.readers(reads)]])] : []),
       clockSection(run, run.writes[number], (write, text) => this.writeLink(write, text)),
     ];
+  }
+
+  /** Returns links to some gets. If they are too many, each client's first one comes before the repetitions. */
+  readers(reads) {
+    const { run } = this;
+    const gets = reads.map((one) => run.operations[one]);
+    const byClient = d3.group(gets, ({ client }) => client);
+    const ordered = gets.length > MAX_READS ? d3.sort(gets, (get) => byClient.get(get.client)[0] !== get) : gets;
+    const show = ({ event, client }) => this.link(event, run.processes[client]);
+    return joined(abridged(ordered, MAX_READS, { show, noun: "read" }), ", ");
   }
 
   /** Returns the collapsed section with every process's vector clock. It is filled when it is open. */
@@ -179,10 +182,11 @@ export class Details {
       element("p", {}, "Counts the events of each process that precede this one. The store does not use it."),
       element("p", { class: "tracing" }, formatTracingClock(run, number)),
     ];
-    const messages = this.messagesOf(event).map((message) => {
+    const show = (message) => {
       const lines = describeMessage(run, message);
-      return element("li", {}, [lines[0], lines.at(-1)].join(", "));
-    });
+      return listItem([lines[0], lines.at(-1)].join(", "));
+    };
+    const messages = abridged(this.messagesOf(event), MAX_MESSAGES, { show, mark: listItem });
     const inside = [list(facts), messages.length ? element("ul", { class: "messages" }, messages) : null, tracing];
     return element(
       "details",
@@ -201,9 +205,7 @@ export class Details {
   /** Returns the messages that belong to an event. */
   messagesOf(event) {
     const { run } = this;
-    if (event.operation !== null) {
-      return run.messages.filter(({ operations }) => operations.includes(event.operation)).slice(0, MAX_MESSAGES);
-    }
+    if (event.operation !== null) return run.messages.filter(({ operations }) => operations.includes(event.operation));
     const delivered = event.writes
       .flatMap((write) => run.writes[write].arrivals)
       .filter(({ event: at, message }) => at === event.number && message !== null);

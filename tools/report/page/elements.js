@@ -1,5 +1,7 @@
 // Helpers for building DOM elements, formatting numbers and fitting labels.
 
+import { withoutEnd, withoutMiddle, withoutSizes } from "./omissions.js";
+
 export const byId = (id) => document.getElementById(id);
 
 /** Creates an element with attributes, listeners ("onclick") and children (nodes or strings). */
@@ -12,6 +14,10 @@ export function element(name, attributes = {}, ...children) {
   node.append(...children.flat(2).filter((child) => child !== null && child !== undefined));
   return node;
 }
+
+export const listItem = (...children) => element("li", {}, ...children);
+
+export const paragraph = (...children) => element("p", {}, ...children);
 
 /** Returns the nodes with a separator between neighbours. */
 export function joined(nodes, separator) {
@@ -49,7 +55,7 @@ export function fitLabel(text, space, font) {
   const fits = (line) => pixels(line, font) <= space;
   let line = shorten(text, 400);
   if (fits(line)) return line;
-  line = line.replace(/^receives /, ""); // the shape of the mark already shows this
+  line = withoutSizes(line).replace(/^receives /, ""); // the shape of the mark already shows this
   line = line.replace(/^\S+: (?=.* → rejected$)/, ""); // the client's label has the key
   const [outcome = ""] = line.match(OUTCOME) ?? [];
   const rest = line.slice(0, line.length - outcome.length).trim();
@@ -69,13 +75,6 @@ export function fitLabel(text, space, font) {
   return label();
 }
 
-/** Shortens a text to *limit* characters by replacing its middle with an ellipsis. */
-function withoutMiddle(text, limit) {
-  if (text.length <= limit) return text;
-  const end = Math.floor((limit - 1) / 2);
-  return `${text.slice(0, limit - 1 - end).replace("…", "")}…${text.slice(text.length - end).replace("…", "")}`;
-}
-
 /** Positions opaque rectangles behind labels, so that no line runs through the text. */
 export function plate(drawn) {
   drawn
@@ -86,9 +85,9 @@ export function plate(drawn) {
     .attr("height", 15);
 }
 
+/** Returns a text on one line of at most *limit* characters. */
 export function shorten(text, limit) {
-  const line = text.replaceAll("\n", "⏎");
-  return line.length > limit ? `${line.slice(0, Math.max(1, limit - 1))}…` : line;
+  return withoutEnd(text.replaceAll("\n", "⏎"), limit);
 }
 
 /** Fills SVG text elements from their data, {from, y, text}. */

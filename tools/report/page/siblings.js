@@ -1,6 +1,7 @@
 // Shows the siblings of a key: the concurrent writes that a server keeps. tools/report/siblings.py finds them.
 
-import { count, element, shorten } from "./elements.js";
+import { element, listItem, paragraph, shorten } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const MAX_KEYS = 5; // for one event
 const MAX_WRITES = 12; // for one key
@@ -16,15 +17,12 @@ export function siblingSections(run, event, link) {
     const sentence = "The server answers with the winner, and keeps its siblings until a put replaces them all.";
     return siblings.length ? [{ server, key: operation.key, siblings, replaced: [], sentence }] : [];
   });
-  const sections = conflicts.slice(0, MAX_KEYS).map((conflict) => section(run, conflict, link));
-  const rest = conflicts.length - sections.length;
-  return rest
-    ? [...sections, element("p", {}, `The siblings of ${count(rest, "more key")} are in the stores.`)]
-    : sections;
+  const mark = (text) => paragraph(`… ${text}; see the stores.`);
+  return abridged(conflicts, MAX_KEYS, { show: (conflict) => section(run, conflict, link), mark, noun: "conflict" });
 }
 
 function section(run, { server, key, siblings, replaced, sentence }, link) {
-  const item = (number, role) => {
+  const item = ([number, role]) => {
     const write = run.writes[number];
     const put = run.operations[write.operation];
     const author = put ? `, by ${run.processes[put.client]}${put.line ? ` in line ${put.line}` : ""}` : "";
@@ -45,12 +43,7 @@ function section(run, { server, key, siblings, replaced, sentence }, link) {
     "div",
     { class: "siblings" },
     element("h2", {}, `Siblings of ${shorten(key, 40)} at ${run.processes[server]}`),
-    element(
-      "ul",
-      {},
-      items.slice(0, MAX_WRITES).map(([write, role]) => item(write, role)),
-      items.length > MAX_WRITES ? element("li", {}, `and ${items.length - MAX_WRITES} more`) : null,
-    ),
+    element("ul", {}, abridged(items, MAX_WRITES, { show: item, mark: listItem })),
     element("p", {}, sentence),
   );
 }

@@ -1,7 +1,8 @@
 // The table of every server's store at the current event.
 
 import { areConcurrent } from "./clocks.js";
-import { count, element, shorten } from "./elements.js";
+import { count, element, paragraph, shorten } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const MAX_KEYS = 100; // in the table
 const MAX_LOSERS = 3; // siblings listed below a winner
@@ -28,7 +29,7 @@ export class Stores {
       .filter((key) => !this.key || key === this.key)
       .sort();
     if (!all.length) {
-      this.container.replaceChildren(element("p", {}, "Nothing has been written yet."));
+      this.container.replaceChildren(paragraph(`Nothing has been written${this.key && ` to ${this.key}`} yet.`));
       return;
     }
     const heads = servers.map((server) => {
@@ -41,7 +42,7 @@ export class Stores {
     const others = all.filter((key) => !about.has(key));
     const isFolded = all.length > FEW_KEYS && !this.isOpen;
     const shown = isFolded ? (first.length ? first : others.slice(0, FEW_KEYS)) : [...first, ...others];
-    const rows = shown.slice(0, MAX_KEYS).map((key) => {
+    const row = (key) => {
       const held = servers.map((server) => stores.get(server).get(key));
       const known = [...stores.values()].map((store) => store.get(key)).filter((write) => write !== undefined);
       const newest = d3.greatest(known, (write) => run.writes[write].rank);
@@ -49,7 +50,9 @@ export class Stores {
         this.cell(held[index], run.siblingsAt(server, key, number).slice(1), newest, server, running.has(server)),
       );
       return element("tr", {}, element("th", { scope: "row", title: key }, key), cells);
-    });
+    };
+    const mark = (text) => paragraph(`${text}; filter by key to see them`);
+    const rows = abridged(shown, MAX_KEYS, { show: row, mark, noun: "key" });
     const toggle = () => {
       this.isOpen = !this.isOpen;
       this.show(number);
@@ -60,9 +63,7 @@ export class Stores {
       all.length > FEW_KEYS && (shown.length < all.length || this.isOpen)
         ? element("button", { class: "link fold", "aria-expanded": String(!isFolded), onclick: toggle }, left)
         : null,
-      shown.length > MAX_KEYS
-        ? element("p", {}, `${count(shown.length - MAX_KEYS, "more key")}; filter by key to see them`)
-        : null,
+      ...rows.splice(MAX_KEYS), // the mark goes below the table
     ].filter(Boolean);
     const head = element("thead", {}, element("tr", {}, element("th", { scope: "col" }, "key"), heads));
     this.container.replaceChildren(
@@ -85,12 +86,9 @@ export class Stores {
     const classes = [running ? "" : "dead", relation && "behind", relation, isAbout ? "about" : ""];
     const attributes = { class: classes.join(" ").trim() || null };
     if (write === undefined) return element("td", attributes, "—");
-    const siblings = losers
-      .slice(0, MAX_LOSERS)
-      .map((loser) => element("div", { class: "sibling" }, this.entry(loser, server, "sibling")));
-    const rest = losers.length - siblings.length;
-    const more = rest ? element("div", { class: "sibling" }, `${rest} more`) : null;
-    return element("td", attributes, this.entry(write, server, relation), siblings, more);
+    const entries = abridged(losers, MAX_LOSERS, { show: (loser) => this.entry(loser, server, "sibling") });
+    const siblings = entries.map((entry) => element("div", { class: "sibling" }, entry));
+    return element("td", attributes, this.entry(write, server, relation), siblings);
   }
 
   /** Returns a write's value with a remark, as a button that selects its arrival if it arrived in this run. */

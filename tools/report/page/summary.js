@@ -1,6 +1,7 @@
 // The header: the size of the run, the checker's verdict, and the script's other possible outputs.
 
-import { count, duration, element } from "./elements.js";
+import { count, duration, element, listItem } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const MAX_LINES = 8; // of a verdict or of outcomes
 
@@ -26,6 +27,8 @@ export function summary(run) {
 export function showVerdict(run, container, select) {
   const parts = [];
   const { verdict, outcomes } = run;
+  const list = (lines) =>
+    element("ul", {}, abridged(lines, MAX_LINES, { show: (line) => item(line, select), mark: listItem, noun: "line" }));
   if (verdict) {
     const [word, sentence] = VERDICTS[verdict.verdict];
     parts.push(
@@ -36,14 +39,7 @@ export function showVerdict(run, container, select) {
         ` ${verdictDetail(verdict)}`,
       ),
     );
-    if (verdict.lines.length)
-      parts.push(
-        element(
-          "ul",
-          {},
-          verdict.lines.slice(0, MAX_LINES).map((line) => item(line, select)),
-        ),
-      );
+    if (verdict.lines.length) parts.push(list(verdict.lines));
   } else {
     parts.push(
       element(
@@ -58,10 +54,8 @@ export function showVerdict(run, container, select) {
   }
   if (outcomes) {
     const heading = outcomes.heading.replace(/^It /, "The script ");
-    const lines = outcomes.lines.slice(0, MAX_LINES).map((line) => item(line, select));
-    const more = outcomes.lines.length > MAX_LINES ? [element("li", {}, "and more: see the script")] : [];
-    const folded = element("details", {}, element("summary", {}, heading), element("ul", {}, lines, more));
-    parts.push(lines.length ? folded : element("p", {}, heading));
+    const folded = element("details", {}, element("summary", {}, heading), list(outcomes.lines));
+    parts.push(outcomes.lines.length ? folded : element("p", {}, heading));
   }
   container.replaceChildren(...parts);
 }

@@ -1,7 +1,8 @@
 // The toolbar's buttons and filters.
 
-import { byId, element } from "./elements.js";
+import { byId, count, element } from "./elements.js";
 import { ZOOM_STEP, ZOOM_WHEEL } from "./layout.js";
+import { abridged } from "./omissions.js";
 import { KINDS } from "./run.js";
 
 /** Makes a container's buttons mutually exclusive, and calls *act* with the value of the pressed one. */
@@ -49,7 +50,11 @@ const MAX_KEYS = 2000; // suggestions in the key filter
 
 export function fillFilters(run, view, charts) {
   const { layout } = view.diagram;
-  byId("keys").append(...run.keys.slice(0, MAX_KEYS).map((key) => element("option", { value: key })));
+  const show = (key) => element("option", { value: key });
+  const mark = (text) => element("small", {}, ` ${count(MAX_KEYS, "suggestion")}, ${text} that you can type`);
+  const suggestions = abridged(run.keys, MAX_KEYS, { show, mark, noun: "key" });
+  byId("no-key").after(...suggestions.splice(MAX_KEYS)); // the mark goes beside the field
+  byId("keys").append(...suggestions);
   byId("key").addEventListener("input", ({ target }) => {
     const known = run.keys.includes(target.value);
     byId("no-key").hidden = known || !target.value;

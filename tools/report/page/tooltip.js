@@ -1,6 +1,7 @@
 // The tooltip, and the short descriptions of events and messages that it shows.
 
-import { byId, count, duration, element, shorten } from "./elements.js";
+import { byId, duration, element, shorten } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const MAX_ITEMS = 8; // writes or operations listed in one tooltip
 const CLICK_RADIUS = 6; // pixels that the pointer must move after a click before the tooltip returns
@@ -49,17 +50,15 @@ export function describeEvent(run, number) {
 export function describeMessage(run, message) {
   const [sent, received] = [run.events[message.sent], run.events[message.received]];
   const what = message.answer ? "reply" : "call";
-  const lines = [`${message.name}: ${what} from ${run.processes[sent.process]} to ${run.processes[received.process]}`];
-  for (const one of message.writes.slice(0, MAX_ITEMS)) {
-    lines.push(`carries ${run.writes[one].key} = ${shorten(run.writes[one].value, 60)}`);
-  }
-  if (message.writes.length > MAX_ITEMS) lines.push(`and ${count(message.writes.length - MAX_ITEMS, "more write")}`);
-  for (const one of message.operations.slice(0, MAX_ITEMS)) {
+  const write = (one) => `carries ${run.writes[one].key} = ${shorten(run.writes[one].value, 60)}`;
+  const operation = (one) => {
     const { name, is_write: isWrite, key, value } = run.operations[one];
-    lines.push(`${name} ${key}${isWrite ? ` ${shorten(value, 60)}` : ""}`);
-  }
-  if (message.operations.length > MAX_ITEMS)
-    lines.push(`and ${count(message.operations.length - MAX_ITEMS, "more operation")}`);
-  lines.push(`sent at ${duration(sent.time)}, took ${duration(received.time - sent.time)}`);
-  return lines;
+    return `${name} ${key}${isWrite ? ` ${shorten(value, 60)}` : ""}`;
+  };
+  return [
+    `${message.name}: ${what} from ${run.processes[sent.process]} to ${run.processes[received.process]}`,
+    ...abridged(message.writes, MAX_ITEMS, { show: write, noun: "write" }),
+    ...abridged(message.operations, MAX_ITEMS, { show: operation, noun: "operation" }),
+    `sent at ${duration(sent.time)}, took ${duration(received.time - sent.time)}`,
+  ];
 }
