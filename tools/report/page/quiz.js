@@ -1,10 +1,11 @@
 // The "predict first" quiz: hides the output of each get until the reader has predicted it, and keeps the score.
 
-import { byId, element, shorten } from "./elements.js";
+import { byId, count, element, paragraph, shorten } from "./elements.js";
 import { setAddress } from "./permalink.js";
 
 const MAX_QUESTIONS = 10;
 const MAX_VALUES = 5; // values offered as answers
+const MAX_LENGTH = 60; // characters of such a value, if they tell it from the others
 
 /** Returns whether an operation is a get that printed an answer. */
 export function isQuestion({ name, outcome, event, command }) {
@@ -22,16 +23,48 @@ export function questionsOf(run) {
   return open.length ? open : gets.slice(0, MAX_QUESTIONS);
 }
 
-/** Returns the most recent values that were written to a get's key before it. */
+/** Returns a possible answer, given a write or only its {value}. Answers have the same *id* if they print the same. */
+function choiceOf(run, { value, data_id: dataId = 0, operation }) {
+  return { id: `${value}\0${dataId}`, value, where: run.operations[operation]?.where };
+}
+
+/** Returns the choice that a get printed. */
+function printedBy(run, get) {
+  return choiceOf(run, (get.outcome === "value" && run.writes[get.write]) || { value: answerOf(get) });
+}
+
+const distinct = (choices) => [...new Map(choices.map((choice) => [choice.id, choice])).values()];
+
+/** Returns a choice for each value that was written to a get's key before it, oldest first, and for one that it read. */
 function valuesOf(run, number) {
-  const { key, event } = run.operations[number];
+  const get = run.operations[number];
+  const { key, event } = get;
   const before = run.writes.filter((write) => {
     if (write.key !== key) return false;
     return write.operation === null ? (write.arrivals[0]?.event ?? 0) < event : write.operation < number;
   });
-  const values = [...new Set(d3.sort(before, (write) => write.rank).map(({ value }) => value))];
-  const read = run.operations[number].outcome === "value" ? [run.operations[number].value] : [];
-  return [...new Set([...values.slice(-MAX_VALUES), ...read])].sort();
+  const written = d3.sort(before, (write) => write.rank).map((write) => choiceOf(run, write));
+  const read = printedBy(run, get);
+  const isMissing = get.outcome === "value" && !written.some(({ id }) => id === read.id);
+  return distinct(isMissing ? [...written, read] : written);
+}
+
+/** Returns the {choices} that a question offers, each with a *name* and a shorter *label*, and how many are {omitted}. */
+function choicesOf(run, number) {
+  const values = valuesOf(run, number);
+  const { id: correct } = printedBy(run, run.operations[number]);
+  const offered = values.filter(({ id }, index) => index >= values.length - MAX_VALUES || id === correct);
+  const errors = ["ERR_KEY", "ERR_DEP"].map((value) => choiceOf(run, { value }));
+  const choices = distinct([...d3.sort(offered, ({ id }) => id), ...errors]);
+  const look = ({ value }) => shorten(value.replace(/\s+/g, " "), MAX_LENGTH);
+  for (const choice of choices) {
+    const isAmbiguous = choices.some((other) => other !== choice && look(other) === look(choice));
+    choice.name = isAmbiguous
+      ? `${choice.value} (${choice.where || `value ${choices.indexOf(choice) + 1}`})`
+      : choice.value;
+    choice.label = isAmbiguous ? choice.name : shorten(choice.value, MAX_LENGTH);
+  }
+  return { choices, omitted: values.length - offered.length };
 }
 
 export function answerOf({ outcome, value }) {
@@ -53,9 +86,9 @@ class Quiz {
     this.position = this.asked + 1;
     const { key, client, where } = this.run.operations[number];
     this.page.showUpTo(number, false);
-    const choices = [...valuesOf(this.run, number), "ERR_KEY", "ERR_DEP"];
+    const { choices, omitted } = choicesOf(this.run, number);
     const buttons = choices.map((choice) =>
-      element("button", { onclick: () => this.check(choice) }, shorten(choice, 60)),
+      element("button", { onclick: () => this.check(choice, choices) }, choice.label),
     );
     this.show(
       element("p", { class: "big" }, `What will get ${key} print?`),
@@ -65,12 +98,15 @@ class Quiz {
         `${this.run.processes[client]} asks${where ? `, in ${where}` : ""}. The stores and the diagram show the run up to that point.`,
       ),
       element("div", { class: "choices", role: "group", "aria-label": "your prediction" }, buttons),
+      omitted &&
+        element("p", { class: "place" }, `${count(omitted, "other value is", "other values are")} not offered.`),
     );
   }
 
-  check(choice) {
+  check(choice, choices) {
     const operation = this.run.operations[this.questions[this.asked]];
-    const answer = answerOf(operation);
+    const printed = printedBy(this.run, operation);
+    const answer = choices.find(({ id }) => id === printed.id);
     const isCorrect = choice === answer;
     if (isCorrect) this.correct++;
     this.page.showUpTo(this.questions[this.asked], true);
@@ -83,9 +119,9 @@ class Quiz {
       element(
         "p",
         { class: isCorrect ? "big correct" : "big wrong" },
-        isCorrect ? `Correct: ${answer}` : `No: it printed ${answer}`,
+        isCorrect ? `Correct: ${answer.name}` : `No: it printed ${answer.name}`,
       ),
-      isCorrect ? null : element("p", {}, `You predicted ${choice}.`),
+      isCorrect ? null : element("p", {}, `You predicted ${choice.name}.`),
       element(
         "div",
         { class: operation.outcome === "ERR_DEP" ? "why dependency" : "why" },
@@ -98,6 +134,7 @@ class Quiz {
 
   end() {
     const again = element("button", { onclick: () => this.page.leave() }, "show the whole run");
+    const later = this.run.operations.slice(this.questions.at(-1) + 1).filter(isQuestion).length;
     this.show(
       element("p", { class: "big" }, `You got ${this.correct} of ${this.questions.length} correct.`),
       element(
@@ -107,6 +144,9 @@ class Quiz {
           ? "A perfect score."
           : "Select the lines that you missed to see their explanations again.",
       ),
+      this.questions.length === MAX_QUESTIONS &&
+        later &&
+        paragraph(`The quiz leaves out ${count(later, "later get")}.`),
       element("p", {}, again),
     );
     again.focus();

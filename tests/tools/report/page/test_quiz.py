@@ -78,3 +78,19 @@ def test_export_hides_answers(tmp_path: Path, chromium: Any) -> None:
         assert page.evaluate("run.operations[2].asked[0].event < diagram.limit")
         drawn = page.evaluate("toSvg(diagram)")
         assert "a: ERR_KEY" in drawn and "b: ERR_KEY" not in drawn
+
+
+@pytest.mark.long
+def test_values_that_look_alike(tmp_path: Path, chromium: Any) -> None:
+    values = ["oldest", "a b", "a   b", f"{'x' * 100}C", f"{'x' * 200}B", f"{'x' * 200}A"]
+    script = "joinServer 0\njoinClient 5 0\n" + "".join(f"put 5 k {value}\n" for value in values) + "get 5 k\n" * 12
+    with opened(chromium, make_report(tmp_path, record(script, tmp_path / "trace")), "?quiz") as page:
+        labels = page.locator(".choices button").all_inner_texts()
+        assert labels[:2] == ["a   b (line 5)", "a b (line 4)"]
+        assert len({*labels}) == len(labels) == 7
+        assert "1 other value is not offered." in page.inner_text("#details")
+        for line in (7, *[8] * 9):
+            page.click(f".choices button:has-text('(line {line})')")
+            page.keyboard.press("Enter")
+        assert page.inner_text("#details .big") == "You got 9 of 10 correct."
+        assert "The quiz leaves out 2 later gets." in page.inner_text("#details")
