@@ -4,20 +4,18 @@ import { PLAIN, pixels, plate, shorten, writeLabels } from "./elements.js";
 import { ROW } from "./layout.js";
 import { describeEvent, describeMessage } from "./tooltip.js";
 
-const DENSE = 1000; // with more visible arrows, only those that carry writes are drawn, and fewer labels
+const DENSE = 1000; // with more arrows on the screen, only those that carry writes are drawn, and fewer labels
 
-/** Draws the arrows between two y coordinates, and returns whether there were too many to draw them all. */
+/** Draws the arrows between two y coordinates. Returns whether they are too {dense}, and how many it has {omitted}. */
 export function drawArrows(diagram, layer, top, bottom) {
   const { run, layout } = diagram;
   const { y } = layout;
   const drawn = new Set();
-  const crossing = layout.arrows.filter(
-    ({ departed, received }) => y[received] >= top && y[departed] <= bottom && received <= diagram.limit,
-  );
-  const dense = crossing.length > DENSE;
-  const visible = crossing.filter((message) => {
+  const crossing = layout.arrows.filter((one) => layout.crosses(one, top, bottom) && one.received <= diagram.limit);
+  const dense = !diagram.isOffscreen && crossing.length > DENSE;
+  const wanted = dense ? crossing.filter((one) => one.writes.length || isFollowed(diagram, one)) : crossing;
+  const visible = wanted.filter((message) => {
     if (isFollowed(diagram, message)) return true;
-    if (dense && !message.writes.length) return false;
     const pixels = [...run.endsOf(message), y[message.departed] >> 1, y[message.received] >> 1].join();
     if (drawn.has(pixels)) return false;
     drawn.add(pixels);
@@ -46,7 +44,7 @@ export function drawArrows(diagram, layer, top, bottom) {
     });
   layer
     .selectAll("path.reach")
-    .data(dense ? [] : visible)
+    .data(dense || diagram.isOffscreen ? [] : visible)
     .join("path")
     .attr("class", "reach")
     .attr("d", path)
@@ -58,7 +56,7 @@ export function drawArrows(diagram, layer, top, bottom) {
         ({ received }) => diagram.onselect(layout.nextMark(received)),
       ),
     );
-  return dense;
+  return { dense, omitted: crossing.length - wanted.length };
 }
 
 /** Draws each lost message as a line that stops short, at a cross. */

@@ -10,8 +10,8 @@ const LABELLED = 14; // minimum height of a labelled bar, in pixels
 /** Draws the bars between two y coordinates. */
 export function drawBars(diagram, layer, top, bottom) {
   const { run, layout } = diagram;
-  const bars = barsIn(diagram, top, bottom);
   const space = layout.gap - 14;
+  const bars = diagram.isOffscreen ? barsOfStrip(diagram, top, bottom, space) : barsIn(diagram, top, bottom);
   const listening = (drawn) =>
     diagram.listen(
       drawn,
@@ -37,6 +37,7 @@ export function drawBars(diagram, layer, top, bottom) {
     .data(
       bars.filter((bar) => {
         bar.label = bar.end - bar.begin < LABELLED ? "" : fitLabel(run.events[bar.number].text, width(bar) - 8, PLAIN);
+        if (!bar.label) diagram.unlabelled?.add(bar.number);
         return bar.label;
       }),
       ({ number }) => number,
@@ -70,6 +71,17 @@ function barsIn(diagram, top, bottom) {
   }
   for (const lane of d3.group(bars, ({ operation }) => operation.client).values()) sideBySide(lane);
   return bars;
+}
+
+/** Like barsIn, for an export: a bar has the same slot in every strip, and is skipped where others cover it. */
+function barsOfStrip(diagram, top, bottom, space) {
+  diagram.bars ??= barsIn(diagram, diagram.top, diagram.bottom);
+  const crossing = diagram.bars.filter(({ begin, end }) => end >= top && begin <= bottom);
+  const place = ({ operation, number, begin, end, slot, slots, markStyle }) =>
+    begin < top && end > bottom
+      ? `${operation.client} ${Math.floor((space * slot) / slots / MIN_SIZE)} ${markStyle}`
+      : number;
+  return [...new Map(crossing.map((bar) => [place(bar), bar])).values()];
 }
 
 /** Assigns slots to the bars of a lane, so that overlapping bars are side by side. */

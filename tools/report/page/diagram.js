@@ -6,7 +6,7 @@
 import { drawAggregates, isCrowded } from "./aggregates.js";
 import { drawArrows, drawFollowed, drawLosses, drawMissing } from "./arrows.js";
 import { drawBars } from "./bars.js";
-import { duration, PLAIN, pixels, plate, writeLabels } from "./elements.js";
+import { count, duration, PLAIN, pixels, plate, writeLabels } from "./elements.js";
 import { HEAD, headings, Layout, LINE, placeLabels, ROW, scrolled, TIMES, ZOOM_IN_STEP } from "./layout.js";
 import { describeEvent } from "./tooltip.js";
 
@@ -229,19 +229,19 @@ export class Diagram {
     if (act) drawn.on("click", (_, one) => act(one));
   }
 
-  /** Draws everything between two y coordinates. With *whole*, events are never aggregated. */
-  drawInto(svg, top, bottom, whole = false) {
-    const { layout } = this;
+  /** Draws everything between two y coordinates. Off screen (see offscreen.js), events are never aggregated. */
+  drawInto(svg, top, bottom) {
+    const { layout, isOffscreen = false } = this;
     const { y, view } = layout;
-    const from = Math.max(0, d3.bisectLeft(y, top) - 1);
+    const from = Math.max(0, d3.bisectLeft(y, top) - (isOffscreen ? 0 : 1));
     const to = d3.bisectRight(y, bottom);
     const layer = (name) => svg.selectAll(`g.${name}`).data([name]).join("g").attr("class", name);
-    this.crowded = !whole && isCrowded(layout.marksBetween(from, to).length, bottom - top);
+    this.crowded = !isOffscreen && isCrowded(layout.marksBetween(from, to).length, bottom - top);
     const styles = this.crowded
       ? ["sums"]
       : view === "bars"
         ? ["bars", "marks"]
-        : ["arrows", "losses", "paths", "missing", "marks"];
+        : ["arrows", "losses", "paths", "missing", "marks", "note"];
     svg
       .selectAll("g")
       .filter((name) => !["partitions", "lanes", "times", "names", ...styles].includes(name))
@@ -249,21 +249,32 @@ export class Diagram {
     svg.classed("following", this.followed.size > 0 && !this.crowded && view === "diagram");
     this.drawPartitions(layer("partitions"), top, bottom);
     this.drawLanes(layer("lanes"), top, bottom);
-    this.drawTimes(layer("times"), from, to, whole ? [top, bottom] : [0, Infinity]);
+    this.drawTimes(layer("times"), from, to, isOffscreen ? [top, bottom] : [0, Infinity]);
     if (this.crowded) {
       drawAggregates(this, layer("sums"), top, bottom, from, to);
     } else if (view === "bars") {
       drawBars(this, layer("bars"), top, bottom);
       this.drawMarks(layer("marks"), from, to, { isWanted: ({ operation }) => operation === null });
     } else {
-      const dense = drawArrows(this, layer("arrows"), top, bottom);
+      const { dense, omitted } = drawArrows(this, layer("arrows"), top, bottom);
       drawLosses(this, layer("losses"), top, bottom);
       drawFollowed(this, layer("paths"));
       drawMissing(this, layer("missing"));
       this.drawMarks(layer("marks"), from, to, { dense });
+      if (!isOffscreen) this.drawNote(layer("note"), omitted);
     }
-    drawNames(this, layer("names").raise(), whole ? top : this.scroller.scrollTop, bottom);
+    drawNames(this, layer("names").raise(), isOffscreen ? this.top : this.scroller.scrollTop, top, bottom);
     this.drawRing(svg);
+  }
+
+  /** Says at the bottom of the viewport how many arrows are not drawn. */
+  drawNote(layer, omitted) {
+    const text = `${count(omitted, "arrow")} and most labels are left out around here; zoom in to see them`;
+    const from = this.scroller.scrollLeft + TIMES + 8;
+    const y = Math.min(this.layout.height, this.scroller.scrollTop + this.viewportHeight) - LINE;
+    const notes = omitted ? [{ text, from, to: from + pixels(text, PLAIN), y }] : [];
+    layer.selectAll("rect").data(notes).join("rect").call(plate);
+    layer.selectAll("text").data(notes).join("text").attr("class", "note").call(writeLabels);
   }
 
   /** Draws a band behind each server while the cluster is partitioned. */
@@ -390,7 +401,10 @@ export class Diagram {
       const y = layout.y[number];
       const isSelected = number === this.selected;
       const isImportant = isSelected || ["dependency", "error", "warning", "killed"].includes(markStyle);
-      if (y - last.get(event.process) < 3 && !isImportant) continue;
+      if (y - last.get(event.process) < 3 && !isImportant) {
+        this.unlabelled?.add(number);
+        continue;
+      }
       const wantsLabel = !dense || isImportant || (event.kind === "command" && event.operation === null);
       last.set(event.process, y);
       const rank = isSelected ? 2 : isImportant ? 1 : 0;
@@ -406,6 +420,7 @@ export class Diagram {
       });
     }
     placeLabels(layout, marks);
+    for (const { number, event, label } of marks) if (event.text && !label) this.unlabelled?.add(number);
     const listening = (drawn) =>
       this.listen(
         drawn,
@@ -453,15 +468,16 @@ export class Diagram {
 
 const NAME = 16; // pixels for a row of names
 
-/** Labels each partition with its servers, above its band or, once that has scrolled away, pinned to the top. */
-function drawNames(diagram, layer, top, bottom) {
+/** Labels each partition with its servers, above its band or, once that is out of view, pinned at *pin*. */
+function drawNames(diagram, layer, pin, top, bottom) {
   const { run, layout } = diagram;
   const names = run.partitions.flatMap(([event, partitions], index) => {
     const next = run.partitions[index + 1];
     const end = next && next[0] <= diagram.limit ? layout.y[next[0]] : layout.height;
     const begin = layout.y[event];
-    if (partitions.length < 2 || event > diagram.limit || begin > bottom || end < top + 3 * NAME) return [];
-    const isPinned = begin < top + 2 * NAME;
+    if (partitions.length < 2 || event > diagram.limit || begin > bottom + 4 * NAME || end < pin + 3 * NAME) return [];
+    const isPinned = begin < pin + 2 * NAME;
+    if (Math.max(begin, pin + 4 * NAME) < top) return []; // its names are in an earlier strip of a printed diagram
     const rows = []; // where the last name of each row ends
     const visible = partitions.map((servers, number) => [servers.filter((one) => layout.x.has(one)), number]);
     return visible.flatMap(([servers, number]) => {
@@ -476,7 +492,7 @@ function drawNames(diagram, layer, top, bottom) {
       const row = free < 0 ? rows.length : free;
       if (row > 2) return [];
       rows[row] = to;
-      const y = isPinned ? top + 9 + NAME * row : begin - 15 - NAME * row;
+      const y = isPinned ? pin + 9 + NAME * row : begin - 15 - NAME * row;
       return [{ text, from, to, y, isPinned, colour: COLOURS[run.colours[index][number] % COLOURS.length] }];
     });
   });
@@ -490,8 +506,8 @@ function drawNames(diagram, layer, top, bottom) {
     .join("rect")
     .attr("class", "plate shelf")
     .attr("width", layout.width)
-    .attr("y", top - 100)
-    .attr("height", (end) => end - top + 100)
+    .attr("y", pin - 100)
+    .attr("height", (end) => end - pin + 100)
     .lower();
   layer.selectAll("rect.plate:not(.shelf)").data(names).join("rect").call(plate);
   layer

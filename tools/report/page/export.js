@@ -1,85 +1,77 @@
 // Exports the diagram as an SVG file, or in strips that flow over printed pages.
 
-import { Diagram } from "./diagram.js";
-import { byId, element } from "./elements.js";
-import { HEAD, Layout, ROW } from "./layout.js";
+import { byId, element, PLAIN, paragraph, pixels, writeLabels } from "./elements.js";
+import { HEAD, ROW } from "./layout.js";
+import { offscreen, omissionsOf } from "./offscreen.js";
 
-const MAX_HEIGHT = 12_000; // pixels; for a taller diagram, only the visible part is exported
 const WIDTH = 700; // pixels; roughly the printable width of A4
 const COLUMN = 190; // pixels per process in an SVG file
 const STRIP = 110; // pixels: pages break between strips
 const GAP = 15; // minimum pixels between two marks for a strip to end there
-
-/** Returns a copy of a diagram with no selection, for drawing off screen. */
-function copyOf({ run, scroller, limit, hiddenFrom }, layout) {
-  const nothing = { selected: null, followed: new Set(), onselect() {}, onhover() {} };
-  return Object.assign(Object.create(Diagram.prototype), { run, scroller, limit, hiddenFrom, layout, ...nothing });
-}
+const NOTE = 18; // pixels for a line that says what is left out
 
 /** Returns the diagram as the text of an SVG file. */
 export function toSvg(diagram) {
-  const copy = copyOf(diagram, layoutLike(diagram, diagram.layout.lanes().length * COLUMN, { alone: true }));
-  const { layout } = copy;
-  const [top, bottom] = extent(copy);
-  const height = bottom - top + HEAD;
+  const copy = offscreen(diagram, diagram.layout.lanes().length * COLUMN, { alone: true });
+  const { layout, top, bottom } = copy;
   const svg = d3.create("svg").attr("xmlns", "http://www.w3.org/2000/svg").attr("class", "diagram");
-  svg.append("style").text(document.getElementById("diagram-style").textContent);
-  const paper = svg.append("rect").attr("height", height).attr("fill", "#fff");
-  copy.drawHeads(svg.append("svg"));
-  const inner = svg.append("svg").attr("class", "diagram").attr("y", HEAD).attr("width", layout.width);
+  svg.append("style").text(withPlainColours(byId("diagram-style").textContent));
+  const paper = svg.append("rect").attr("fill", "#fff");
+  const heads = svg.append("svg");
+  copy.drawHeads(heads);
+  const inner = svg.append("svg").attr("class", "diagram").attr("width", layout.width);
   inner.attr("height", bottom - top).attr("viewBox", `0 ${top} ${layout.width} ${bottom - top}`);
-  copy.drawInto(inner, top, bottom, true);
+  copy.drawInto(inner, top, bottom);
+  const notes = omissionsOf(copy).map((text, row) => ({
+    text,
+    from: 8,
+    to: 8 + pixels(text, PLAIN),
+    y: NOTE * (row + 0.7),
+  }));
+  svg.selectAll("text.note").data(notes).join("text").attr("class", "note").call(writeLabels);
+  const above = NOTE * notes.length;
+  heads.attr("y", above);
+  inner.attr("y", above + HEAD);
   // Allow for a wider font wherever the file is viewed.
-  const labels = svg.selectAll("g.marks .label").data();
-  const ends = labels.map(({ from, to }) => from + 1.1 * (to - from));
-  const end = Math.ceil(Math.max(...ends, ...[...layout.x.values()].map((x) => x + 50)));
-  svg.attr("viewBox", `0 0 ${end} ${height}`).attr("width", end).attr("height", height);
-  paper.attr("width", end);
-  svg.selectAll(".reach").remove();
+  const ends = [...svg.selectAll("g.marks .label").data(), ...notes].map(({ from, to }) => from + 1.1 * (to - from));
+  const width = Math.ceil(d3.max([...ends, ...[...layout.x.values()].map((x) => x + 50)]) ?? 0);
+  const height = above + HEAD + bottom - top;
+  svg.attr("viewBox", `0 0 ${width} ${height}`).attr("width", width).attr("height", height);
+  paper.attr("width", width).attr("height", height);
   svg.selectAll("[data-event]").attr("data-event", null);
   return new XMLSerializer().serializeToString(svg.node());
 }
 
-/** Returns the layout of a diagram as it would be in a window of another width. */
-function layoutLike({ run, layout, scroller }, width, overrides) {
-  if (layout.height > MAX_HEIGHT) return layout;
-  const { shown, key, hidden, view, axis, zoom, fitting } = layout;
-  const like = Object.assign(new Layout(run), { shown, key, hidden, view, axis, zoom, fitting, ...overrides });
-  like.measure(width, scroller.clientHeight);
-  return like;
-}
-
-function extent({ layout, scroller }) {
-  if (layout.height <= MAX_HEIGHT) return [0, layout.height];
-  return [scroller.scrollTop, Math.min(layout.height, scroller.scrollTop + scroller.clientHeight)];
+/** Replaces the variables and mixed colours in a style sheet, which only browsers understand. */
+function withPlainColours(css) {
+  const variables = new Map([...css.matchAll(/(--\w+): (#\w+);/g)].map(([, name, colour]) => [name, colour]));
+  const mix = (_, one, percent, other) => d3.color(d3.interpolateRgb(other, one)(percent / 100)).formatHex();
+  return css
+    .replace(/var\((--\w+)\)/g, (_, name) => variables.get(name))
+    .replace(/color-mix\(in srgb, (#\w+) (\d+)%, (#\w+)\)/g, mix);
 }
 
 /** Returns the diagram for printing, as a table whose header of process names repeats on each page. */
 export function sheet(diagram) {
-  const layout = layoutLike(diagram, WIDTH, { zoom: 1, fitting: false });
-  const copy = copyOf(diagram, layout);
-  const [from, end] = extent(copy);
-  const ends = [...cuts(layout, from, end), end];
-  const drawn = (height, draw) => {
-    const svg = d3.create("svg").attr("viewBox", `0 0 ${layout.width} ${height}`);
-    draw(svg);
+  const copy = offscreen(diagram, WIDTH, { zoom: 1, fitting: false });
+  const { layout } = copy;
+  const drawn = (top, bottom, draw) => {
+    const svg = d3
+      .create("svg")
+      .attr("class", "diagram")
+      .attr("viewBox", `0 ${top} ${layout.width} ${bottom - top}`);
+    draw(svg, top, bottom);
     return svg.attr("width", null).attr("height", null).node();
   };
-  const heads = drawn(HEAD, (svg) => copy.drawHeads(svg));
-  let top = from;
-  const strips = ends.map((bottom) => {
-    const begin = top;
-    top = bottom;
-    return drawn(bottom - begin, (svg) => {
-      svg.attr("class", "diagram").attr("viewBox", `0 ${begin} ${layout.width} ${bottom - begin}`);
-      copy.drawInto(svg, begin, bottom, true);
-    });
-  });
-  const row = (name, svg) => element("tr", {}, element(name, {}, svg));
+  const heads = drawn(0, HEAD, (svg) => copy.drawHeads(svg));
+  const edges = [copy.top, ...cuts(layout, copy.top, copy.bottom), copy.bottom];
+  const strips = d3.pairs(edges, (top, bottom) => drawn(top, bottom, (svg) => copy.drawInto(svg, top, bottom)));
+  const row = (name, ...children) => element("tr", {}, element(name, {}, children));
+  const notes = omissionsOf(copy).map((text) => paragraph(text));
   return element(
     "table",
     { class: "sheet" },
-    element("thead", {}, row("th", heads)),
+    element("thead", {}, row("th", ...notes, heads)),
     element(
       "tbody",
       {},
@@ -104,13 +96,11 @@ export function listenToPrinter(views, script) {
   const fill = () => {
     if (byId("paper").childElementCount) return;
     byId("paper").replaceChildren(...views.map(({ diagram }) => sheet(diagram)));
-    script.printing = true;
-    script.draw();
+    script.beginPrinting();
   };
   const empty = () => {
     byId("paper").replaceChildren();
-    script.printing = false;
-    script.draw();
+    script.endPrinting();
   };
   addEventListener("beforeprint", fill);
   addEventListener("afterprint", empty);

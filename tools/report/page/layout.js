@@ -186,6 +186,11 @@ export class Layout {
     return [this.x.get(this.run.events[number].process), this.y[number]];
   }
 
+  /** Returns whether a message's arrow is at least partly between two y coordinates. */
+  crosses({ departed, received }, top, bottom) {
+    return this.y[received] >= top && this.y[departed] <= bottom;
+  }
+
   /** Returns the points at which a message's arrow starts and ends. */
   ends({ sent, departed, received }) {
     return [[this.place(sent)[0], this.y[departed]], this.place(received)];
@@ -230,7 +235,7 @@ const CONFLICT_LABELS = { conflict: " → conflict", resolved: " → resolved" }
 
 /** Places labels in order of importance, so that none covers a mark or another label. */
 export function placeLabels(layout, marks) {
-  const placed = [];
+  const placed = new Map(); // the labels in each band of height LINE
   const ranked = marks.map((mark, index) => ({ index, mark })).sort((one, other) => other.mark.rank - one.mark.rank);
   for (const { index, mark } of ranked) {
     const { event, x, y, markStyle, wantsLabel } = mark;
@@ -249,14 +254,16 @@ export function placeLabels(layout, marks) {
     const width = pixels(mark.label, mark.font);
     mark.from = isRight ? x + LABEL_OFFSET : x - LABEL_OFFSET - width;
     mark.to = mark.from + width;
-    placed.push({ from: mark.from, to: mark.to, y });
+    const band = Math.floor(y / LINE);
+    placed.set(band, [...(placed.get(band) ?? []), { from: mark.from, to: mark.to, y }]);
   }
 }
 
 /** Returns how many pixels are free to the left and to the right of a mark, up to the next mark or label. */
 function freeSpace(layout, marks, index, placed) {
   const { x, y } = marks[index];
-  const near = placed.filter((one) => Math.abs(one.y - y) < LINE);
+  const bands = [-1, 0, 1].flatMap((step) => placed.get(Math.floor(y / LINE) + step) ?? []);
+  const near = bands.filter((one) => Math.abs(one.y - y) < LINE);
   for (const step of [-1, 1]) {
     for (let at = index + step; at in marks && Math.abs(marks[at].y - y) < LINE; at += step) {
       if (marks[at].x !== x) near.push({ from: marks[at].x, to: marks[at].x });

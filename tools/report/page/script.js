@@ -1,13 +1,15 @@
 // The script panel, with each line's output. It is a virtual list: only lines near the viewport are in the DOM.
 
-import { element, PLAIN, pixels } from "./elements.js";
+import { count, element, PLAIN, pixels } from "./elements.js";
+import { abridged } from "./omissions.js";
 
 const ROW = 20; // pixels
 const LINE_GAP = 4; // pixels between lines, for a large enough touch target
 const MAX_ROWS = 7; // rows of output per line
 const OVERSCAN = 12; // lines rendered beyond the viewport
 const GUTTER = 62; // pixels for the line number and its padding
-const MAX_PRINTED = 400; // a script up to this many lines is printed in full
+const MAX_PRINTED = 10_000; // a script up to this many lines is printed in full
+const PRINTED_PART = 400; // lines of a longer one
 
 export class Script {
   /** *others* maps a location such as "line 12" to that line's possible outputs. */
@@ -19,6 +21,7 @@ export class Script {
     this.current = null;
     this.marked = new Set(); // indexes of highlighted lines
     this.isHidden = () => false; // whether the quiz hides a line's output
+    this.printed = null; // while printing: the {from, to} indexes of the lines, and a {note} if they are not all
     this.list = element("ol");
     container.append(this.list);
     container.addEventListener("scroll", () => this.draw(), { passive: true });
@@ -43,7 +46,6 @@ export class Script {
       y += ROW * line.rows.length + LINE_GAP;
       return top;
     });
-    this.height = y;
     this.list.style.height = `${y}px`;
     this.list.replaceChildren();
     this.draw();
@@ -65,10 +67,9 @@ export class Script {
   below(line) {
     if (this.isHidden(line)) return line.answer ? [["answer", "?"]] : [];
     const printed = line.answer ? line.answer.split("\n") : [];
-    const rows = printed
-      .slice(0, MAX_ROWS)
-      .map((text) => [text.endsWith(":ERR_DEP") ? "answer dependency" : "answer", text]);
-    if (printed.length > MAX_ROWS) rows.push(["answer", `… and ${printed.length - MAX_ROWS} more`]);
+    const show = (text) => [text.endsWith(":ERR_DEP") ? "answer dependency" : "answer", text];
+    const mark = (text) => ["answer", `… ${text}`];
+    const rows = abridged(printed, MAX_ROWS, { show, mark, total: line.output_lines });
     if (line.error) rows.push(["error", `error: ${line.error}`]);
     const other = this.others.get(line.line);
     if (other) rows.push(["other", `can print: ${other}`]);
@@ -77,17 +78,33 @@ export class Script {
 
   draw() {
     const { run, tops, container } = this;
-    const printing = this.printing && run.lines.length <= MAX_PRINTED;
-    const [top, bottom] = printing
-      ? [0, this.height]
-      : [container.scrollTop, container.scrollTop + container.clientHeight];
-    const from = Math.max(0, d3.bisectRight(tops, top) - 1 - OVERSCAN);
-    const to = Math.min(run.lines.length, d3.bisectRight(tops, bottom) + OVERSCAN);
+    const { from, to } = this.printed ?? {
+      from: Math.max(0, d3.bisectRight(tops, container.scrollTop) - 1 - OVERSCAN),
+      to: d3.bisectRight(tops, container.scrollTop + container.clientHeight) + OVERSCAN,
+    };
     // A line that stays visible keeps its button, and so keeps the focus and any click in progress.
     d3.select(this.list)
       .selectChildren()
       .data(run.lines.slice(from, to), (line) => line.number)
       .join((added) => added.append((line) => this.item(line)));
+  }
+
+  /** Draws all lines or, if they are too many, a part that begins with those on the screen. */
+  beginPrinting() {
+    const { length } = this.run.lines;
+    const size = length > MAX_PRINTED ? PRINTED_PART : length;
+    const from = Math.min(Math.max(0, d3.bisectRight(this.tops, this.container.scrollTop) - 1), length - size);
+    const rest = `${count(from, "line")} before this part and ${(length - size - from).toLocaleString("en")} after it`;
+    const note = size < length ? element("p", {}, `The script is too long to print: ${rest} are left out.`) : null;
+    if (note) this.list.before(note);
+    this.printed = { from, to: from + size, note };
+    this.draw();
+  }
+
+  endPrinting() {
+    this.printed?.note?.remove();
+    this.printed = null;
+    this.draw();
   }
 
   item(line) {

@@ -11,9 +11,17 @@ import pytest
 from support.pages import use
 from support.reports import (
     boxes,
+    filter_key,
+    make_report,
+    record,
+    toggle,
 )
 
 from tools.dev.browser import opened
+
+SVG = "{http://www.w3.org/2000/svg}"
+
+PRINT = "dispatchEvent(new Event('beforeprint'))"
 
 
 @pytest.mark.long
@@ -54,9 +62,92 @@ def test_save_svg(small: Any, tmp_path: Path, chromium: Any) -> None:
         use(small, "#save")
     download.value.save_as(tmp_path / "diagram.svg")
     svg = ElementTree.parse(tmp_path / "diagram.svg")
-    texts = [text.text for text in svg.iter("{http://www.w3.org/2000/svg}text")]
+    texts = [text.text for text in svg.iter(f"{SVG}text")]
     assert {"server 0", "put 10 password swordfish", "get password → ERR_DEP"} <= {*texts}
     with opened(chromium, tmp_path / "diagram.svg") as shown:
         assert shown.locator(".mark").count() == small.evaluate("layout.marks.length")
         ends = "[...document.querySelectorAll('text')].map((text) => text.getBBox()).map(({x, width}) => x + width)"
         assert max(shown.evaluate(ends)) <= shown.evaluate("document.documentElement.viewBox.baseVal.width")
+
+
+def saved(page: Any, style: str) -> list[str]:
+    """Return the text of each element of the saved diagram whose class starts with *style*."""
+    elements = ElementTree.fromstring(page.evaluate("toSvg(diagram)")).iter()
+    return [one.text or "" for one in elements if one.get("class", "").split()[:1] == [style]]
+
+
+def puts(count: int, folder: Path, *options: str) -> Path:
+    script = "joinServer 0\njoinClient 5 0\n" + "".join(f"put 5 k{number} v\n" for number in range(count))
+    return make_report(folder, record(script, folder / "trace", *options))
+
+
+@pytest.mark.long
+def test_whole_run_is_exported(tmp_path: Path, chromium: Any) -> None:
+    with opened(chromium, puts(1000, tmp_path, "--no-pipeline")) as page:
+        use(page, "#fit")
+        assert len(saved(page, "label")) == page.evaluate("layout.marks.length") > 3000
+        assert len(saved(page, "tip")) == 4000
+        page.evaluate(PRINT)
+        assert page.locator("#lines li").count() == 1002
+        drawn = "selector => new Set(d3.selectAll(`.sheet ${selector}`).data().map(({number}) => number)).size"
+        assert page.evaluate(drawn, ".label") == page.evaluate("layout.marks.length")
+        assert page.evaluate(drawn, ".tip") == 4000
+        assert page.locator(".sheet p, #lines p").count() == 0
+
+
+@pytest.mark.long
+def test_part_of_a_longer_run_says_so(tmp_path: Path, chromium: Any) -> None:
+    with opened(chromium, puts(14_000, tmp_path)) as page:
+        page.keyboard.press("End")
+        marks = page.evaluate("layout.marks.length")
+        (note,) = saved(page, "note")
+        assert f"has {len(saved(page, 'label'))} of its {marks:,} marks, from line " in note
+        assert note.endswith(" to line 14002.")
+        page.evaluate(PRINT)
+        assert page.text_content(".sheet thead p") == note
+        assert page.locator("#lines li").count() == 400
+        assert "13,602 lines before this part and 0 after it are left out" in page.inner_text("#lines p")
+        page.evaluate("dispatchEvent(new Event('afterprint'))")
+        assert page.locator("#lines p").count() == 0
+
+
+@pytest.mark.long
+def test_filters_and_missing_labels_are_noted(small: Any) -> None:
+    assert saved(small, "note") == []
+    filter_key(small, "password")
+    toggle(small, "links")
+    small.uncheck("[data-process='client 11']")
+    assert saved(small, "note") == ["Filtered: only the key password; without 1 of 5 processes; without links."]
+    use(small, "[data-axis=time]")
+    use(small, "#fit")
+    missing = small.evaluate("layout.marks.length") - len(saved(small, "label"))
+    assert saved(small, "note")[1:] == [f"{missing} labels are left out for lack of space."]
+
+
+@pytest.mark.long
+def test_partition_is_named_once_on_paper(page: Any) -> None:
+    """A name at the top of every strip would cover marks and arrows."""
+    page.evaluate(PRINT)
+    assert page.locator(".sheet .name").count() > 0
+    assert page.locator(".sheet .shelf").count() == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("view", ["diagram", "bars"])
+def test_saved_diagram_has_plain_colours(view: str, small: Any, chromium: Any, tmp_path: Path) -> None:
+    """Programs other than browsers, such as librsvg, know neither variables nor color-mix."""
+    use(small, f"[data-view={view}]")
+    (tmp_path / "diagram.svg").write_text(text := small.evaluate("toSvg(diagram)"), "utf-8")
+    assert not re.search(r"var\(|color-mix|undefined", text)
+    colours = """selector => [...document.querySelectorAll(selector)].map((one) => {
+        const context = new OffscreenCanvas(1, 1).getContext("2d");
+        context.fillStyle = getComputedStyle(one).fill;
+        context.fillRect(0, 0, 1, 1);
+        return [one.getAttribute("class").replace(" on", ""), [...context.getImageData(0, 0, 1, 1).data]];
+    })"""
+    with opened(chromium, tmp_path / "diagram.svg") as shown:
+        in_file = dict(shown.evaluate(colours, ".mark, rect.bar"))
+    on_screen = dict(small.evaluate(colours, "#canvas :is(.mark, rect.bar)"))
+    assert on_screen
+    for style, colour in on_screen.items():
+        assert in_file[style] == pytest.approx(colour, abs=1), style
