@@ -52,10 +52,6 @@ function showRun(run) {
   byId("summary").title = `${count(run.events.length, "event")}, recorded by Daadkvs ${run.version}`;
   showVerdict(run, byId("verdict"), (number) => view.select(number));
   fillFilters(run, view, charts);
-  const saved = readPermalink();
-  Object.assign(diagram.layout, { axis: saved.axis ?? "order", view: saved.view ?? "diagram", zoom: saved.zoom ?? 1 });
-  choices(byId("axis"), diagram.layout.axis, "axis", (axis) => diagram.showAxis(axis));
-  choices(byId("views"), diagram.layout.view, "view", (which) => diagram.showView(which));
   listenToZoom([view]);
   listenToKeys(view, () => {
     if (!closeMenus() && !isQuiz()) view.deselect();
@@ -66,20 +62,38 @@ function showRun(run) {
   const begin = () => startQuiz(run, view, script);
   byId("predict").onclick = begin;
   byId("predict").disabled = !run.operations.some(isQuestion);
-  if (saved.key !== undefined) {
-    byId("key").value = saved.key;
+  const saved = readPermalink(location.href);
+  restoreSettings(diagram, saved);
+  if (new URLSearchParams(location.search).has("quiz") && !byId("predict").disabled) begin();
+  else restoreSelection(view, saved);
+  addEventListener("hashchange", ({ newURL }) => {
+    if (isQuiz()) return writePermalink(diagram); // the link could reveal an answer
+    const link = readPermalink(newURL);
+    view.pause();
+    restoreSettings(diagram, link);
+    restoreSelection(view, link);
+  });
+  // Exposed for the browser's console and the tests.
+  Object.assign(globalThis, { run, view, diagram, layout: diagram.layout, script });
+}
+
+/** Applies the view, the zoom and the key filter of a permalink. */
+function restoreSettings(diagram, { axis = "order", view = "diagram", zoom = 1, key = "" }) {
+  Object.assign(diagram.layout, { axis, view, zoom, fitting: false });
+  choices(byId("axis"), axis, "axis", (chosen) => diagram.showAxis(chosen));
+  choices(byId("views"), view, "view", (chosen) => diagram.showView(chosen));
+  if (key !== byId("key").value || key !== diagram.layout.key) {
+    byId("key").value = key;
     byId("key").dispatchEvent(new Event("input"));
   }
   diagram.layOut();
-  if (new URLSearchParams(location.search).has("quiz") && !byId("predict").disabled) begin();
-  else if (run.events[saved.at ?? run.opening])
-    view.select(saved.at ?? run.opening, { near: saved.zoom === undefined });
-  else {
-    details.welcome();
-    view.setCurrent(diagram.lastVisible());
-  }
-  // Exposed for the browser's console and the tests.
-  Object.assign(globalThis, { run, view, diagram, layout: diagram.layout, script });
+}
+
+/** Selects the event of a permalink. */
+function restoreSelection(view, { at = view.run.opening, zoom }) {
+  if (view.run.events[at]) return view.select(at, { near: zoom === undefined });
+  view.deselect();
+  view.setCurrent(view.diagram.lastVisible());
 }
 
 async function main() {

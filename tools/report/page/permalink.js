@@ -1,8 +1,8 @@
 // Keeps the selected event and the view settings in the URL fragment.
 
-/** Parses the URL fragment into {at, view, axis, zoom, key}. Missing or invalid fields are undefined. */
-export function readPermalink() {
-  const params = new URLSearchParams(location.hash.slice(1));
+/** Parses the fragment of a URL into {at, view, axis, zoom, key}. Missing or invalid fields are undefined. */
+export function readPermalink(url) {
+  const params = new URLSearchParams(new URL(url).hash.slice(1));
   const number = (name) => (/^\d+(\.\d+)?$/.test(params.get(name) ?? "") ? Number(params.get(name)) : undefined);
   return {
     at: number("at"),

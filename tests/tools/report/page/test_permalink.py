@@ -39,3 +39,24 @@ def test_rejected_url_update(page: Any) -> None:
     page.keyboard.press("Home")
     page.wait_for_function("globalThis.refused")
     assert page.locator("#narration").inner_text() == "Line 7 starts server 0."
+
+
+@pytest.mark.long
+def test_link_in_an_open_report(page: Any) -> None:
+    opening = page.inner_text("#details .big")
+    event = page.evaluate("run.operations.find(({key}) => key === 'shoesize').event")
+    page.evaluate(f"location.hash = 'at={event}&view=bars&key=shoesize'")
+    page.locator("#details .big", has_text="get shoesize → ERR_KEY").wait_for()
+    assert page.evaluate("[layout.view, layout.key]") == ["bars", "shoesize"]
+    page.evaluate("location.hash = ''")
+    page.locator("#details .big", has_text=opening).wait_for()
+    assert page.evaluate("[layout.view, layout.key]") == ["diagram", ""]
+    assert page.locator("[data-view=diagram]").get_attribute("aria-pressed") == "true"
+
+
+@pytest.mark.long
+def test_link_does_not_skip_ahead_in_the_quiz(page: Any) -> None:
+    page.click("#predict")
+    question, last = page.evaluate("[diagram.selected, layout.marks.at(-1)]")
+    page.evaluate(f"new Promise((done) => {{ addEventListener('hashchange', done); location.hash = 'at={last}'; }})")
+    assert page.evaluate("diagram.selected") == question
