@@ -44,7 +44,8 @@ from daadkvs import Run
 from tools.play.gossip_timers import GossipTimers
 
 MAX_VALUE_LENGTH = 100
-"""The page gets only this many characters of a value."""
+"""The page gets only this many characters of a value. A result gives the true length of a longer one: as `length` for
+a put or get, and in `lengths`, by position in the store, for a printStore."""
 
 GOSSIP_POLL_SECONDS = 0.1
 
@@ -134,9 +135,11 @@ class LiveCluster:
                 self._timestamps.append(timestamp)
                 self._writers.update([answer["server"]] if "server" in answer else ())
             case {"value": text} | {"answer": text}:
-                result["answer"] = text[:MAX_VALUE_LENGTH]
+                result |= _start_of("answer", text)
             case {"store": store}:
                 result["store"] = [[key, value[:MAX_VALUE_LENGTH]] for key, value in store]
+                if lengths := {at: len(value) for at, (_, value) in enumerate(store) if len(value) > MAX_VALUE_LENGTH}:
+                    result["lengths"] = lengths
         if "timestamp" in answer:
             result["version"] = self._version(answer)
         return result
@@ -258,6 +261,11 @@ def _milliseconds(nanoseconds: int) -> int:
     return nanoseconds // 1_000_000
 
 
+def _start_of(field: str, value: str) -> Json:
+    """Return the start of a value as *field*, with its `length` if that is not all of it."""
+    return {field: value[:MAX_VALUE_LENGTH], "length": len(value)} if len(value) > MAX_VALUE_LENGTH else {field: value}
+
+
 def _parse(line: str) -> Json:
     """Return the part of a line's result that is known without executing it."""
     try:
@@ -268,7 +276,7 @@ def _parse(line: str) -> Json:
         return {"type": "skipped"}
     match command.known_name:  # a command that reads or writes keys also needs its frames in page/timeline.js
         case "put":
-            return {"value": command.value.decode()[:MAX_VALUE_LENGTH]}
+            return _start_of("value", command.value.decode())
         case "get" | "printStore" | "stabilize" | "joinServer" | "killServer" | "joinClient":
             return {}
         case "breakConnection" | "createConnection" | "shapeConnection":

@@ -3,6 +3,7 @@
 // Its content is {topic, context, sentence, facts, label}, and what the buttons do: `forward` and `back` move through
 // a lesson, and any other use of the main button is an `action`.
 
+import { abridged } from "../../report/page/omissions.js";
 import { byId, element, update } from "./elements.js";
 import { hint, isUntouched } from "./hints.js";
 import { Lesson } from "./lesson.js";
@@ -32,11 +33,10 @@ export class Caption {
 
   render(view) {
     const { topic, context, sentence, facts = [], label, action, forward, back, step } = this.content(view);
-    const more = facts.length - MAX_FACTS;
     update(byId("topic"), topic);
     update(byId("context"), context);
     update(byId("sentence"), topic ? withCode(sentence) : sentence); // a hint may quote the user's values
-    update(byId("facts"), facts.slice(0, MAX_FACTS), more > 0 && `and ${more} more`);
+    update(byId("facts"), abridged(facts, MAX_FACTS));
     byId("caption").classList.toggle("guided", Boolean(topic));
     update(byId("go-on"), label);
     Object.assign(byId("go-on"), { hidden: !label, onclick: forward ?? action });

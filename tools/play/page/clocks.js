@@ -1,5 +1,6 @@
 // Formats vector clocks. Whether one happened before another is decided in ../write_relations.py.
 
+import { abridged } from "../../report/page/omissions.js";
 import { element } from "./elements.js";
 import { compareIds } from "./state.js";
 
@@ -51,11 +52,11 @@ export class ClockFormat {
   /** Returns the text of a clock in pieces. `mark` is applied to each entry that differs from the clock `earlier`. */
   pieces(clock, limit = MAX_SPARSE_ENTRIES, earlier = clock, mark = String) {
     const columns = this.isSparse ? sorted(Object.keys(clock)) : this.columns;
-    const entries = columns.slice(0, this.isSparse ? limit : Infinity).map((replica) => {
+    const show = (replica) => {
       const text = `${this.isSparse ? `${heading(replica)}: ` : ""}${clock[replica] ?? 0}`;
       return clock[replica] === earlier[replica] ? text : mark(text);
-    });
-    if (entries.length < columns.length) entries.push("…");
+    };
+    const entries = abridged(columns, this.isSparse ? limit : Infinity, { show });
     const [open, close] = this.isSparse ? "{}" : "[]";
     return [open, ...entries.flatMap((entry) => [", ", entry]).slice(1), close];
   }

@@ -1,5 +1,6 @@
 // Draws a server's disk, with the latest writes in its write-ahead log.
 
+import { moreOf } from "../../report/page/omissions.js";
 import { shorten, svgElement } from "./elements.js";
 
 const ROWS = 3;
@@ -12,7 +13,7 @@ export const DISK = { width: 140, height: (ROWS + 1) * ROW_HEIGHT + 3 * RIM };
 export function drawDisk({ state, timeline }, server, { x, y }) {
   const log = state.log(server, ROWS + 1).map((version) => timeline.write(version));
   const rows = log.map(({ key, value }) => `${shorten(key, 6)}: ${shorten(value, 8)}`);
-  if (rows.length > ROWS) rows.splice(0, 2, "…");
+  if (rows.length > ROWS) rows.splice(0, 2, `… ${moreOf(state.logs.get(server).count - (ROWS - 1))}`);
   const [half, side] = [DISK.width / 2, DISK.height - 2 * RIM];
   const arc = (sweep, dx) => `a${half} ${RIM} 0 0 ${sweep} ${dx} 0`;
   const outline = `M${-half} ${RIM}v${side}${arc(0, 2 * half)}v${-side}${arc(0, -2 * half)}Z`;

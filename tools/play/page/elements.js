@@ -1,5 +1,7 @@
 // Helpers that build DOM nodes and short texts. User data only ever becomes text nodes, never markup.
 
+import { withoutEnd } from "../../report/page/omissions.js";
+
 export const byId = (id) => document.getElementById(id);
 
 const present = (children) => children.flat(2).filter(Boolean);
@@ -22,6 +24,10 @@ export function element(name, attributes = {}, ...children) {
 export function svgElement(name, attributes = {}, ...children) {
   return populate(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 }
+
+export const listItem = (...children) => element("li", {}, ...children);
+
+export const paragraph = (...children) => element("p", {}, ...children);
 
 export function button(label, onclick, attributes = {}) {
   return element("button", { type: "button", ...attributes, onclick }, label);
@@ -47,7 +53,7 @@ export function textWidth(text, font = "10px") {
 export function shorten(text, limit = 14) {
   const characters = [...text].slice(0, limit);
   while (textWidth(characters.join("")) > limit * textWidth("0")) characters.pop();
-  return characters.join("") === text ? text : `${characters.slice(0, -1).join("")}…`;
+  return withoutEnd(text, characters.length);
 }
 
 export const count = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;

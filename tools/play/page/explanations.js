@@ -1,9 +1,10 @@
 // The cards in the panel that explain what happens, newest first. They mention clocks only if those are on.
 
+import { abridged, moreOf } from "../../report/page/omissions.js";
 import { card } from "./cards.js";
 import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { byId, count, element, nameServers, seconds, shorten, update } from "./elements.js";
+import { byId, count, element, listItem, nameServers, seconds, shorten, update } from "./elements.js";
 
 const MAX_CARDS = 8;
 const MAX_WRITES = 4; // in one card
@@ -12,6 +13,7 @@ const MAX_DETAILED_SERVERS = 6; // in a larger cluster, the exchanges of one lin
 const strong = (text) => element("strong", {}, text);
 const name = ({ value }) => element("em", {}, shorten(value));
 const sentence = (...parts) => element("p", {}, ...parts);
+const faint = (text) => element("p", { class: "faint" }, text);
 const result = (kind, ...parts) => element("p", { class: `result ${kind}` }, ...parts);
 const owned = (owner, what) => [element("small", {}, owner), what];
 
@@ -67,15 +69,24 @@ function meeting(view, { held, incoming }) {
   return element("div", { class: "conflict" }, comparison(view, loser, winner), verdict);
 }
 
+/** Explains the first meetings of a card, and counts the others. */
+function verdictsOn(view, meetings, noun = "comparison") {
+  return abridged(meetings, MAX_WRITES, {
+    show: (one) => meeting(view, one),
+    mark: (text) => faint(`… ${text}`),
+    noun,
+  });
+}
+
 /** Says that a put replaces values that its client has neither read nor written. */
 function blindWrite({ timeline }, { client, unseen }) {
-  const names = unseen.slice(0, MAX_WRITES).flatMap((version) => [", ", name(timeline.write(version))]);
-  const [them, more] = [unseen.length > 1 ? "them" : "it", unseen.length > MAX_WRITES && " and others"];
+  const names = abridged(unseen, MAX_WRITES, { show: (version) => name(timeline.write(version)) });
+  const them = unseen.length > 1 ? "them" : "it";
   return result(
     "unseen",
     `Client ${client} has `,
     strong("neither read nor written"),
-    [" ", ...names.slice(1), more],
+    names.flatMap((one, index) => [index ? ", " : " ", one]),
     `. The put replaces ${them} anyway, because the server had heard of ${them}.`,
   );
 }
@@ -85,10 +96,11 @@ function put(view, note) {
   const write = view.timeline.write(incoming);
   const tick = ` and adds 1 to ${ownHeading(server, write.clock)}`;
   const first = [`Server ${server} had no value for ${shorten(write.key)}, and now stores `, swatch(write), "."];
+  const meetings = held.map((one) => ({ held: one, incoming }));
   return {
     title: `Client ${client} writes at server ${server}`,
     body: [
-      held.length ? held.slice(0, MAX_WRITES).map((one) => meeting(view, { held: one, incoming })) : sentence(first),
+      held.length ? verdictsOn(view, meetings, "overwritten sibling") : sentence(first),
       unseen.length && blindWrite(view, note),
       merging(view, `Server ${server}`, { own, clock, merged: write.clock }, tick),
       view.showsClocks && element("p", { class: "merging" }, "The write gets this clock, and so does the client."),
@@ -148,13 +160,8 @@ function refusal(view, note) {
 /** Lists some writes. `describe(write)` returns what follows the value. */
 function writeList({ timeline }, versions, describe) {
   const item = (write) => element("li", {}, `${shorten(write.key, 10)}: `, swatch(write), " ", describe(write));
-  const items = versions.slice(0, MAX_WRITES).map((version) => item(timeline.write(version)));
-  return element(
-    "ul",
-    {},
-    items,
-    versions.length > MAX_WRITES && element("li", {}, `and ${versions.length - MAX_WRITES} more`),
-  );
+  const show = (version) => item(timeline.write(version));
+  return element("ul", {}, abridged(versions, MAX_WRITES, { show, mark: listItem }));
 }
 
 function exchange(view, note) {
@@ -165,7 +172,7 @@ function exchange(view, note) {
     format.element(vector),
     " counts the writes that have reached it. It sends that, and gets the rest:",
   ];
-  const verdicts = meetings.slice(0, MAX_WRITES).map((one) => meeting(view, one));
+  const verdicts = verdictsOn(view, meetings);
   const missing = [
     sentence(showsVectors ? request : "It receives what it was missing:"),
     writeList(view, writes, (write) => showsClocks && format.element(write.clock)),
@@ -190,6 +197,8 @@ function summary(view, { exchanges }) {
   ];
   const versions = [...new Set(exchanges.flatMap(({ writes }) => writes))].sort((a, b) => b - a);
   const meetings = new Map(exchanges.flatMap((one) => one.meetings).map((one) => [`${one.held} ${one.incoming}`, one]));
+  const all = [...meetings.values()];
+  const latestFirst = [...all.splice(-MAX_WRITES), ...all];
   const bypassing = exchanges.find(({ bypassed }) => bypassed);
   return {
     title: `${count(exchanges.length, "exchange")} between servers`,
@@ -197,7 +206,7 @@ function summary(view, { exchanges }) {
       writeList(view, versions, ({ version }) => `reached ${nameServers(receivers(version))}`),
       bypassing &&
         sentence(`Server ${bypassing.to} got a write around the slow link from server ${bypassing.bypassed}.`),
-      [...meetings.values()].slice(-MAX_WRITES).map((one) => meeting(view, one)),
+      verdictsOn(view, latestFirst),
       view.showsClocks && sentence("Each receiver merges the sender’s clock into its own."),
     ],
   };
@@ -265,5 +274,6 @@ export function renderExplanations(view) {
     return element("section", { class: kind }, card(view, { ...CARDS[kind](view, note), id, remark, isOpen }));
   });
   const placeholder = "Click a server or a client to control it. What happens is explained here.";
-  update(byId("explanations"), cards.length ? cards.reverse() : element("p", { class: "faint" }, placeholder));
+  const earlier = cards.length < notes.length && faint(`… and ${moreOf(notes.length - cards.length, "earlier card")}`);
+  update(byId("explanations"), cards.length ? cards.reverse() : faint(placeholder), earlier);
 }

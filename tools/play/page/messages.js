@@ -3,9 +3,10 @@
 // A message is {from, to, kind, label}, and what it carries: a `key`, `writes` (versions), a version `vector`, and the
 // sender's vector `clock`.
 
+import { abridged } from "../../report/page/omissions.js";
 import { radiusOf } from "./cluster-layout.js";
 import { swatch } from "./colours.js";
-import { byId, element, shorten, svgElement, update } from "./elements.js";
+import { byId, element, listItem, shorten, svgElement, update } from "./elements.js";
 import { alongCurve, distance } from "./geometry.js";
 import { drawNodeClock } from "./node-clock.js";
 
@@ -45,8 +46,7 @@ function contents({ kind, key, writes = [], vector, clock }, { timeline, format,
   };
   return [
     key !== undefined && !writes.length && row("Key", shorten(key)),
-    writes.slice(0, MAX_WRITES).map(write),
-    writes.length > MAX_WRITES && element("li", {}, `and ${writes.length - MAX_WRITES} more`),
+    abridged(writes, MAX_WRITES, { show: write, mark: listItem }),
     kind === "updates" && !writes.length && row("Writes", "none"),
     showsVectors && vector && row("Version vector", format.element(vector)),
     showsClocks && kind !== "lost" && row("Sender’s clock", clock ? format.element(clock) : "not sent"),

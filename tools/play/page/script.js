@@ -1,5 +1,6 @@
 // The list of the script's lines, each with its output.
 
+import { moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 
 const MIN_FOLDED = 4; // this many consecutive lines with the same command are shown as one
@@ -15,12 +16,15 @@ export const commentText = (plain) => plain.replace(/^#\s?/, "");
 export const labelOf = ({ text, by_gossip: isByGossip }) => (isByGossip ? "wait for gossip" : text);
 
 /** Returns what a line printed, its error, and any deaths noticed meanwhile, as a list of {text, kind}. */
-export function outputOf({ key, answer, version, store, error, changes }) {
+export function outputOf({ key, answer, length, version, store, lengths, error, changes }) {
   const errors = [error ?? [], changes.flatMap(({ events = [] }) => events)].flat();
-  const output = (store ?? []).map(([name, value]) => ({ text: `${shorten(name, 40)}:${value}`, kind: "answer" }));
+  const line = (name, value, whole) => `${shorten(name, 40)}:${withLength(value, whole)}`;
+  const output = (store ?? []).map(([name, value], index) => ({
+    text: line(name, value, lengths?.[index]),
+    kind: "answer",
+  }));
   if (store?.length === 0) output.push({ text: "(empty)", kind: "faint" });
-  if (answer !== undefined)
-    output.push({ text: `${shorten(key, 40)}:${answer}`, kind: `answer ${version ? "" : answer}` });
+  if (answer !== undefined) output.push({ text: line(key, answer, length), kind: `answer ${version ? "" : answer}` });
   return [...output, ...errors.map((text) => ({ text, kind: "error" }))];
 }
 
@@ -33,7 +37,7 @@ function foldingKind({ plain }) {
 function foldedText(entries) {
   const words = entries.map(({ plain }) => plain.split(" "));
   const ids = words.map(([, ...rest]) => rest.join("\u2060–\u2060")); // word joiners keep a pair on one line
-  if (ids.length > MAX_FOLDED_IDS) ids.splice(3, ids.length - 4, "…");
+  if (ids.length > MAX_FOLDED_IDS) ids.splice(3, ids.length - 4, moreOf(ids.length - 4));
   return [`${words[0][0]} `, element("span", { class: "faint" }, ids.join(", "))];
 }
 

@@ -24,7 +24,7 @@ export class ClusterState {
   sessions = new Map(); // client → key → {version, verb, guarantee}
   clocks = new Map(); // id → the node's own vector clock
   writers = new Set(); // the replicas that have accepted a write
-  logs = new Map(); // server → the last write that it logged, as {version, previous}
+  logs = new Map(); // server → the last write that it logged, as {version, previous, count}
   timers = new Map(); // server → when its gossip timer runs out, or last did
   time = 0; // when a timer was last restarted
 
@@ -64,7 +64,10 @@ export class ClusterState {
 
   /** Returns the state after a server has appended some versions to its log. */
   withLogged(server, versions) {
-    const last = versions.reduce((previous, version) => ({ version, previous }), this.logs.get(server));
+    const last = versions.reduce(
+      (previous, version) => ({ version, previous, count: (previous?.count ?? 0) + 1 }),
+      this.logs.get(server),
+    );
     return this.copy({ logs: new Map(this.logs).set(server, last) });
   }
 

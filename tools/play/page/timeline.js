@@ -11,6 +11,7 @@
 //
 // A message or a note that `isClockOnly` is shown only with the clocks.
 
+import { withLength } from "../../report/page/omissions.js";
 import { isSameClock, merge } from "./clocks.js";
 import { colourOf } from "./colours.js";
 import { count, shorten } from "./elements.js";
@@ -65,7 +66,8 @@ export class Timeline {
 
   /** Returns everything that is known about a version. */
   write(version) {
-    const { key = "", value = "?", server } = this.entries[version - 1] ?? {};
+    const { key = "", value: start = "?", length, server } = this.entries[version - 1] ?? {};
+    const value = withLength(start, length);
     const colour = colourOf(value, this.writes.get(key)?.indexOf(version) ?? 0);
     return { version, key, value, server, clock: this.clocks.get(version) ?? {}, ...colour };
   }

@@ -1,7 +1,8 @@
 // The answer to the command `versions`, in the panel. It is not part of the script, and follows the cluster on the screen.
 
+import { abridged } from "../../report/page/omissions.js";
 import { swatch } from "./colours.js";
-import { button, byId, element, shorten, update } from "./elements.js";
+import { button, byId, element, paragraph, shorten, update } from "./elements.js";
 
 export const VERSIONS = ["versions id [key]", "show a node's vector clock, and its values with their siblings"];
 
@@ -28,8 +29,7 @@ function answer({ state, timeline, format }, { id, key }) {
   const found = contents(state, id).filter(([name]) => key === undefined || name === key);
   return [
     element("p", {}, `${kind} ${id} has the clock `, format.element(state.clock(id)), "."),
-    ...found.slice(0, MAX_KEYS).map(table),
-    found.length > MAX_KEYS && element("p", {}, `and ${found.length - MAX_KEYS} more`),
+    ...abridged(found, MAX_KEYS, { show: table, mark: paragraph }),
     !found.length && element("p", {}, `It has no value${key === undefined ? "" : ` for ${shorten(key)}`}.`),
   ];
 }

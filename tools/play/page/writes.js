@@ -2,6 +2,7 @@
 // that shows only timestamps, it lists those. While a question is open, it lists only clocks and timestamps.
 
 import { card } from "./cards.js";
+import { isSameClock, merge } from "./clocks.js";
 import { swatch } from "./colours.js";
 import { byId, element, shorten, update } from "./elements.js";
 
@@ -20,6 +21,13 @@ function summarize(writes) {
         { class: "compact" },
         writes.map((write) => [swatch(write), element("wbr")]),
       );
+}
+
+/** Returns whether two writes are concurrent, also if one is too old for the server to have compared them. */
+function areConcurrent(timeline, one, other) {
+  const [older, newer] = one.version < other.version ? [one, other] : [other, one];
+  const relation = timeline.relation(older.version, newer.version);
+  return relation ? relation === "concurrent" : !isSameClock(merge(older.clock, newer.clock), newer.clock);
 }
 
 const timestamped = (write) =>
@@ -46,8 +54,7 @@ export function renderWrites(view) {
   if (!showsClocks) return show(listed.map(timestamped));
   const plain = listed.map((write) => ({ label: swatch(write), clock: write.clock, remark: `line ${write.version}` }));
   if (!showsVerdicts) return show(format.table(plain, "timestamp"));
-  const areConcurrent = (a, b) => timeline.relation(Math.min(a, b), Math.max(a, b)) === "concurrent";
-  const rivals = ({ version }) => all.filter((other) => areConcurrent(other.version, version));
+  const rivals = (write) => all.filter((other) => other !== write && areConcurrent(timeline, write, other));
   const rows = plain.map((row, index) => ({ ...row, remark: summarize(rivals(listed[index])) }));
   const { value, version } = all.at(-1);
   const agrees = (id) => state.held(id, key) === version && state.siblings(id, key).length === held.size;

@@ -1,0 +1,41 @@
+"""The page marks what it leaves out, with the true count."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from support.play_page import shown, texts
+from support.playing import PlayProcess
+
+
+def load(page: Any, play: PlayProcess, *lines: str) -> None:
+    """Open a script that is too long to be animated."""
+    play.post("write", text="\n".join(["#"] * 50 + [*lines]))
+    shown(page, len(play.until_done()))
+
+
+def test_long_values(page: Any, play: PlayProcess) -> None:
+    exact, longer = "a  " + "b" * 97, "c" * 101
+    load(
+        page, play, "joinServer 0", "joinClient 5 0", f"put 5 a {exact}", f"put 5 k {longer}", "get 5 k", "printStore 0"
+    )
+    marked = f"{longer[:100]}… (101 characters)"
+    assert page.locator("#lines .output").all_inner_texts() == [f"k:{marked}", f"a:{exact}", f"k:{marked}"]
+    assert page.locator("#stores .swatch").last.get_attribute("title") == marked
+    assert play.until_done()[-2]["answer"] == longer[:100]  # for programs, the field has only data
+
+
+def test_many_siblings(page: Any, play: PlayProcess) -> None:
+    lines = [f"joinServer {one}\njoinClient 1{one} {one}\nput 1{one} k v{one}" for one in range(5)]
+    load(page, play, *lines, "stabilize", "joinClient 20 0", "put 20 k last")
+    card = page.locator("#explanations section").first.inner_text()
+    assert "… and 1 more overwritten sibling" in card
+    assert "v4, v3, v2, v1, and 1 more." in card
+    assert texts(page, "#explanations > p") == ["… and 6 more earlier cards"]  # of 6 puts and 8 exchanges
+
+
+def test_rivals_include_old_writes(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    start = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1"]
+    load(page, play, *start, *(f"put 5 k v{number}" for number in range(15)), "put 6 k other")
+    assert texts(page, "#writes td.remark")[-2:] == ["other", "15 writes"]
