@@ -15,7 +15,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from control.explain import describe_unconstrained
-from formats.text import shown
 from rpc.tracing import TraceError, read_run
 from tools.grading.judging.case import Case
 from tools.report.builder import build_timeline
@@ -76,7 +75,7 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
             if event < 0 or len(lines) > 1:
                 continue
             (line,) = lines
-            name, value = shown(key), None if line is None else shown(line[len(key) + 1 :])
+            name, value = timeline.key_names.get(key, ""), None if line is None else line[len(key) + 1 :]
             if question.key is not None:
                 why = tuple(_explain_get(timeline, event, value))
             else:
@@ -87,18 +86,18 @@ def _reasons(case: Case, timeline: RunTimeline) -> dict[int, dict[bytes, tuple[s
     return found
 
 
-def _explain_get(timeline: RunTimeline, event: int, value: str | None) -> Iterator[str]:
+def _explain_get(timeline: RunTimeline, event: int, value: bytes | None) -> Iterator[str]:
     """Explain why a get returned this value or error. Yield nothing if it returned another."""
     operation = timeline.events[event].operation
     done = timeline.operations[operation] if operation is not None else None
-    if done is not None and value == (done.value if done.outcome == "value" else done.outcome):
+    if done is not None and value == (done.data if done.outcome == "value" else done.outcome.encode()):
         # That the session allows any value doesn't explain this one.
         unconstrained = describe_unconstrained(timeline.processes[done.client], done.key)
         yield from (sentence for sentence in done.why if sentence != unconstrained)
 
 
 def _explain_store(
-    timeline: RunTimeline, event: int, name: str, changes: Iterable[tuple[int, int, int | None]], value: str | None
+    timeline: RunTimeline, event: int, name: str, changes: Iterable[tuple[int, int, int | None]], value: bytes | None
 ) -> Iterator[str]:
     """Explain why a printStore shows this value of a key, or none. Yield nothing if it shows another.
 
@@ -108,7 +107,7 @@ def _explain_store(
     written = [timeline.writes[write] for _, write in before if write is not None]
     here = [write for server, write in before if server == name]
     current = timeline.writes[here[-1]] if here and here[-1] is not None else None
-    if not written or value != (current.value if current else None):
+    if not written or value != (current.data if current else None):
         return
     if current:
         yield f"{_describe_put(timeline, current)}; {_describe_path(timeline, current, name)}."

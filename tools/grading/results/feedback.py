@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 from pathlib import Path
 
-from formats.text import from_text, shown
+from formats.omissions import abridged_text, excerpts, more
+from formats.text import from_text
 from tools.grading.intake.roster import normalise
 from tools.grading.judging.case import Case
 from tools.grading.judging.marking import NOTHING, Difference, Mark
@@ -21,7 +23,6 @@ from tools.grading.results.explain import reference_timeline
 from tools.grading.results.reporters import hidden_subtotal, made_unique, printable, repeated_errors, summary
 from tools.grading.results.scoring import SubmissionResult
 from tools.grading.running.grader_failures import concerning
-from tools.report.builder import PRINTED_BYTES
 from tools.report.svg import draw
 from tools.report.timeline import RunTimeline
 
@@ -30,6 +31,9 @@ _MAX_DIFFERENCES = 20
 
 _MAX_DIAGRAM_LINES = 60
 """The diagram of a longer script would be unreadable."""
+
+_MAX_LINE_LENGTH = 500
+"""In characters. The program's output has been shortened before, and is shown as it is."""
 
 _TITLE = re.compile(rb"<title>.*: [\d.e+-]+ of [\d.e+-]+ points</title>\n<style>")
 """Identifies the pages of all releases."""
@@ -155,9 +159,11 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     for difference in wrong[:_MAX_DIFFERENCES]:
         yield from _difference(difference)
     if len(wrong) > _MAX_DIFFERENCES:
-        yield f"<p>{len(wrong) - _MAX_DIFFERENCES} more answers were wrong or missing.</p>"
-    timeline = timeline_of(case) if wrong and len(case.script) <= _MAX_DIAGRAM_LINES else None
-    if timeline is not None and (answers := _labels(timeline, wrong)):
+        yield f"<p>… and {more(len(wrong) - _MAX_DIFFERENCES, 'wrong or missing answer')}.</p>"
+    if wrong and len(case.script) > _MAX_DIAGRAM_LINES:
+        reason = f"the script has {len(case.script):,} commands, and the limit is {_MAX_DIAGRAM_LINES}"
+        yield f"<p>There is no diagram of the run: {reason}.</p>"
+    elif wrong and (timeline := timeline_of(case)) is not None and (answers := _labels(timeline, wrong)):
         yield "<h3>The run</h3>"
         yield "<p>The diagram shows one correct run of the script. ✗ marks your program's wrong answers.</p>"
         yield f'<figure role="img" aria-label="The run of {name} as a diagram" tabindex="0">'
@@ -168,7 +174,7 @@ def _test(case: Case, mark: Mark, timeline_of: Callable[[Case], RunTimeline | No
     script = "\n".join(f"{number:4}  {line.decode('utf-8', 'backslashreplace')}" for number, line in lines)
     yield f"<pre>{_lines(script)}</pre>"
     yield "<h3>Your program's output</h3>"
-    yield f"<pre>{_lines(mark.output or NOTHING)}</pre>"
+    yield f"<pre>{_lines(mark.output or NOTHING, sys.maxsize)}</pre>"
 
 
 def _difference(difference: Difference) -> Iterator[str]:
@@ -180,9 +186,22 @@ def _difference(difference: Difference) -> Iterator[str]:
         yield f"<tr><th>unmatched</th><td><code>{unmatched}</code></td></tr>"
     for index, expected in enumerate(difference.expected):
         yield f"<tr><th>{'or' if index else 'expected'}</th><td><code>{_lines(expected)}</code></td></tr>"
+    if contrast := _hidden_difference(difference):
+        yield f"<tr><th>difference</th><td>yours has <code>{_text(contrast[0])}</code>"
+        yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
     if difference.why:
         yield f"<tr><th>why</th><td>{_text(' '.join(difference.why), 5_000)}</td></tr>"
     yield "</table>"
+
+
+def _hidden_difference(difference: Difference) -> tuple[str, str] | None:
+    """Return excerpts of the first wrong line and the expected one, if the page cuts both off before they differ."""
+    expected = difference.expected[0].split("\n") if difference.expected else []
+    got, correct = next(
+        ((a, b) for a, b in zip(difference.got.split("\n"), expected, strict=False) if a != b), ("", "")
+    )
+    is_hidden = got != correct and printable(got, limit=_MAX_LINE_LENGTH) == printable(correct, limit=_MAX_LINE_LENGTH)
+    return excerpts(from_text(got), from_text(correct)) if is_hidden else None
 
 
 def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[int, str]:
@@ -191,8 +210,8 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
     labels = {}
     for difference in differences:
         line = executed.get(difference.line)
-        expected = [shown(from_text(text), PRINTED_BYTES, multiline=True) for text in difference.expected]
-        if line is None or (expected and (line.answer.rstrip("\n") or NOTHING) not in expected):
+        expected = [*map(from_text, difference.expected)]
+        if line is None or (expected and (line.output or NOTHING.encode()) not in expected):
             return {}
         operation = timeline.events[line.event].operation
         if operation is None:
@@ -205,9 +224,9 @@ def _labels(timeline: RunTimeline, differences: tuple[Difference, ...]) -> dict[
     return labels
 
 
-def _text(text: str, limit: int = 500) -> str:
-    return escape(printable(text, limit=limit))
+def _text(text: str, limit: int = _MAX_LINE_LENGTH) -> str:
+    return escape(abridged_text(text, limit))
 
 
-def _lines(text: str) -> str:
-    return "\n".join(_text(line) for line in text.split("\n"))
+def _lines(text: str, limit: int = _MAX_LINE_LENGTH) -> str:
+    return "\n".join(_text(line, limit) for line in text.split("\n"))

@@ -80,3 +80,11 @@ def test_answers_before_a_hang_are_not_blamed(tmp_path: Path) -> None:
 )
 def test_invisible_differences_are_named(tmp_path: Path, got: str, difference: str) -> None:
     assert why(tmp_path, STORES, f"a:red\nb:big\n{got}\n") == [(f"The first difference is {difference}.",)]
+
+
+@pytest.mark.long
+def test_keys_that_look_alike(tmp_path: Path) -> None:
+    first, second = (f"{'k' * 200}{end}" for end in "ab")
+    script = f"{SERVERS}put 5 {first} v\nput 5 {second} v\nprintStore 0\n"
+    ((reason,),) = why(tmp_path, script, f"{first}:v\n")
+    assert "in line 6" in reason

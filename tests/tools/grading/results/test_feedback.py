@@ -29,10 +29,10 @@ printStore 0
 """
 
 
-def page(tests: Path, answers: str | bytes) -> Path:
+def page(tests: Path, answers: str | bytes, script: str = SCRIPT) -> Path:
     """Grade a program that always prints these answers, and return its page."""
     tests.mkdir(exist_ok=True)
-    (tests / "answers.txt").write_text(SCRIPT)
+    (tests / "answers.txt").write_text(script)
     ann = hand_in(tests.parent / "ann", {"master": "#!/bin/sh\ncat answers\n", "answers": answers})
     done = grade(tests, "--submissions", ann, "--feedback", tests.parent / "pages", "--quiet")
     assert (done.returncode, done.stdout) == (0, "")
@@ -91,3 +91,19 @@ def test_raw_output_is_shown(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "hello\na is old\n"))
     assert "Your program's output\nhello\na is old\n" in text
     assert "unmatchedhello" in text and "(nothing)" not in text
+
+
+def test_long_values(tmp_path: Path) -> None:
+    start = "x" * 600
+    script = f"joinServer 0\njoinClient 5 0\nput 5 k {start}A\nget 5 k\n"
+    text = text_of(page(tmp_path / "tests", f"k:{start}B\n", script))
+    assert text.count("x… (603 characters)") == 2
+    assert "xB (bytes 583–603 of 603)\ninstead of …" in text
+    assert "The diagram shows" in text
+    assert f"output\nk:{start}B\n" in text
+
+
+def test_long_script(tmp_path: Path) -> None:
+    text = text_of(page(tmp_path / "tests", "k:v\n" * 59, "joinServer 0\njoinClient 5 0\n" + "get 5 k\n" * 59))
+    assert "… and 39 more wrong or missing answers." in text
+    assert "There is no diagram of the run: the script has 61 commands" in text
