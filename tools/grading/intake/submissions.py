@@ -332,7 +332,10 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
         folders.remove(folder)
         return submission.ungraded(failure)
     build = submission.rules.build
-    submission = replace(submission, built=result.stdout.decode("utf-8", "replace")[-_BUILD_LOG_CHARACTERS:])
+    log = result.stdout.decode("utf-8", "replace")
+    if (omitted := len(log) - _BUILD_LOG_CHARACTERS) > 0:
+        log = f"… ({omitted:,} earlier characters)\n{log[omitted:]}"
+    submission = replace(submission, built=log)
     if result.ending == "ended" and result.status == 0:
         if folders.has_too_long_path(folder, _SPARE_PATH_BYTES):
             return replace(submission, problem=f"its build ({build}) nested folders so deeply that a path is too long")

@@ -6,7 +6,7 @@ import unicodedata
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import islice, zip_longest
+from itertools import zip_longest
 from typing import NamedTuple
 
 from formats.text import printable, to_text
@@ -27,6 +27,7 @@ NOTHING = "(nothing)"
 _MAX_ALTERNATIVES = 3
 _MAX_SENTENCES = 6
 _MAX_UNMATCHED = 5
+_MAX_UNMATCHED_BYTES = 500
 _MAX_DIAGNOSES = 3
 _MAX_DIAGNOSED_LINES = 2_000
 _MAX_OUTPUT_BYTES = 20_000
@@ -43,6 +44,10 @@ class Difference(NamedTuple):
     why: tuple[str, ...] = ()
     unmatched: tuple[str, ...] = ()
     """Lines that were printed at this point but match no command."""
+    more_expected: int = 0
+    """This and the next two fields count the items that the lists above leave out."""
+    more_why: int = 0
+    more_unmatched: int = 0
 
     @property
     def got_text(self) -> str:
@@ -120,6 +125,7 @@ def check_guarantees(case: Case, run: RunResult) -> Mark:
             (),
             _format_answer(verdict.answers[line]),
             tuple(why[:_MAX_SENTENCES]),
+            more_why=len(why[_MAX_SENTENCES:]),
         )
         for line, why in reasons.items()
     )
@@ -140,18 +146,18 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     interrupted = _interrupted_answer(case, run, matched)
     differences = []
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
-    for number, (question, got, correct, unmatched) in enumerate(rows):
+    for number, (question, got, correct, (unmatched, more_unmatched)) in enumerate(rows):
         score = _score(got, correct, free)
         gained += score
         if score < max(1, len(correct)):
-            alternatives = case.allowed.alternatives(nearest, number)[:_MAX_ALTERNATIVES]
-            expected = tuple(_format_answer([*answer.values()]) for answer in alternatives)
-            why = tuple(islice(_why(case, number, got, correct, finished), _MAX_SENTENCES))
+            alternatives = case.allowed.alternatives(nearest, number)
+            expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
+            why = tuple(_why(case, number, got, correct, finished))
             if number == interrupted:
                 why = ("The program was killed here, so this answer may be incomplete.",)
-            differences.append(
-                Difference(question.line, to_text(question.text), expected, _format_answer(got), why, unmatched)
-            )
+            shown = expected, _format_answer(got), why[:_MAX_SENTENCES], unmatched
+            omitted = len(alternatives) - len(expected), len(why[_MAX_SENTENCES:]), more_unmatched
+            differences.append(Difference(question.line, to_text(question.text), *shown, *omitted))
     notes = notes_of_ending(run, crash, answers_missing=bool(differences))
     if not _is_text(run.stdout):
         notes.append("It printed binary data.")
@@ -177,8 +183,8 @@ def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | N
     return last if case.questions[last].key is None or not run.stdout.endswith(b"\n") else None
 
 
-def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[str, ...]]:
-    """Yield, for each question, the first unmatched lines between the previous answer and the next one."""
+def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[tuple[str, ...], int]]:
+    """Yield, for each question, the first unmatched lines between its neighbours' answers, and how many follow."""
     used = [output.positions[index] for start, end in matched.spans for index in range(start, end)]
     unused = sorted(set(range(len(output.raw))).difference(used))
     bounds = [-1, *used, len(output.raw)]
@@ -186,8 +192,14 @@ def _unmatched(output: ParsedOutput, matched: Matched) -> Iterator[tuple[str, ..
     for start, end in matched.spans:
         first = bisect_left(unused, bounds[count])
         count += end - start
-        last = min(bisect_left(unused, bounds[count + 1]), first + _MAX_UNMATCHED)
-        yield tuple(to_text(output.raw[position][:500]) for position in unused[first:last])
+        last = bisect_left(unused, bounds[count + 1])
+        lines = tuple(_start_of(output.raw[position]) for position in unused[first : min(last, first + _MAX_UNMATCHED)])
+        yield lines, last - first - len(lines)
+
+
+def _start_of(line: bytes) -> str:
+    text = to_text(line[:_MAX_UNMATCHED_BYTES])
+    return text if len(line) <= _MAX_UNMATCHED_BYTES else f"{text}… ({len(line):,} bytes)"
 
 
 def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines: set[int]) -> Iterator[str]:

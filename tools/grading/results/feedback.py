@@ -33,7 +33,7 @@ _MAX_DIAGRAM_LINES = 60
 """The diagram of a longer script would be unreadable."""
 
 _MAX_LINE_LENGTH = 500
-"""In characters. The program's output has been shortened before, and is shown as it is."""
+"""In characters. The program's output and its unmatched lines come shortened, and are shown as they are."""
 
 _TITLE = re.compile(rb"<title>.*: [\d.e+-]+ of [\d.e+-]+ points</title>\n<style>")
 """Identifies the pages of all releases."""
@@ -182,16 +182,23 @@ def _difference(difference: Difference) -> Iterator[str]:
     yield '<table class="wrong">'
     yield f'<tr><th>yours</th><td class="no"><code>{_lines(difference.got_text)}</code></td></tr>'
     if difference.unmatched:
-        unmatched = _lines("\n".join(difference.unmatched))
-        yield f"<tr><th>unmatched</th><td><code>{unmatched}</code></td></tr>"
+        unmatched = _lines("\n".join(difference.unmatched), sys.maxsize)
+        yield f"<tr><th>unmatched</th><td><code>{unmatched}</code>{_rest(difference.more_unmatched, 'line')}</td></tr>"
     for index, expected in enumerate(difference.expected):
         yield f"<tr><th>{'or' if index else 'expected'}</th><td><code>{_lines(expected)}</code></td></tr>"
+    if difference.more_expected:
+        yield f"<tr><th>or</th><td>{more(difference.more_expected, 'correct answer')}</td></tr>"
     if contrast := _hidden_difference(difference):
         yield f"<tr><th>difference</th><td>yours has <code>{_text(contrast[0])}</code>"
         yield f"instead of <code>{_text(contrast[1])}</code></td></tr>"
     if difference.why:
-        yield f"<tr><th>why</th><td>{_text(' '.join(difference.why), 5_000)}</td></tr>"
+        why = _text(" ".join(difference.why), 5_000)
+        yield f"<tr><th>why</th><td>{why}{_rest(difference.more_why, 'sentence')}</td></tr>"
     yield "</table>"
+
+
+def _rest(count: int, noun: str) -> str:
+    return f"<br/>… and {more(count, noun)}" if count else ""
 
 
 def _hidden_difference(difference: Difference) -> tuple[str, str] | None:

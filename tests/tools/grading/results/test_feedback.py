@@ -107,3 +107,27 @@ def test_long_script(tmp_path: Path) -> None:
     text = text_of(page(tmp_path / "tests", "k:v\n" * 59, "joinServer 0\njoinClient 5 0\n" + "get 5 k\n" * 59))
     assert "… and 39 more wrong or missing answers." in text
     assert "There is no diagram of the run: the script has 61 commands" in text
+
+
+def test_lists_of_a_wrong_answer_count_their_rest(tmp_path: Path) -> None:
+    script = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
+    script += "".join(f"put 5 k v{number}\n" for number in range(4)) + "get 6 k\n"
+    script += "".join(f"put 5 key{number} v\n" for number in range(8)) + "printStore 0\n"
+    text = text_of(page(tmp_path / "tests", "n" * 600 + "\nnoise" * 6 + "\nk:wrong\nk:v3\n", script))
+    assert "n… (600 bytes)" in text
+    assert "… and 2 more lines" in text
+    assert "2 more correct answers" in text
+    assert "… and 2 more sentences" in text
+
+
+def test_long_build_output(tmp_path: Path) -> None:
+    tests = hand_in(
+        tmp_path / "tests", {"test.txt": SCRIPT, "tests.toml": "[submissions.ann]\nbuild = 'cat log; false'"}
+    )
+    handed_in = [
+        hand_in(tmp_path / name, {"master": "#!/bin/sh\n", "log": "oops\n" * 10_000}) for name in ("ann", "bob")
+    ]
+    grade(tests, "--submissions", *handed_in, "--feedback", tmp_path / "pages")
+    text = text_of(tmp_path / "pages" / "ann.html")
+    assert "… (30,000 earlier characters)\n" in text
+    assert text.partition("characters)")[2].count("oops\n") == 4000
