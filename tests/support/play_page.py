@@ -29,7 +29,11 @@ OVERLAPS = """() => {
         const others = boxes(`[data-id]:not([data-id="${id}"]) :is(.body, .node-clock, .labels text)`);
         return boxes(`[data-id="${id}"] .labels text`).filter(([, box]) => others.some(([, one]) => gap(box, one) < 3));
     });
-    return [...touching, ...hit(".labels text", [...lines, ...bodies]), ...hit(".message :is(rect, text)", bodies)];
+    // A message has round ends, so the corners of its bounding box may be over a node while the message is not.
+    const fills = (shape, spot) => shape.isPointInFill(spot.matrixTransform(shape.getScreenCTM().inverse()));
+    const covering = all(".message rect").filter((shape) => bodies.some((spot) => fills(shape, spot)));
+    const messages = [...covering.map(({parentNode}) => parentNode.textContent), ...hit(".message text", bodies)];
+    return [...touching, ...hit(".labels text", [...lines, ...bodies]), ...messages];
 }"""
 """A script that returns the labels and messages that touch something else."""
 
