@@ -7,10 +7,12 @@ from typing import Any
 from support.play_page import shown, texts
 from support.playing import PlayProcess
 
+from tools.play.lessons import catalogue
 
-def load(page: Any, play: PlayProcess, *lines: str) -> None:
+
+def load(page: Any, play: PlayProcess, *lines: str, title: str = "") -> None:
     """Open a script that is too long to be animated."""
-    play.post("write", text="\n".join(["#"] * 50 + [*lines]))
+    play.post("write", text="\n".join([f"# {title}", *["#"] * 50, *lines]))
     shown(page, len(play.until_done()))
 
 
@@ -39,3 +41,17 @@ def test_rivals_include_old_writes(page: Any, play: PlayProcess) -> None:
     start = ["joinServer 0", "joinServer 1", "joinClient 5 0", "joinClient 6 1"]
     load(page, play, *start, *(f"put 5 k v{number}" for number in range(15)), "put 6 k other")
     assert texts(page, "#writes td.remark")[-2:] == ["other", "15 writes"]
+
+
+def test_long_clock_and_folded_lines(page: Any, play: PlayProcess) -> None:
+    page.click("#clocks")
+    moves = [f"joinClient 20 {one}\nput 20 k v\nbreakConnection 20 {one}" for one in range(7)]
+    load(page, play, *(f"joinServer {one}" for one in range(9)), *moves)
+    assert texts(page, "#lines code")[0] == "joinServer 0, 1, 2, 5 more, 8"
+    assert "{S0: 1, S1: 1, S2: 1, +4}" in texts(page, '[data-id="20"] title')[0]
+
+
+def test_log_on_disk(page: Any, play: PlayProcess) -> None:
+    puts = (f"put 5 k v{number}" for number in range(6))
+    load(page, play, "joinServer 0", "joinClient 5 0", *puts, title=catalogue()["4-revival"].title)
+    assert texts(page, ".disk .record") == ["… 4 more", "k: v4", "k: v5"]

@@ -56,7 +56,8 @@ export class ClockFormat {
       const text = `${this.isSparse ? `${heading(replica)}: ` : ""}${clock[replica] ?? 0}`;
       return clock[replica] === earlier[replica] ? text : mark(text);
     };
-    const entries = abridged(columns, this.isSparse ? limit : Infinity, { show });
+    const rest = () => `+${columns.length - limit}`; // a wider clock would shrink the diagram
+    const entries = abridged(columns, this.isSparse ? limit : Infinity, { show, mark: rest });
     const [open, close] = this.isSparse ? "{}" : "[]";
     return [open, ...entries.flatMap((entry) => [", ", entry]).slice(1), close];
   }
