@@ -12,6 +12,7 @@ from operator import itemgetter
 from typing import Literal, NamedTuple, assert_never
 
 from control.trace_events import TracedProblem
+from formats import output
 from formats.commands import Command
 from vector_clock import Replica, VectorClock, Version, happened_before
 
@@ -96,7 +97,7 @@ class TimelineEvent:
     printed: str = ""
     """What the command printed, for display."""
     output: bytes = b""
-    """All that it printed, without the last newline."""
+    """All that it printed."""
     new_clock: str = ""
     """The process's vector clock for display, if the event changed it and it is short."""
     conflicts: tuple[Conflict, ...] = ()
@@ -330,19 +331,19 @@ class ScriptLine:
     answer: str = ""
     """What it printed, for display."""
     output_parts: tuple[bytes, ...] = ()
-    """The parts of `output`. They are not joined, to avoid a copy of a large value for each get."""
+    """All that it printed. The parts are not joined, to avoid a copy of a large value for each get."""
     error: str = ""
     """Its error message, without the location."""
 
     @property
     def output(self) -> bytes:
         """All that it printed, without the last newline."""
-        return b"".join(self.output_parts)
+        return b"".join(self.output_parts).removesuffix(b"\n")
 
     @property
     def output_lines(self) -> int:
-        """The number of lines in `output`, if there is any. `answer` may have only the first ones."""
-        return 1 + sum(part.count(b"\n") for part in self.output_parts)
+        """The number of lines that it printed. `answer` may have only the first ones."""
+        return sum(part.count(b"\n") for part in self.output_parts)
 
 
 @dataclass(slots=True)
@@ -429,8 +430,8 @@ def _answer(timeline: RunTimeline, event: TimelineEvent) -> tuple[str, tuple[byt
     if operation.is_write or operation.outcome not in ("value", "ERR_KEY", "ERR_DEP"):
         return "", ()
     if operation.outcome == "value":
-        return f"{operation.key}:{operation.value}", (event.command.key, b":", operation.data)
-    return f"{operation.key}:{operation.outcome}", (event.command.key, b":", operation.outcome.encode())
+        return f"{operation.key}:{operation.value}", output.line(event.command.key, operation.data)
+    return f"{operation.key}:{operation.outcome}", output.line(event.command.key, operation.outcome.encode())
 
 
 def opening_event(timeline: RunTimeline, first_conflict: int | None) -> int | None:

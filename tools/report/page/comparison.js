@@ -16,7 +16,7 @@ class PairedScript extends Script {
     const differs = line.pair[0] && line.pair[1] && line.pair[0].text !== line.pair[1].text;
     const instead = differs ? [["answer differs", `B: ${line.pair[1].text}`]] : [];
     if (one === other) {
-      if (!differs && line.isDifferent) instead.push(["answer differs", "differs in a part that is not shown"]);
+      if (!differs && line.isDifferent) instead.push(["answer differs", "differs in a hidden part"]);
       return [...instead, ...(one === "nothing" ? [] : [["answer", one]])];
     }
     const answers = [one, other].map((text, side) => ["answer differs", `${NAMES[side]}: ${text}`]);

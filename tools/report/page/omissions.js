@@ -29,7 +29,7 @@ export function withoutSizes(text) {
 /** Shortens a text to *limit* characters, the last of which is then an ellipsis. */
 export function withoutEnd(text, limit) {
   const start = (whole) => [...whole.slice(0, 2 * limit + 2)]; // a character has at most two code units
-  if (start(text).length <= limit) return text;
+  if (text.length <= limit || start(text).length <= limit) return text;
   const characters = start(withoutSizes(text)).slice(0, Math.max(1, limit - 1));
   return `${characters.join("").replace(/…$/, "")}…`;
 }

@@ -30,7 +30,8 @@ function choiceOf(run, { value, data_id: dataId = 0, operation }) {
 
 /** Returns the choice that a get printed. */
 function printedBy(run, get) {
-  return choiceOf(run, (get.outcome === "value" && run.writes[get.write]) || { value: answerOf(get) });
+  const [write, value] = [run.writes[get.write], answerOf(get)];
+  return choiceOf(run, write?.value === value ? write : { value });
 }
 
 const distinct = (choices) => [...new Map(choices.map((choice) => [choice.id, choice])).values()];

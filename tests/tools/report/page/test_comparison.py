@@ -49,4 +49,4 @@ def test_what_the_comparison_cannot_show(tmp_path: Path, chromium: Any) -> None:
     with opened(chromium, make_report(tmp_path, *traces)) as page:
         assert page.inner_text("#summary") == "1,504 lines; 2 lines differ by position"
         assert "Too many lines to align" in page.inner_text("#verdict")
-        assert page.inner_text("#lines .current .differs") == "differs in a part that is not shown"
+        assert page.inner_text("#lines .current .differs") == "differs in a hidden part"

@@ -59,7 +59,7 @@ def test_filters(small: Any) -> None:
     assert 0 < count() < everything
     assert "get shoesize → ERR_KEY" in small.locator(".label").all_text_contents()
     assert not [label for label in small.locator(".label").all_text_contents() if "password" in label]
-    assert small.locator("#table").inner_text() == "Nothing has been written yet."
+    assert small.locator("#table").inner_text() == "Nothing has been written to shoesize yet."
     filter_key(small, "")
     assert count() == everything
     small.uncheck('[data-process="client 11"]')
