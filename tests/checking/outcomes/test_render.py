@@ -117,3 +117,16 @@ def test_page_says_what_it_leaves_out(chromium: Any, tmp_path: Path) -> None:
     with chromium.new_context(java_script_enabled=False) as context:
         (blocked := context.new_page()).goto(path.as_uri())
         assert "needs JavaScript" in blocked.inner_text("body")
+
+
+@pytest.mark.long
+def test_page_of_undecided_lines_and_chunked_exchanges(chromium: Any, tmp_path: Path) -> None:
+    found = outcomes(f"{PAIR}put 5 k v\nget 6 k\nget 5 k\n".encode())
+    late = next(outcome for outcome in found.outcomes if outcome.exchanges)
+    chunked = late._replace(exchanges=tuple(exchange._replace(only_put=1) for exchange in late.exchanges))
+    found = found._replace(outcomes=[chunked], lines=[line._replace(is_complete=False) for line in found.lines])
+    (path := tmp_path / "page.html").write_text(page(found, 20, "title"), "utf-8")
+    with opened(chromium, path) as shown:
+        assert shown.locator(".answers").last.inner_text() == "k: v | maybe others"
+        shown.click("button:has-text('output 1')")
+        assert shown.inner_text(".printed").split() == ["k:v", "k:v"]
