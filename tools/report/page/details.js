@@ -62,9 +62,8 @@ export class Details {
     const { run } = this;
     const event = run.events[number];
     const operation = event.operation === null ? null : run.operations[event.operation];
-    const { where, line: lineNumber } = event.where || !operation ? event : operation;
     const heading = element("p", { class: "big" }, event.text || event.kind);
-    const line = where && run.scripts.length < 2 ? `line ${lineNumber}` : where;
+    const line = run.placeOf(event.where || !operation ? event : operation);
     const origin = [run.processes[event.process], line].filter(Boolean).join(" · ");
     const parts = [heading, element("p", { class: "place" }, origin)];
     if (event.printed) parts.push(element("pre", { tabindex: 0, "aria-label": "printed" }, event.printed));

@@ -48,7 +48,7 @@ export function omissionsOf(copy) {
 
 function describePart({ run, layout: { marks, y }, top, bottom }) {
   const inside = marks.filter((number) => y[number] >= top && y[number] <= bottom);
-  const lines = d3.extent(inside, (number) => run.lineAt(number)?.event).map((event) => run.events[event]?.where);
+  const lines = d3.extent(inside, (number) => run.lineAt(number)?.event).map((event) => run.placeOf(run.events[event]));
   const range = lines.every(Boolean) ? `, from ${lines[0]} to ${lines[1]}` : "";
   const share = `${inside.length.toLocaleString("en")} of its ${count(marks.length, "mark")}`;
   return `The diagram is too long to export. This part has ${share}${range}.`;

@@ -25,7 +25,7 @@ export function questionsOf(run) {
 
 /** Returns a possible answer, given a write or only its {value}. Answers have the same *id* if they print the same. */
 function choiceOf(run, { value, data_id: dataId = 0, operation }) {
-  return { id: `${value}\0${dataId}`, value, where: run.operations[operation]?.where };
+  return { id: `${value}\0${dataId}`, value, where: run.placeOf(run.operations[operation]) };
 }
 
 /** Returns the choice that a get printed. */
