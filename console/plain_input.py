@@ -63,7 +63,7 @@ class PlainInput:
                     terminal.write(self._terminal_fd, "\n")
                     raise KeyboardInterrupt
                 continue
-            if terminal.wait_for_debugger():
+            if terminal.wait_for_debugger() or not select.select([0], [], [], 0)[0]:  # pdb may have taken the line
                 continue
             chunk = self._first_line(terminal.read(65536))
             if not chunk:
