@@ -11,6 +11,7 @@ import os
 import re
 import resource
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Callable
@@ -202,7 +203,12 @@ def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
         pytest.skip("prlimit is missing")
     status = subprocess.check_output([sys.executable, "-c", "print(open('/proc/self/status').read())"], text=True)
     interpreter = int(re.search(r"VmPeak:\s*(\d+) kB", status)[1]) << 10
-    result = run("joinServer 0\n", prefix=("prlimit", f"--as={interpreter + (spare_mebibytes << 20)}"))
+    limits = f"--as={interpreter + (spare_mebibytes << 20)}", "--cpu=5:10", "--core=0"
+    result = run("joinServer 0\n", prefix=("prlimit", *limits))
+    if result == (b"", "", -signal.SIGXCPU):
+        # To enter a handler in importlib, CPython allocates an int. If that fails too, it tries again for ever, and no
+        # Python code runs. Whether it does depends on the random layout of the address space.
+        pytest.skip("not applicable: the interpreter spins while it unwinds a MemoryError")
     assert len(result.errors) == 1 and NO_MEMORY.fullmatch(result.errors[0]), result
 
 
