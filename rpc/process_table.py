@@ -68,7 +68,9 @@ def states(pid: int) -> str:
     Without /proc, there is one letter for the whole process.
     """
     if not HAS_PROC:
-        return ps(["-p", str(pid)], "stat")[:1]
+        state = ps(["-p", str(pid)], "stat")
+        # Linux's `ps` describes the main thread, which may exit first, and adds "l" while there are others.
+        return "R" if state.startswith("Z") and "l" in state else state[:1]
     return "".join(stat(thread).state for thread in threads(pid))
 
 

@@ -93,6 +93,22 @@ def test_zombie_counts_as_gone() -> None:
             assert process_table.kill(process.pid, LIMIT_SECONDS, lambda pid: True)
 
 
+MAIN_THREAD_EXITS = """\
+import ctypes, os, threading
+threading.Thread(target=os.read, args=(0, 1)).start()
+ctypes.CDLL(None).pthread_exit(None)
+"""
+
+
+def test_process_lives_as_long_as_any_thread() -> None:
+    """A killed process passes through this state too, and its sockets stay open until it is over."""
+    with subprocess.Popen([sys.executable, "-c", MAIN_THREAD_EXITS], stdin=subprocess.PIPE) as process:
+        wait_until(lambda: process_table.stat(process.pid).state == "Z", "the main thread's exit")
+        assert set(process_table.states(process.pid)) - set("ZX")
+        process.kill()
+        wait_until(lambda: process_table.states(process.pid) == "Z", "the other thread's exit")
+
+
 def test_activity() -> None:
     with (
         subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy,
