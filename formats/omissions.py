@@ -35,7 +35,7 @@ def abridged_lines(data: bytes, limit: int) -> str:
     return f"{text}\n… and {more(rest, 'line')}" if rest else text
 
 
-def first_difference(one: bytes, other: bytes) -> int:
+def first_difference(one: Sequence[object], other: Sequence[object]) -> int:
     """Return the length of the common prefix."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((index for index, (left, right) in pairs if left != right), min(len(one), len(other)))

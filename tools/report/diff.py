@@ -9,7 +9,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
-from itertools import takewhile, zip_longest
+from itertools import zip_longest
 from typing import Any
 
 from control.explain import format_key, format_value
@@ -49,8 +49,8 @@ def differences(one: RunTimeline, other: RunTimeline) -> dict[str, Any]:
 
 def _align(one: Sequence[object], other: Sequence[object]) -> tuple[list[Pair], tuple[int, str] | None]:
     """Pair the commands of two scripts. Return the fields `pairs` and `unaligned`."""
-    head = _common_length(one, other)
-    tail = _common_length(one[head:][::-1], other[head:][::-1])
+    head = first_difference(one, other)
+    tail = first_difference(one[head:][::-1], other[head:][::-1])
     left, right = range(head, len(one) - tail), range(head, len(other) - tail)
     blocks, unaligned = [(left, right)], None
     if len(left) + len(right) <= MAX_ALIGNED_LINES:
@@ -61,10 +61,6 @@ def _align(one: Sequence[object], other: Sequence[object]) -> tuple[list[Pair], 
         unaligned = head, f"Too many lines to align ({sizes}) are paired by position, so equal ones may be mismatched."
     blocks = [(range(head), range(head)), *blocks, (range(left.stop, len(one)), range(right.stop, len(other)))]
     return [pair for in_a, in_b in blocks for pair in zip_longest(in_a, in_b)], unaligned
-
-
-def _common_length(one: Sequence[object], other: Sequence[object]) -> int:
-    return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
 def _same_result(one: RunTimeline, other: RunTimeline, left: int | None, right: int | None) -> bool:

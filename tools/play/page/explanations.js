@@ -4,7 +4,7 @@ import { abridged, moreOf } from "../../report/page/omissions.js";
 import { card } from "./cards.js";
 import { isSameClock, ownHeading } from "./clocks.js";
 import { swatch } from "./colours.js";
-import { byId, count, element, listItem, nameServers, seconds, shorten, update } from "./elements.js";
+import { byId, count, element, listItem, nameServers, paragraph, seconds, shorten, update } from "./elements.js";
 
 const MAX_CARDS = 8;
 const MAX_WRITES = 4; // in one card
@@ -12,7 +12,6 @@ const MAX_DETAILED_SERVERS = 6; // in a larger cluster, the exchanges of one lin
 
 const strong = (text) => element("strong", {}, text);
 const name = ({ value }) => element("em", {}, shorten(value));
-const sentence = (...parts) => element("p", {}, ...parts);
 const faint = (text) => element("p", { class: "faint" }, text);
 const result = (kind, ...parts) => element("p", { class: `result ${kind}` }, ...parts);
 const owned = (owner, what) => [element("small", {}, owner), what];
@@ -100,7 +99,7 @@ function put(view, note) {
   return {
     title: `Client ${client} writes at server ${server}`,
     body: [
-      held.length ? verdictsOn(view, meetings, "overwritten sibling") : sentence(first),
+      held.length ? verdictsOn(view, meetings, "overwritten sibling") : paragraph(first),
       unseen.length && blindWrite(view, note),
       merging(view, `Server ${server}`, { own, clock, merged: write.clock }, tick),
       view.showsClocks && element("p", { class: "merging" }, "The write gets this clock, and so does the client."),
@@ -112,7 +111,7 @@ const reply = (view, note) => merging(view, `Client ${note.client}`, note);
 
 function read(view, note) {
   const { client, server, key, held } = note;
-  const answer = sentence(`It gets ${shorten(key)}: `, swatch(view.timeline.write(held)));
+  const answer = paragraph(`It gets ${shorten(key)}: `, swatch(view.timeline.write(held)));
   return { title: `Client ${client} reads at server ${server}`, body: [answer, reply(view, note)] };
 }
 
@@ -121,7 +120,7 @@ function miss(view, note) {
   const reason = `: server ${server} has no value for ${shorten(key)}, and the client has never written or read one.`;
   return {
     title: `Client ${client} reads at server ${server}`,
-    body: [sentence(strong("ERR_KEY"), reason), reply(view, note)],
+    body: [paragraph(strong("ERR_KEY"), reason), reply(view, note)],
   };
 }
 
@@ -151,7 +150,7 @@ function refusal(view, note) {
     title: `Server ${server} is behind client ${client}`,
     body: [
       verdict,
-      reason && element("div", { class: "conflict" }, comparison(view, ...rows), sentence(reason)),
+      reason && element("div", { class: "conflict" }, comparison(view, ...rows), paragraph(reason)),
       reply(view, note),
     ],
   };
@@ -174,7 +173,7 @@ function exchange(view, note) {
   ];
   const verdicts = verdictsOn(view, meetings);
   const missing = [
-    sentence(showsVectors ? request : "It receives what it was missing:"),
+    paragraph(showsVectors ? request : "It receives what it was missing:"),
     writeList(view, writes, (write) => showsClocks && format.element(write.clock)),
   ];
   return {
@@ -183,7 +182,7 @@ function exchange(view, note) {
       starter === to && element("p", { class: "cause" }, "Its gossip timer ran out."),
       starter === from && element("p", { class: "cause" }, `Server ${from}’s timer ran out, and ${to} pulled back.`),
       showsClocks && verdicts, // first, because the card is then too long to be seen whole
-      writes.length ? missing : sentence("The answer has no write, only a clock."),
+      writes.length ? missing : paragraph("The answer has no write, only a clock."),
       !showsClocks && verdicts,
       bypassed && element("p", { class: "detour" }, `This went around the slow link from server ${bypassed}.`),
       merging(view, `Server ${to}`, note),
@@ -205,16 +204,18 @@ function summary(view, { exchanges }) {
     body: [
       writeList(view, versions, ({ version }) => `reached ${nameServers(receivers(version))}`),
       bypassing &&
-        sentence(`Server ${bypassing.to} got a write around the slow link from server ${bypassing.bypassed}.`),
+        paragraph(`Server ${bypassing.to} got a write around the slow link from server ${bypassing.bypassed}.`),
       verdictsOn(view, latestFirst),
-      view.showsClocks && sentence("Each receiver merges the sender’s clock into its own."),
+      view.showsClocks && paragraph("Each receiver merges the sender’s clock into its own."),
     ],
   };
 }
 
 const kill = (_, { server }) => ({
   title: `Server ${server} is killed`,
-  body: sentence("Its watchdog sends SIGKILL and waits until the process is gone. Its memory is lost; its disk stays."),
+  body: paragraph(
+    "Its watchdog sends SIGKILL and waits until the process is gone. Its memory is lost; its disk stays.",
+  ),
 });
 
 function recovery(view, { server, writes, winners }) {
@@ -222,7 +223,7 @@ function recovery(view, { server, writes, winners }) {
   return {
     title: `Server ${server} recovers`,
     body: [
-      sentence(`Its watchdog starts a new process, which replays the log on its disk${found}`),
+      paragraph(`Its watchdog starts a new process, which replays the log on its disk${found}`),
       writeList(view, writes, ({ version }) => `(line ${version}${winners.includes(version) ? "" : ", sibling"})`),
     ],
   };
