@@ -71,7 +71,10 @@ def states(pid: int) -> str:
         state = ps(["-p", str(pid)], "stat")
         # Linux's `ps` describes the main thread, which may exit first, and adds "l" while there are others.
         return "R" if state.startswith("Z") and "l" in state else state[:1]
-    return "".join(stat(thread).state for thread in threads(pid))
+    # The list can skip a live thread if another exits meanwhile, so any that are missing count as runnable.
+    count = stat(pid).thread_count
+    letters = "".join(stat(thread).state for thread in threads(pid))
+    return letters.ljust(count, "R") if letters else ""
 
 
 def activity(pid: int) -> tuple[float, bool]:
@@ -181,6 +184,7 @@ class Stat(NamedTuple):
     """Their page faults."""
     ignored_signals: int = 0
     start_time: str | None = None
+    thread_count: int = 0
 
 
 def stat(process: int | str) -> Stat:
@@ -189,7 +193,7 @@ def stat(process: int | str) -> Stat:
     if not fields:
         return Stat()
     own, reaped = sum(map(int, fields[11:13])), sum(map(int, fields[13:15]))
-    return Stat(fields[0], int(fields[1]), own, reaped, int(fields[8]), int(fields[30]), fields[19])
+    return Stat(fields[0], int(fields[1]), own, reaped, int(fields[8]), int(fields[30]), fields[19], int(fields[17]))
 
 
 def threads(pid: int) -> list[str]:

@@ -109,6 +109,28 @@ def test_process_lives_as_long_as_any_thread() -> None:
         wait_until(lambda: process_table.states(process.pid) == "Z", "the other thread's exit")
 
 
+SKIPS_A_THREAD = """\
+import subprocess, sys
+from pathlib import Path
+from rpc.process_table import read, states
+from tools.dev.driver import wait_until
+
+with subprocess.Popen([sys.executable, "-c", sys.argv[2]], stdin=subprocess.PIPE) as child:
+    wait_until(lambda: states(child.pid) == "ZS", "the main thread's exit")
+    (main := Path(sys.argv[1], str(child.pid))).mkdir()
+    (main / "stat").write_text(read(f"{child.pid}/task/{child.pid}/stat"))
+    subprocess.run(["mount", "--bind", main.parent, f"/proc/{child.pid}/task"], check=True)
+    assert states(child.pid) == "ZR"
+"""
+
+
+@pytest.mark.parametrize("backend", ["by /proc"], indirect=True)
+def test_unlisted_thread_counts_as_running(tmp_path: Path) -> None:
+    """A mount hides a thread, as the kernel's list does if another thread exits while it is being read."""
+    require_namespaces()
+    subprocess.run([*UNSHARE, sys.executable, "-c", SKIPS_A_THREAD, tmp_path, MAIN_THREAD_EXITS], cwd=ROOT, check=True)
+
+
 def test_activity() -> None:
     with (
         subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy,
