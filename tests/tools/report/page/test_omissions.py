@@ -19,11 +19,13 @@ KEYS = 2100
 SCRIPT = (
     "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
     + "".join(f"put 5 key{number:04} value\n" for number in range(KEYS))
-    + "stabilize\n"
     + "get 5 key0000\n" * 14
-    + "get 6 key0000\nprintStore 0\n"
+    + "stabilize\nget 6 key0000\nprintStore 0\n"
 )
-"""Its printStore has more bytes than the report embeds."""
+"""Its printStore has more bytes than the report embeds.
+
+The stabilize makes client 6 read last: in one batch, the gets of two clients could finish in either order.
+"""
 
 
 @pytest.fixture(scope="module")
