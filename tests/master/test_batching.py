@@ -21,12 +21,12 @@ from random import Random
 import pytest
 from support.batches import PADDING, batching_master, run_batched
 from support.errors import died, timed_out
+from support.faults import wait_until_idle
 from support.scripts import FAULTS, generated
-from support.stalls import slept
 
 from checking.history.verdict import check
 from rpc.tracing import count_batches
-from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, state, wait_until
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, run, wait_until
 from tools.dev.random_scripts import random_script
 
 
@@ -225,17 +225,14 @@ def test_discard_resets_session(tmp_path: Path) -> None:
     """The server is killed after replying to client 10, while its large reply to client 11 is stuck in the socket."""
     with batching_master("--gossip-interval", "0", "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 10 0\njoinClient 11 0\nput 10 k0 old\nput 11 big " + "x" * (8 << 20))
-        first, second = master.pids()["client 10"], master.pids()["client 11"]
         master.signal("client 10", signal.SIGSTOP)
-        before = slept(second)
         master.send("put 10 k new\nget 11 big")
-        wait_until(lambda: slept(second) > before and state(second) == "S", "client 11 to send its sub-batch")
+        wait_until_idle(master)  # client 11 has sent its sub-batch
         master.signal("client 11", signal.SIGSTOP)
-        before = slept(first)
         master.signal("client 10", signal.SIGCONT)
         folder = tmp_path / "server-0"
         wait_until(lambda: b"new" in max(folder.glob("log.*")).read_bytes()[-200:], "the batch to be prepared")
-        wait_until(lambda: slept(first) > before + 1 and state(first) == "S", "client 10 to have its answer")
+        wait_until_idle(master)  # client 10 has its answer
         master.signal("server 0", signal.SIGKILL)
         master.signal("client 11", signal.SIGCONT)
         assert len(master.do().errors) == 3
