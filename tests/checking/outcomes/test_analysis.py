@@ -288,7 +288,7 @@ def test_undecided_lines_list_only_possible_answers(budget, monkeypatch):
     moved += "createConnection 6 1\nbreakConnection 6 0\nget 6 k\nprintStore 1\n"
     scripts = [script.encode() for script in (moved, *(medium_script(Random(seed)) for seed in range(5)))]
     exact = [answers for script in scripts for answers in outcomes(script, steps=1).lines]
-    monkeypatch.setattr("checking.outcomes.analysis.STEPS_PER_LINE", budget)
+    monkeypatch.setattr("checking.outcomes.scenario.STEPS_PER_LINE", budget)
     found = [answers for script in scripts for answers in outcomes(script, steps=1).lines]
     assert all(answers.is_complete for answers in exact) and not all(answers.is_complete for answers in found)
     for part, whole in zip(found, exact, strict=True):
