@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import codecs
 import errno
+import io
 import os
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
-from typing import BinaryIO
+from typing import BinaryIO, cast
 
 # -- decoding ----------------------------------------------------------------------------------------------
 
@@ -152,7 +153,7 @@ def read_file(path: str | os.PathLike[str], limit: int = MAX_FILE_BYTES) -> byte
 def read_stream(file: BinaryIO, limit: int = MAX_FILE_BYTES) -> bytes:
     """Read the rest of an open file or pipe, at most *limit* bytes. Raises OSError, including TooLargeError."""
     data = bytearray()
-    while chunk := file.read(_CHUNK_BYTES):
+    while chunk := _read_chunk(file):
         data += chunk
         if len(data) > limit:
             raise _too_large("the file", limit, file)
@@ -168,7 +169,7 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
     line = bytearray()
     number = 1
     while True:
-        chunk = file.read(_CHUNK_BYTES)
+        chunk = _read_chunk(file)
         for index, part in enumerate(decoder.decode(chunk, final=not chunk).split(b"\n")):
             if index:  # an LF came before this part
                 yield _drain(line).removesuffix(b"\r").removeprefix(BOM) + b"\n"
@@ -184,6 +185,11 @@ def lines_of(file: BinaryIO, limit: int = MAX_LINE_BYTES) -> Iterator[bytes]:
         yield from (part.removeprefix(BOM) + b"\n" for part in lines)
     if rest := rest.removeprefix(BOM):
         yield rest
+
+
+def _read_chunk(file: BinaryIO) -> bytes:
+    """Read once from a buffered file. `read` would use up the end of file, which a terminal reports only once."""
+    return cast(io.BufferedIOBase, file).read1(_CHUNK_BYTES)
 
 
 def _drain(buffer: bytearray) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import os
 from itertools import pairwise
 from xml.etree import ElementTree
 
@@ -79,6 +80,14 @@ def test_file_limit() -> None:
         text.read_stream(io.BytesIO(b"123456"), 5)
     with pytest.raises(text.TooLargeError, match="limit of 2 MiB"):
         text.read_file("/dev/zero", 2 << 20)
+
+
+@pytest.mark.parametrize("read", [text.read_stream, lambda file: b"".join(text.lines_of(file))], ids=["all", "lines"])
+def test_first_ctrl_d_ends_the_input(read) -> None:
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "rb") as file:
+        keys.write(b"one\ntwo\n\x04for the shell\n\x04\x04")
+        assert read(file) == b"one\ntwo\n"
 
 
 def test_line_limit() -> None:
