@@ -16,11 +16,11 @@ from typing import NamedTuple
 from checking.outcomes.knowledge import Chain, ScheduledExchange
 from checking.outcomes.plan import Death, Plan, possible_deaths
 from checking.outcomes.scenario import LineAnswers, Scenario
-from checking.outcomes.schedules import shortest
+from checking.outcomes.schedules import shorten
 from checking.outcomes.search import (
     STEPS,
 )
-from checking.outcomes.walk import find_outputs
+from checking.outcomes.walk import can_print, find_outputs
 
 __all__ = ["LIMIT", "LineAnswers", "Outcome", "Outcomes", "outcomes"]
 
@@ -36,10 +36,12 @@ class Outcome(NamedTuple):
     deaths: tuple[Death, ...]
     exchanges: Chain
     """Not necessarily minimal; see `schedule`."""
+    is_example: bool = False
+    """Whether it belongs to an incomplete list."""
 
     def schedule(self) -> Chain:
-        """Return a shortest schedule of exchanges for this output, verified against the real protocol code."""
-        return shortest(self.plan, self.stdout, self.exchanges)
+        """Return a short schedule of exchanges for this output. Less effort is spent on an example."""
+        return shorten(self.plan, self.stdout, self.exchanges, is_example=self.is_example)
 
 
 class Outcomes(NamedTuple):
@@ -73,14 +75,16 @@ class Outcomes(NamedTuple):
 
     def allows(self, stdout: bytes) -> bool | None:
         """Return whether the script can print *stdout*, even if not all outputs are listed. None means undecided."""
+        if stdout in self.stdouts:
+            return True
         if self.is_complete:
-            return stdout in self.stdouts
+            return False
         undecided = False
         for deaths in possible_deaths(self.script, self.deaths):
-            scenario = Scenario(self.script, deaths, self.gossip)
-            if find_outputs(scenario, LIMIT, STEPS, wanted=stdout).outputs:
+            verdict = can_print(Scenario(self.script, deaths, self.gossip), stdout, STEPS)
+            if verdict:
                 return True
-            undecided = undecided or not scenario.is_decided
+            undecided = undecided or verdict is None
         return None if undecided else False
 
 
@@ -90,29 +94,28 @@ def outcomes(
     """List up to *limit* outputs of a script.
 
     Up to *deaths* servers may crash between any two commands. *gossip=False* corresponds to --gossip-interval 0. After
-    *steps* search steps, only some outputs are listed. A script with few outputs takes seconds at most. As in a real
-    run, a line with an error prints nothing. Raises NotTextError if the script is not text.
+    *steps* search steps, only some outputs are listed. As in a real run, a line with an error prints nothing.
+    Raises NotTextError if the script is not text.
     """
     found: dict[bytes, Outcome] = {}
-    is_complete, at_least = True, 0
-    first: Scenario | None = None
+    first = Scenario(script, (), gossip)
+    lines = first.lines()
+    is_complete = True
+    at_least = 2 if any(answers.depends for answers in lines) else 1
     for dead in possible_deaths(script, deaths):
-        scenario = Scenario(script, dead, gossip)
-        first = first or scenario
+        scenario = Scenario(script, dead, gossip) if dead else first
         result = find_outputs(scenario, limit, steps)
-        is_complete = is_complete and result.is_complete
-        at_least = max(at_least, result.at_least)
         for stdout, state in result.outputs.items():
             found.setdefault(stdout, Outcome(stdout, scenario.plan, dead, (*_joined(state.past), *state.exchanges)))
-        if len(found) > limit:
-            is_complete = False
+        is_complete = is_complete and result.is_complete and len(found) <= limit
+        at_least = max(at_least, result.at_least, len(found))
+        if not is_complete and at_least > 1:
             break
-    assert first is not None
     return Outcomes(
-        list(found.values())[:limit],
+        [outcome._replace(is_example=not is_complete) for outcome in found.values()][:limit],
         is_complete,
-        max(at_least, len(found)),
-        first.lines(),
+        at_least,
+        lines,
         first.plan.errors,
         not first.is_chunked,
         script,

@@ -104,16 +104,17 @@ class Knowledge:
         times = self._times.get(server)
         return self._sets[server][bisect_right(times, time) - 1] if times else 0
 
-    def changes(self, server: int, after: int, until: int) -> Iterator[tuple[int, int]]:
-        """Yield (time, knowledge) for a server just after *after*, and at each change up to *until*."""
+    def periods(self, server: int, after: int, until: int) -> Iterator[tuple[int, int, int]]:
+        """Yield (start, last instant, knowledge) for each period between two times in which a server learns nothing."""
         times = self._times.get(server)
         if not times:
-            yield after + 1, 0
+            yield after + 1, until, 0
             return
         first = bisect_left(times, after + 2) - 1
-        last = bisect_right(times, until)
-        for index in range(max(first, 0), last):
-            yield max(times[index], after + 1), self._sets[server][index]
+        end = bisect_right(times, until)
+        for index in range(max(first, 0), end):
+            last = times[index + 1] - 1 if index + 1 < end else until
+            yield max(times[index], after + 1), last, self._sets[server][index]
 
 
 class Projection:
@@ -183,6 +184,11 @@ class Projection:
         index = bisect_right(puts, version, key=_number)
         return puts[index].time if index < len(puts) else math.inf
 
+    def newer(self, key: bytes, version: int) -> int:
+        """Return the set of the puts to *key* after *version*."""
+        older = bisect_right(self.live, version, key=_number)
+        return self._masks[key] >> older << older
+
     def version(self, known: int, key: bytes) -> int:
         """Return the winning version of *key* in the set *known*."""
         length = (known & self._masks.get(key, 0)).bit_length()
@@ -210,7 +216,10 @@ def normalize_times(exchanges: Sequence[ScheduledExchange]) -> Chain:
     for time in times:
         gap, rank = (gap, rank + 2) if time // GAP == gap else (time // GAP, 2)
         new[time] = gap * GAP + rank
-    return tuple(exchange._replace(sent=new[exchange.sent], received=new[exchange.received]) for exchange in exchanges)
+    return tuple(
+        ScheduledExchange(source, new[sent], target, new[received], only_put)
+        for source, sent, target, received, only_put in exchanges
+    )
 
 
 # -- paths -----------------------------------------------------------------------------------------------
@@ -280,14 +289,13 @@ class PathFinder:
         self._spend(1)
         found: set[int] = set()  # versions already tried: sending each as early as possible is enough
         target = end.path[-1]
-        periods = list(self._knowledge.changes(source, interval.start, received))
-        for index, (start, known) in enumerate(periods):
+        for start, last, known in self._knowledge.periods(source, interval.start, received):
+            exchange = ScheduledExchange(source, start, target, received)
+            if not self._is_needed(exchange, end):
+                break  # nor is any that is sent later
             version = self._projection.version(known, self._key)
-            last = periods[index + 1][0] - 1 if index + 1 < len(periods) else received
             if version > above and (self._with_surplus or version not in found):
-                exchange = ScheduledExchange(source, start, target, received)
-                if self._is_needed(exchange, end):
-                    yield self._restrict(end.prepend(exchange, interval).exchanges, version)
+                yield self._restrict(end.prepend(exchange, interval).exchanges, version)
             found.add(version)
             exchange = ScheduledExchange(source, last, target, received)
             if last > interval.start and self._is_needed(exchange, end):

@@ -26,14 +26,17 @@ _INEXACT = "With this much data, exchanges are split into chunks, so some of the
 
 
 def heading(found: Outcomes) -> str:
-    """Say in one sentence how many outputs there are."""
+    """Say how many outputs there are."""
     died = " and which server dies by itself" if found.deaths else ""
+    if found.is_always_the_same and not found.gossip:
+        return "Gossip was off, so only one output was possible. For the outputs with gossip, try daadkvs outcomes."
     if found.is_always_the_same:
         return f"It prints the same, however gossip runs{died}."
     if found.is_complete:
         return f"It can print {len(found.outcomes)} different outputs, depending on how gossip runs{died}."
-    if found.at_least > len(found.outcomes) or found.at_least > 1:
-        return f"It can print more than {found.at_least - 1} different outputs, depending on how gossip runs{died}."
+    if found.at_least > 1:
+        outputs = "1 output" if found.at_least == 2 else f"{found.at_least - 1} different outputs"
+        return f"It can print more than {outputs}, depending on how gossip runs{died}."
     return "The search could not decide whether the output can vary: there are too many possible gossip schedules."
 
 

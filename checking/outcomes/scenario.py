@@ -46,6 +46,10 @@ Answers = dict[int, dict[bytes, set[int]]]
 """Line number -> key -> the possible versions (0 for none), or BEHIND."""
 
 
+Lines = tuple[bytes, ...]
+"""Lines of output. Equal answers share one object, so that a large value is neither copied nor hashed again."""
+
+
 class _Read(NamedTuple):
     """A get, and the number of the same client's last put to its key (0 for none)."""
 
@@ -61,9 +65,15 @@ class Scenario:
         self._gossip = gossip
         self.is_chunked = gossip and self.plan.bytes_put > CHUNK_BYTES
         self._undecided: set[int] = set()  # lines
-        self._steps = STEPS_FOR_ALL_LINES
-        self.is_decided = True
+        self._steps: float = STEPS_FOR_ALL_LINES
         self._answers = self._find_answers()
+        self._open_keys = {
+            line: [key for key, versions in answers.items() if len(versions) > 1 or line in self._undecided]
+            for line, answers in self._answers.items()
+        }
+        self._output_line = cache(lambda key, value: key + b":" + value + b"\n")
+        self.size = len(self.plan.steps) + sum(map(len, self._answers.values()))
+        """The number of steps and answers, which measures the cost of executing the script once."""
 
     def projection(self, live: list[Put]) -> Projection:
         """Return the plan restricted to some of its puts."""
@@ -154,21 +164,18 @@ class Scenario:
 
     def open_keys(self, step: PlanStep) -> list[bytes]:
         """Return the keys for which a step may have several answers."""
-        if not isinstance(step, Get | Print):
-            return []
-        answers = self._answers[step.line]
-        return [key for key, versions in answers.items() if len(versions) > 1 or step.line in self._undecided]
+        return self._open_keys.get(step.line, [])
 
-    def chunk(self, step: Get | Print, versions: dict[bytes, int]) -> bytes:
+    def output(self, step: PlanStep, versions: tuple[int, ...]) -> Lines:
         """Return a step's output, given the versions of its open keys."""
-        answers = self._answers[step.line]
+        chosen = dict(zip(self.open_keys(step), versions, strict=True))
         printed = []
-        for key in answers:
-            (version,) = (versions[key],) if key in versions else answers[key]
+        for key, possible in self._answers.get(step.line, {}).items():
+            (version,) = (chosen[key],) if key in chosen else possible
             value = self._answer_text(step, version)
             if value is not None:
-                printed.append(key + b":" + value + b"\n")
-        return b"".join(printed)
+                printed.append(self._output_line(key, value))
+        return tuple(printed)
 
     def only_version(self, step: Get) -> int:
         """Return the version of a get that has only one possible answer."""
@@ -187,7 +194,7 @@ def _follow_session(
     states = {SearchState(): None}
     previous_epoch = None
     for get, own_put in reads:
-        states = {state.sees(get.client, get.key, own_put): None for state in states}
+        states = {search.reads(state, get, own_put): None for state in states}
         epoch = projection.epoch_at(get.asks[0].time)
         after: dict[SearchState, None] = {}
         if not is_exhaustive:

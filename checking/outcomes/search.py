@@ -34,7 +34,7 @@ search forget all earlier exchanges. Third, equal states are merged.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from checking.outcomes.knowledge import Chain, Epoch, Knowledge, PathFinder, Projection, normalize_times
@@ -64,7 +64,7 @@ class BudgetExhaustedError(Exception):
 class Budget:
     """The number of steps that a search has left. About 50,000 steps take a second."""
 
-    def __init__(self, steps: int) -> None:
+    def __init__(self, steps: float) -> None:
         self.left = steps
 
     def spend(self, steps: int) -> None:
@@ -75,20 +75,20 @@ class Budget:
 
 
 class Limit(NamedTuple):
-    """An observation: at *time*, *server* held nothing newer than *version* for *key*."""
+    """An observation: at *time*, *server* knew none of the set of puts *unknown*."""
 
     server: int
     time: int
-    key: bytes
-    version: int
+    unknown: int
 
 
 class SearchState(NamedTuple):
-    """The choices made so far for a run. *seen* lists (client, key, newest version seen) for each session."""
+    """The choices made so far for a run."""
 
     exchanges: Chain = ()
     limits: tuple[Limit, ...] = ()
-    seen: tuple[tuple[int, bytes, int], ...] = ()
+    seen: tuple[int, ...] = ()
+    """The newest version that each session has seen, by the session's number, without trailing zeros."""
     past: tuple[Chain, ...] = ()
     """The exchanges of earlier epochs, if the search keeps them."""
 
@@ -97,16 +97,17 @@ class SearchState(NamedTuple):
         """The total number of exchanges."""
         return len(self.exchanges) + sum(map(len, self.past))
 
-    def seen_by(self, client: int, key: bytes) -> int:
-        """Return the newest version of *key* that a client has seen, or 0."""
-        return next((version for c, k, version in self.seen if (c, k) == (client, key)), 0)
+    def seen_by(self, session: int) -> int:
+        """Return the newest version that a session has seen, or 0."""
+        return self.seen[session] if session < len(self.seen) else 0
 
-    def sees(self, client: int, key: bytes, version: int) -> SearchState:
-        """Return the state after a client has seen a version."""
-        if version <= self.seen_by(client, key):
+    def sees(self, session: int, version: int) -> SearchState:
+        """Return the state after a session has seen a version."""
+        if version <= self.seen_by(session):
             return self
-        others = (one for one in self.seen if one[:2] != (client, key))
-        return self._replace(seen=tuple(sorted((*others, (client, key, version)))))
+        seen = [*self.seen, *[0] * (session + 1 - len(self.seen))]
+        seen[session] = version
+        return self._replace(seen=tuple(seen))
 
 
 class OutcomeSearch:
@@ -116,7 +117,7 @@ class OutcomeSearch:
         self,
         projection: Projection,
         budget: Budget,
-        sessions: Collection[tuple[int, bytes]],
+        sessions: Iterable[tuple[int, bytes]],
         *,
         keep_past: bool = False,
         max_exchanges: float = math.inf,
@@ -129,27 +130,34 @@ class OutcomeSearch:
         """
         self._projection = projection
         self.budget = budget
-        self._sessions = set(sessions)
+        self._sessions = {session: number for number, session in enumerate(dict.fromkeys(sessions))}
         self._keep_past = keep_past
         self._max_exchanges = max_exchanges
         self._with_surplus = with_surplus
+        self._latest: dict[tuple[int, Chain], Knowledge] = {}  # a cache of one entry, by the start of the epoch
 
     # -- steps without output ----------------------------------------------------------------------------
 
-    def advance(self, state: SearchState, step: PlanStep) -> SearchState:
+    def tracks(self, step: PlanStep) -> bool:
+        """Return whether a step belongs to a session that the search tracks, or starts an epoch."""
+        if isinstance(step, Put | Get):
+            return (step.client, step.key) in self._sessions
+        return self._projection.epoch_at(step.time).start == step.time
+
+    def advance(self, state: SearchState, step: Put | Stabilize) -> SearchState:
         """Return the state after a put or a stabilize."""
-        if isinstance(step, Put) and (step.client, step.key) in self._sessions:
-            return state.sees(step.client, step.key, step.number)
-        if isinstance(step, Stabilize) and (epoch := self._projection.epoch_at(step.time)).start == step.time:
-            return self.start_epoch(state, epoch)
-        return state
+        if not self.tracks(step):
+            return state
+        if isinstance(step, Put):
+            return state.sees(self._sessions[step.client, step.key], step.number)
+        return self.start_epoch(state, self._projection.epoch_at(step.time))
 
     def start_epoch(self, state: SearchState, epoch: Epoch) -> SearchState:
         """Return the state at the start of an epoch, when all servers are identical and satisfy every session."""
-        seen = []
-        for client, key, version in state.seen:
-            current = self._projection.version(epoch.base, key)
-            seen.append((client, key, max(version, current)))
+        seen = (
+            max(version, self._projection.version(epoch.base, key)) if version else 0
+            for (_, key), version in zip(self._sessions, state.seen, strict=False)
+        )
         past = (*state.past, state.exchanges) if self._keep_past and state.exchanges else state.past
         return SearchState((), (), tuple(seen), past)
 
@@ -157,7 +165,7 @@ class OutcomeSearch:
 
     def gets(self, state: SearchState, step: Get) -> Iterator[tuple[SearchState, int]]:
         """Yield each possible result of a get: the next state, and the version read or BEHIND."""
-        seen = state.seen_by(step.client, step.key)
+        seen = state.seen_by(self._sessions[step.client, step.key])
         waiting = [state]
         for ask in step.asks:
             behind: list[SearchState] = []
@@ -173,22 +181,29 @@ class OutcomeSearch:
 
     def reads(self, state: SearchState, step: Get, version: int) -> SearchState:
         """Return the state after a get has returned *version*, which may be BEHIND."""
-        if version <= 0 or (step.client, step.key) not in self._sessions:
-            return state
-        return state.sees(step.client, step.key, version)
+        return state.sees(self._sessions[step.client, step.key], version) if self.tracks(step) else state
 
     def prints(
-        self, state: SearchState, step: Print, keys: Collection[bytes]
+        self, state: SearchState, step: Print, keys: Sequence[bytes]
     ) -> Iterator[tuple[SearchState, tuple[int, ...]]]:
-        """Yield each possible result of a printStore: the next state, and the version of each of *keys*."""
-        found: list[tuple[SearchState, tuple[int, ...]]] = [(state, ())]
-        for key in keys:
-            found = [
-                (after, (*versions, version))
-                for before, versions in found
-                for after, version in self._holds(before, step.server, step.time, key, 0)
-            ]
-        yield from found
+        """Yield each possible result of a printStore: the next state, and the version of each of *keys*.
+
+        There may be exponentially many, so the search is depth-first, and the caller can stop at any time.
+        """
+        if not keys:
+            yield state, ()
+            return
+        versions = [0] * len(keys)
+        stack = [self._holds(state, step.server, step.time, keys[0], 0)]  # the remaining choices for each key
+        while stack:
+            if (choice := next(stack[-1], None)) is None:
+                stack.pop()
+                continue
+            after, versions[len(stack) - 1] = choice
+            if len(stack) == len(keys):
+                yield after, tuple(versions)
+            else:
+                stack.append(self._holds(after, step.server, step.time, keys[len(stack)], 0))
 
     def _holds(
         self, state: SearchState, server: int, time: int, key: bytes, minimum: int
@@ -198,9 +213,9 @@ class OutcomeSearch:
         knowledge = self._knowledge(epoch, state.exchanges)
         now = projection.version(knowledge.at(server, time), key)
         if now < minimum:
-            yield self._limited(state, Limit(server, time, key, minimum - 1)), BEHIND
+            yield self._limited(state, server, time, key, minimum - 1), BEHIND
         else:
-            yield self._limited(state, Limit(server, time, key, now)), now
+            yield self._limited(state, server, time, key, now), now
         tried: set[Chain] = set()
         longest = self._max_exchanges - state.size
         paths = PathFinder(
@@ -215,29 +230,30 @@ class OutcomeSearch:
             if self._is_consistent(extended, state):
                 version = projection.version(extended.at(server, time), key)
                 after = state._replace(exchanges=exchanges)
-                yield self._limited(after, Limit(server, time, key, version)), version
+                yield self._limited(after, server, time, key, version), version
 
     def _knowledge(self, epoch: Epoch, exchanges: Chain) -> Knowledge:
         if not exchanges:
             self.budget.spend(1)
             return self._projection.without_gossip(epoch)
-        knowledge = Knowledge(self._projection, epoch, exchanges)
+        if (knowledge := self._latest.get((epoch.start, exchanges))) is None:
+            knowledge = Knowledge(self._projection, epoch, exchanges)
+            self._latest = {(epoch.start, exchanges): knowledge}
         self.budget.spend(1 + knowledge.size // 8)
         return knowledge
 
     def _is_consistent(self, knowledge: Knowledge, state: SearchState) -> bool:
         """Return whether all of a state's observations still hold."""
-        projection = self._projection
-        return all(
-            projection.version(knowledge.at(server, time), key) <= version
-            for server, time, key, version in state.limits
-        )
+        return not any(knowledge.at(server, time) & unknown for server, time, unknown in state.limits)
 
-    def _limited(self, state: SearchState, limit: Limit) -> SearchState:
-        """Add an observation to a state, unless no newer put exists yet that could violate it."""
-        if self._projection.first_above(limit.key, limit.version) > limit.time or limit in state.limits:
+    def _limited(self, state: SearchState, server: int, time: int, key: bytes, version: int) -> SearchState:
+        """Add the observation that a server holds nothing newer than *version*, unless no newer put exists yet."""
+        if self._projection.first_above(key, version) > time:
             return state
-        return state._replace(limits=(*state.limits, limit))
+        limits, unknown = state.limits, self._projection.newer(key, version)
+        if limits and limits[-1].time == time:  # the keys of a printStore share one limit
+            limits, unknown = limits[:-1], unknown | limits[-1].unknown
+        return state._replace(limits=(*limits, Limit(server, time, unknown)))
 
 
 def live_puts(plan: Plan, keys_read: Callable[[PlanStep], Collection[bytes]]) -> list[Put]:
