@@ -32,10 +32,12 @@ from control.examples import script_path
 from formats.commands import UnsupportedCommandError
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError, read_file, read_stream
-from scripts.shared import at_least, make_parser, run_main
+from scripts.shared import at_least, make_parser, progress_if_slow, run_main
 from scripts.stopping import try_to_die_with_parent
 
 DEFAULT_SCHEDULES = 20
+
+FINDING_SCHEDULES = "searching for short schedules …"
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
@@ -73,23 +75,29 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
         print(f"error: {arguments.script}: {error.strerror}", file=sys.stderr)
         return 2
     try:
-        found = outcomes(script, limit=arguments.limit, deaths=arguments.deaths)
+        with progress_if_slow("searching for outputs …"):
+            found = outcomes(script, limit=arguments.limit, deaths=arguments.deaths)
     except (NotTextError, UnsupportedCommandError) as error:
         print(f"error: {arguments.script}: {error}", file=sys.stderr)
         return 2
     if arguments.report:
         name = "standard input" if arguments.script == "-" else Path(arguments.script).name
+        with progress_if_slow(FINDING_SCHEDULES):
+            html = page(found, arguments.schedules, name)
         try:
-            arguments.report.write_text(page(found, arguments.schedules, name), "utf-8")
+            arguments.report.write_text(html, "utf-8")
         except OSError as error:
             print(f"error: {arguments.report}: {error.strerror}", file=sys.stderr)
             return 2
     if arguments.json:
         private_fields = _describe_syntax(script) if is_for_api and found.errors else {}
-        print(json.dumps(to_dict(found, arguments.schedules) | private_fields))
+        with progress_if_slow(FINDING_SCHEDULES):
+            fields = to_dict(found, arguments.schedules)
+        print(json.dumps(fields | private_fields))
     else:
-        for line in text(found, arguments.schedules):
-            print(line)
+        with progress_if_slow(FINDING_SCHEDULES):
+            lines = list(text(found, arguments.schedules))
+        print(*lines, sep="\n")
     return 0 if found.is_always_the_same else 1
 
 

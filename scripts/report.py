@@ -30,7 +30,7 @@ from formats.commands import UnsupportedCommandError
 from formats.output_paths import OutputError, check_outputs
 from formats.text import NotTextError
 from rpc.tracing import TraceError, Traces, stream_run
-from scripts.shared import make_parser, open_in_browser, run_main
+from scripts.shared import make_parser, open_in_browser, progress_if_slow, run_main
 from tools.report.assessment import MismatchError, assess_history, assess_script
 from tools.report.builder import build_timeline
 from tools.report.html_page import comparison, page
@@ -111,7 +111,8 @@ def _page(timeline: RunTimeline, options: argparse.Namespace) -> str:
     verdict = outcomes = None
     try:
         verdict = assess_history(timeline, options.history) if options.history else None
-        outcomes = assess_script(timeline, options.script) if options.script else None
+        with progress_if_slow("searching for other possible outputs …"):
+            outcomes = assess_script(timeline, options.script) if options.script else None
     except OSError as error:
         raise TraceError(f"{error.filename}: {error.strerror}") from error
     except MismatchError as error:

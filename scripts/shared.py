@@ -14,8 +14,10 @@ import signal
 import subprocess
 import sys
 import textwrap
+import threading
 import webbrowser
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import Any, NoReturn
 
@@ -25,6 +27,8 @@ from console.foreground import is_in_foreground
 ROOT = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 
 _WITHOUT_MAKE = "python3 -m daadkvs"
+
+_SLOW_SECONDS = 2.0
 
 
 def called() -> str:
@@ -179,3 +183,27 @@ def show_progress(text: str) -> None:
     """Replace the progress line on stderr, if that is a terminal and we are in its foreground. "" clears it."""
     if sys.stderr.isatty() and is_in_foreground(2):
         print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
+
+
+@contextmanager
+def progress_if_slow(text: str) -> Iterator[None]:
+    """Show a progress line if this block takes more than a moment, and clear it at the end."""
+    is_shown = False
+
+    def show() -> None:
+        nonlocal is_shown
+        is_shown = True
+        show_progress(text)
+
+    timer = threading.Timer(_SLOW_SECONDS, show)
+    if sys.stderr.isatty():
+        with suppress(RuntimeError):  # at a limit on threads, the work goes on without the line
+            timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        if timer.is_alive():
+            timer.join()
+        if is_shown:
+            show_progress("")

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import gzip
 import json
+import os
 import re
+import select
 import subprocess
 import sys
 from pathlib import Path
@@ -16,7 +18,7 @@ from support import forking
 from checking.outcomes.analysis import outcomes
 from checking.outcomes.render import page, text
 from tools.dev.browser import opened
-from tools.dev.driver import ROOT
+from tools.dev.driver import LIMIT_SECONDS, ROOT
 
 PAIR = "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\n"
 
@@ -48,6 +50,25 @@ def test_deterministic_script(tmp_path: Path) -> None:
     with_death = call("--deaths", "1", str(path))
     assert with_death.returncode == 1
     assert b"server 0 dies just before line 3" in with_death.stdout
+
+
+def test_analysis_without_gossip_says_so() -> None:
+    (summary,) = text(outcomes(f"{PAIR}put 5 k v\nget 6 k\n".encode(), gossip=False), 0)
+    assert summary.startswith("Gossip was off") and "daadkvs outcomes" in summary
+
+
+@pytest.mark.long
+def test_slow_search_says_that_it_is_working(tmp_path: Path) -> None:
+    """With a crash to try before each of 10,000 puts, the search would take hours."""
+    (path := tmp_path / "script").write_text(PAIR + "put 5 k v\n" * 10_000)
+    screen, terminal = os.openpty()
+    command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "--deaths=1", str(path)]
+    with open(screen, "rb", buffering=0) as shown, open(terminal), subprocess.Popen(command, stderr=terminal) as search:
+        try:
+            assert select.select([shown], [], [], LIMIT_SECONDS)[0]
+            assert b"searching" in shown.read(1000)
+        finally:
+            search.kill()
 
 
 def test_json_with_invalid_utf8() -> None:
