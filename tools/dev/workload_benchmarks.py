@@ -46,25 +46,35 @@ def snapshot_recovery() -> list[Row]:
 
 
 def outcomes() -> list[Row]:
-    """Measure how `outcomes` scales with the number of puts and of stabilizes."""
+    """Measure how `outcomes` scales with puts and stabilizes, and what reading before stabilize costs."""
 
-    def analyse(commands: str) -> float:
-        script = cluster(3, 1) + commands + "stabilize\nget 100 z\n"
+    def analyse(script: str) -> float:
         command = [sys.executable, str(ROOT / "scripts" / "outcomes.py"), "-"]
         start = time.perf_counter()
-        subprocess.run(command, input=script.encode(), capture_output=True, check=True)
+        done = subprocess.run(command, input=script.encode(), capture_output=True, check=False)
+        if done.returncode not in (0, 1) or done.stderr:  # 1 means that there are several outputs
+            raise RuntimeError(f"outcomes failed with status {done.returncode}: {done.stderr.decode()}")
         return time.perf_counter() - start
 
-    def with_puts(count: int) -> float:
-        return analyse(puts(count, count, 8, 1))
+    def stable(count: int, after_put: str = "") -> str:
+        return cluster(3, 1) + puts(count, count, 8, 1).replace("\n", f"\n{after_put}") + "stabilize\nget 100 z\n"
 
-    def with_stabilizes(count: int) -> float:
-        return analyse(puts(count, count, 8, 1).replace("\n", "\nstabilize\n"))
-
-    return [
-        _ratio("outcomes of 15,000 puts, against 1,500", with_puts, 15_000, 1500, 12),
-        _ratio("outcomes of 1,000 stabilizes, against 100", with_stabilizes, 1000, 100, 12),
+    ending = "stabilize\n" + prints(5)
+    early_reads = {
+        "40 puts and a store": puts(40, 40, 8, 5) + prints(1),
+        "300 puts and 5 stores": puts(300, 300, 8, 5) + prints(5) + ending,
+        "15 large puts and 2 stores": puts(15, 7, 100_000, 5) + prints(2) + ending,
+    }
+    many_puts = stable(15_000)
+    many_stabilizes, few_stabilizes = (stable(count, "stabilize\n") for count in (1000, 100))
+    rows = [
+        _ratio("outcomes of 15,000 puts, against 1,500", analyse, many_puts, stable(1500), 12),
+        _ratio("outcomes of 1,000 stabilizes, against 100", analyse, many_stabilizes, few_stabilizes, 12),
     ]
+    for shape, commands in early_reads.items():
+        name = f"outcomes of {shape} before stabilize, against 15,000 puts"
+        rows.append(_ratio(name, analyse, cluster(5, 5) + commands, many_puts, 36))
+    return rows
 
 
 def restarts() -> list[Row]:
