@@ -100,6 +100,7 @@ from formats.wal import (
     BLOCK_BYTES,
     Progress,
     RecordFile,
+    RecordKind,
     Scan,
     StorageError,
     batch_body,
@@ -307,7 +308,7 @@ class Storage:
         if batch is not None and self._generations.would_block_compaction(source, len(delta)):
             raise StorageError(f"{self._generations.log.path}: {os.strerror(errno.ENOSPC)}")
         self._log_timestamp(source)
-        kind, body = (b"D", delta) if batch is None else (b"G", batch_body(batch, delta))
+        kind, body = (RecordKind.DELTA, delta) if batch is None else (RecordKind.BATCH, batch_body(batch, delta))
         self._generations.log.append(kind, body, self._fsync == "always")
 
     def _log_timestamp(self, source: SnapshotSource, sync: bool = False) -> None:
@@ -317,7 +318,7 @@ class Storage:
             return
         generation, offset = self._timestamp_at
         if generation != generations.number or log.size - offset >= TIMESTAMP_BYTES:
-            log.append(b"T", timestamp_body(source.largest_timestamp), sync)
+            log.append(RecordKind.TIMESTAMP, timestamp_body(source.largest_timestamp), sync)
             self._timestamp_at = generations.number, log.size
 
     def discard_batch(self, source: SnapshotSource) -> None:
@@ -419,7 +420,7 @@ class Generations:
         self._sealed_bytes = sum(sealed.values())
         if size == 0:
             previous_size = sealed.get(self._folder / f"log.{self.number - 1}", 0)
-            self._log.append(b"H", file_header("log", self.number, self.lineage, previous_size))
+            self._log.append(RecordKind.FILE_HEADER, file_header("log", self.number, self.lineage, previous_size))
         if self._durable:
             self._log.sync()
         if self._durable or (self._syncs_snapshots and removes_files):
@@ -537,12 +538,12 @@ class Generations:
             with closing(create_file(part, file_header("snapshot", generation, self.lineage, 0, estimate))) as file:
                 count = 0
                 for delta in deltas:
-                    file.append(b"D", delta)
+                    file.append(RecordKind.DELTA, delta)
                     count += 1
                     if self._syncs_snapshots and file.size - file.synced >= SYNC_BYTES:
                         file.sync()
                     self._progress.advance(len(delta))
-                file.append(b"E", msgpack.packb(count))
+                file.append(RecordKind.SNAPSHOT_END, msgpack.packb(count))
                 if self._syncs_snapshots:
                     file.sync()
             part.rename(path)

@@ -46,6 +46,17 @@ import msgpack
 
 from formats.files import open_file, remove, sync, write_all
 
+
+class RecordKind:
+    """The first byte of a record's payload, as in the table above."""
+
+    FILE_HEADER = b"H"
+    DELTA = b"D"
+    BATCH = b"G"
+    TIMESTAMP = b"T"
+    SNAPSHOT_END = b"E"
+
+
 FORMAT = 2
 READABLE_FORMATS = (1, 2)
 MAGIC = b"\x9bDkr"
@@ -252,9 +263,9 @@ class Scan:
         self.corruptions.append(printable(f"{self.path}: offset {offset}: {what}"))
 
     def _is_whole_snapshot(self) -> bool:
-        if not self.records or self.records[-1].kind != b"E":
+        if not self.records or self.records[-1].kind != RecordKind.SNAPSHOT_END:
             return False
-        deltas = sum(record.kind == b"D" for record in self.records)
+        deltas = sum(record.kind == RecordKind.DELTA for record in self.records)
         return bool(msgpack.unpackb(self._body(self.records[-1])) == deltas)
 
     def _body(self, record: Record, skip: int = 0) -> bytes:
@@ -266,7 +277,7 @@ class Scan:
 
     def _read_header(self) -> FileHeader | None:
         """Return the file's header, or None if it is unreadable. Raises StorageError for another format."""
-        if not self.records or self.records[0].kind != b"H":
+        if not self.records or self.records[0].kind != RecordKind.FILE_HEADER:
             return None
         fields = msgpack.unpackb(self._body(self.records[0]))
         _, version, *_ = fields
@@ -321,15 +332,15 @@ class Scan:
         """Yield the readable deltas in the order in which they were written."""
         for record in self.records[first_record:]:
             self._progress.advance(record.end - record.start)
-            if record.kind == b"D":
+            if record.kind == RecordKind.DELTA:
                 yield self._body(record)
-            elif record.kind == b"G":
+            elif record.kind == RecordKind.BATCH:
                 yield self._body(record, skip=_BATCH_NUMBER.size)
 
     def last_timestamp_record(self) -> tuple[int, int] | None:
         """Return the index and the timestamp of the last 'T' record, or None if there is none."""
         for index, record in reversed(list(enumerate(self.records))):
-            if record.kind == b"T":
+            if record.kind == RecordKind.TIMESTAMP:
                 return index, *_TIMESTAMP.unpack(self._body(record))
         return None
 
@@ -338,7 +349,7 @@ class Scan:
         if not self.records:
             return None
         last = self.records[-1]
-        is_final = last.kind == b"G" and last.end == self.end and self._batch_number(last) == batch
+        is_final = last.kind == RecordKind.BATCH and last.end == self.end and self._batch_number(last) == batch
         return last.offset if is_final else None
 
 
@@ -437,7 +448,7 @@ def create_file(path: Path, header: bytes, sync: bool = False) -> RecordFile:
     """Create a file with its header. Raises StorageError or OSError, leaving no file."""
     file = RecordFile(path)
     try:
-        file.append(b"H", header, sync)
+        file.append(RecordKind.FILE_HEADER, header, sync)
     except StorageError:
         file.discard()
         raise
