@@ -23,8 +23,8 @@ STABILIZE_TIMEOUT_SECONDS = (2.0, 0.8, 0.5)
 """The server timeout during stabilize, after no, one, and several servers have been lost.
 
 These values keep a stabilize of five servers within 5 s for any faults that exist when it starts. Servers that freeze
-one after another during it take longer, and once a server has passed a probe, all get the full timeout. Shorter
-timeouts would kill healthy servers.
+one after another during it take longer. If a server that a neighbour could not reach passes its probe, all get the full
+timeout. Shorter timeouts would kill healthy servers.
 """
 
 CRASH_REPORT_TIMEOUT_SECONDS = 0.8
