@@ -1,0 +1,71 @@
+"""The commands of "Backup and restore" in docs/semantics.md, run as they are written."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from support.grades import hand_in
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+
+SECTION = (ROOT / "docs" / "semantics.md").read_text("utf-8").partition("## Backup and restore")[2].split("\n## ")[0]
+BACK_UP, RESTORE = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
+
+both_directions = pytest.mark.parametrize(
+    ("recipe", "source", "target"),
+    [(BACK_UP, "data", "backup"), (RESTORE, "backup", "data")],
+    ids=["backup", "restore"],
+)
+
+
+def succeeds(recipe: str, folder: Path) -> bool:
+    return subprocess.run(["sh", "-c", recipe], cwd=folder, timeout=LIMIT_SECONDS).returncode == 0
+
+
+@pytest.mark.long
+def test_latest_backup_comes_back(tmp_path: Path) -> None:
+    def do(line: str) -> bytes:
+        result = run(f"joinServer 0\njoinClient 5 0\n{line}\n", "--data-dir", str(tmp_path / "data"))
+        assert result[1:] == ("", 0)
+        return result.stdout
+
+    for value, recipe in (("old", BACK_UP), ("good", BACK_UP), ("bad", RESTORE)):
+        do(f"put 5 k {value}")
+        assert succeeds(recipe, tmp_path)
+    assert do("get 5 k") == b"k:good\n"
+    shutil.rmtree(tmp_path / "data")
+    assert succeeds(RESTORE, tmp_path)
+    assert do("get 5 k") == b"k:good\n"
+
+
+@both_directions
+def test_missing_source(tmp_path: Path, recipe: str, source: str, target: str) -> None:
+    hand_in(tmp_path, {f"{target}/log": "only copy"})
+    assert not succeeds(recipe, tmp_path)
+    assert (tmp_path / target / "log").read_text() == "only copy"
+
+
+@both_directions
+@pytest.mark.parametrize("program", ["mktemp", "cp", "mkdir", "mv"])
+def test_failing_step(tmp_path: Path, recipe: str, source: str, target: str, program: str) -> None:
+    hand_in(tmp_path, {f"{name}/log": name for name in (source, target)})
+    assert not succeeds(f"{program}() {{ false; }}\n{recipe}", tmp_path)
+    assert [(tmp_path / name / "log").read_text() for name in (source, target)] == [source, target]
+
+
+@both_directions
+def test_replaced_directory_is_kept(tmp_path: Path, recipe: str, source: str, target: str) -> None:
+    hand_in(tmp_path, {f"{name}/log": name for name in (source, target)})
+    assert succeeds(recipe, tmp_path)
+    assert [log.read_text() for log in tmp_path.glob(f"old.*/{target}/log")] == [target]
+
+
+def test_backup_of_a_symlink_has_the_data(tmp_path: Path) -> None:
+    (tmp_path / "data").symlink_to(hand_in(tmp_path / "disk", {"log": "good"}))
+    assert succeeds(BACK_UP, tmp_path)
+    shutil.rmtree(tmp_path / "disk")
+    assert (tmp_path / "backup" / "log").read_text() == "good"
