@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from submissions import variants
 from support.cases import run_variant
-from support.grades import grade, hand_in, marks
+from support.grades import CORRECT, SCRIPT, grade, hand_in, marks
 
 from formats.commands import Command
 from scripts.assignment import main
@@ -176,6 +176,36 @@ def test_handout_example(tmp_path: Path) -> None:
     assignment(tmp_path)
     (example,) = re.findall(r"```text\n(.*?)```", (tmp_path / "handout.md").read_text(), re.DOTALL)
     assert run(re.sub("  .*", "", example)).stdout.decode().split() == re.findall(r"\S+:\S+", example)
+
+
+def pack_and_grade(homework: Path, program: str) -> subprocess.CompletedProcess[str]:
+    """Run the last commands of the handout. A limit on file size stops an archive that reads itself."""
+    *_, commands = re.findall(r"```sh\n(.*?)```", (ASSIGNMENT / "handout.md").read_text(), re.DOTALL)
+    setup = 'ulimit -f 10000; python3() { "$PYTHON" "$@"; }; daadkvs() { shift; python3 "$GRADE" "$@"; }\n'
+    return subprocess.run(
+        ["sh", "-ec", setup + commands.replace("path/to/your-program", program)],
+        cwd=homework,
+        env={**os.environ, "PYTHON": sys.executable, "GRADE": str(ROOT / "scripts" / "grade.py")},
+        capture_output=True,
+        text=True,
+        timeout=LIMIT_SECONDS,
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("program", [".", "..", "kvs"])
+def test_handout_packs_a_program_anywhere(tmp_path: Path, program: str) -> None:
+    homework = hand_in(tmp_path / "course" / "homework", {"tests/one.txt": SCRIPT})
+    folder = hand_in(homework / program, {"master.py": CORRECT, "design.pdf": os.urandom(200_000)})
+    done = pack_and_grade(homework, program)
+    assert "kvs: 1 of 1 points" in done.stdout, done.stderr
+    assert not list(folder.rglob("*.zip"))
+
+
+def test_packing_a_missing_folder_keeps_the_archive(tmp_path: Path) -> None:
+    hand_in(tmp_path, {"kvs.zip": "earlier"})
+    assert pack_and_grade(tmp_path, "missing").returncode != 0
+    assert (tmp_path / "kvs.zip").read_text() == "earlier"
 
 
 @pytest.mark.long
