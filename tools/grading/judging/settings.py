@@ -5,6 +5,7 @@ docs/writing-tests.md explains each setting.
 
 from __future__ import annotations
 
+import json
 import math
 import re
 import tomllib
@@ -217,8 +218,8 @@ def normalize_name(name: str) -> str:
 
 
 def template(names: Iterable[str]) -> str:
-    """Return a tests.toml template for the given tests."""
-    tests = "\n".join(f"[tests.{_toml_key(name)}]\npoints = 1\n" for name in names)
+    """Return a tests.toml template for the given tests. It changes no setting until it is edited."""
+    tests = "\n".join(f"[tests.{_toml_key(name)}]\n# points = 1\n" for name in dict.fromkeys(names))
     return f"""\
 # The settings of the tests in this folder. The Writing tests page of the Daadkvs manual lists them all.
 
@@ -233,6 +234,8 @@ conflicts = "last put"  # wins among concurrent puts; or "any, but everywhere th
 # build = "make"        # builds a submission, once
 # master = "./master"   # starts it
 
+# A setting below overrides both the script's header and the defaults. Remove its # to use it.
+
 {tests}"""
 
 
@@ -240,4 +243,4 @@ def _toml_key(name: str) -> str:
     """Format a name as a TOML key."""
     if re.fullmatch(r"[A-Za-z0-9_-]+", name):
         return name
-    return '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
+    return json.dumps(name, ensure_ascii=False)

@@ -342,7 +342,8 @@ def _parse_script(lines: Sequence[bytes]) -> tuple[dict[int, Command], dict[int,
 
 def write_template(folder: Path) -> Path:
     """Write a tests.toml template and return its path. Raises SuiteError, also if the file exists."""
-    path, text = folder / FILE, template(normalize_name(script.stem) for script in _find_files(folder).outputs)
+    path = next((path for path in _entries(folder) if path.name.lower() == FILE), folder / FILE)
+    text = template(normalize_name(script.stem) for script in _find_files(folder).outputs)
     try:
         with path.open("x", encoding="utf-8") as file:
             file.write(text)

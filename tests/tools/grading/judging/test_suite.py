@@ -11,7 +11,7 @@ from support.cases import case
 
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case
-from tools.grading.judging.suite import MAX_LINES, SuiteError, read_suite
+from tools.grading.judging.suite import MAX_LINES, SuiteError, read_suite, write_template
 
 SCRIPT = "joinServer 0\njoinClient 5 0\nput 5 k first\nput 5 k last\nget 5 k\n"
 
@@ -36,6 +36,31 @@ def test_names_of_expected_outputs(tests: Path, name: str) -> None:
     (tests / name).write_text("k:first\n")
     assert contents(tests) == (["one", "two"], [])
     assert read_suite(tests).cases[0].allowed == Allowed.only([{b"k": b"k:first"}])
+
+
+def test_template_overrides_no_points(tests: Path) -> None:
+    (tests / "two.txt").write_text(f"#: points = 5\n{SCRIPT}")
+    before = [test.settings for test in read_suite(tests).cases]
+    path = write_template(tests)
+    assert [test.settings for test in read_suite(tests).cases] == before
+    path.write_text(path.read_text().replace("\n[defaults]\n", "\n[defaults]\npoints = 3\n"))
+    assert [test.settings.points for test in read_suite(tests).cases] == [3, 5]
+
+
+@pytest.mark.parametrize("name", ["one.in", "Icon\r", 'a "b" \\ é.txt'])
+def test_template_keeps_the_suite_readable(tests: Path, name: str) -> None:
+    (tests / name).write_text(SCRIPT)
+    before = contents(tests)
+    write_template(tests)
+    assert contents(tests) == before
+
+
+@pytest.mark.parametrize("name", ["tests.toml", "Tests.toml"])
+def test_template_keeps_existing_settings(tests: Path, name: str) -> None:
+    (tests / name).write_text("[defaults]\npoints = 3\n")
+    with pytest.raises(SuiteError, match="File exists"):
+        write_template(tests)
+    assert read_suite(tests).cases[0].settings.points == 3
 
 
 def test_script_named_like_an_output(tests: Path) -> None:
