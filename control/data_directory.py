@@ -68,6 +68,7 @@ class DataDirectory:
         self._random_below = random_below
         try:
             make_folder(path, sync=True)
+            self._identity = path.stat()
             self._lock = Lock(path / "lock")
             if not self._lock.acquire():
                 raise StorageError(f"{path}: in use by another master")
@@ -90,6 +91,18 @@ class DataDirectory:
     def close(self) -> None:
         """Unlock the directory."""
         self._lock.release()
+
+    def is_gone(self) -> bool:
+        """Check whether the directory has been deleted or moved, even if another one has taken its place."""
+        try:
+            return not os.path.samestat(self._identity, self.path.stat())
+        except OSError as error:
+            return isinstance(error, FileNotFoundError | NotADirectoryError)
+
+    def check_present(self) -> None:
+        """Raise StorageError if the directory is gone. Nothing keeps another master from using its path then."""
+        if self.is_gone():
+            raise StorageError("this run has lost its lock")
 
     def next_incarnation_offset(self) -> int:
         """Choose the number that this run adds to a timestamp to get an incarnation."""
@@ -172,6 +185,7 @@ class DataDirectory:
         The number is overwritten in place, which works on a full disk. A torn write of only the leading digits can't
         lower a rising bound. The very first number is written to a temporary file and renamed.
         """
+        self.check_present()
         file, part = self.path / "clock", self.path / "clock.part"
         number = b"%020d\n" % bound
         try:

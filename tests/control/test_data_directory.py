@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,16 @@ FAR = 1 << 50
 
 def test_new_clock_is_zero(tmp_path: Path) -> None:
     assert DataDirectory(tmp_path / "new" / "data").read_clock() == 0
+
+
+def test_clock_of_a_replacement_is_left_alone(tmp_path: Path) -> None:
+    first = DataDirectory(tmp_path / "data")
+    shutil.rmtree(first.path)
+    second = DataDirectory(first.path)
+    second.write_clock(9)
+    with pytest.raises(StorageError):
+        first.write_clock(5)
+    assert second.read_clock() == 9
 
 
 @pytest.mark.parametrize("bound", [0, 1, 1_700_000_000_000_000, 2**60])

@@ -81,6 +81,27 @@ def test_deleted_folder(tmp_path: Path) -> None:
         assert master.do("joinServer 0\nput 5 c v\nstabilize\nprintStore 0").lines == ["a:v", "c:v"]
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("stabilize", "joinServer 0"),
+        ("joinServer 0\nkillServer 0", "joinServer 0"),
+        ("joinServer 0\njoinClient 5 0", "put 5 k v"),
+    ],
+    ids=["no timestamps reserved", "revival", "put"],
+)
+def test_deleted_data_directory(tmp_path: Path, before: str, after: str) -> None:
+    data = tmp_path / "data"
+    with MasterProcess("--data-dir", str(data)) as master:
+        assert master.do(before).errors == []
+        shutil.rmtree(data)
+        (error,) = master.do(after).errors
+        assert error.endswith(f"; the data directory {data} was deleted or moved, so start a new run")
+        stderr_until_exit(master)
+    assert not data.exists()
+
+
 def test_deleted_folder_is_reported_at_the_end(tmp_path: Path) -> None:
     with MasterProcess("--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 5 0\nput 5 k v")
