@@ -116,4 +116,6 @@ def _run_commands(runner: CommandRunner, prompt: Prompt | None, own_outputs: dic
         raise
     except Exception as error:  # a bug outside any command: shut down cleanly
         runner.error(describe_internal_error(error))
+    finally:
+        runner.attribute_errors_to("")  # stopping the cluster may cause warnings
     return 1 if runner.failed else 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 import termios
 from pathlib import Path
@@ -180,6 +181,15 @@ def test_long_comments_wrap(tmp_path: Path) -> None:
         assert second.startswith("    # ")
 
 
+def test_paused_notice_with_data_dir(tmp_path: Path) -> None:
+    script = write_script(tmp_path, "joinServer 0\n")
+    with Terminal(tmp_path, "--data-dir", str(tmp_path / "data")) as terminal:
+        terminal.do("joinServer 0")
+        notice = terminal.do(f"step {script}")
+        assert notice[-1] == "(reset keeps their data; to start afresh, exit and use another --data-dir)"
+        assert max(map(len, notice)) < 80
+
+
 @both_terminals
 def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, term: str) -> None:
     """Without a reset, the script sees the data of its previous run."""
@@ -188,8 +198,9 @@ def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, 
         first = terminal.do(f"run {script}")
         assert first[-2:] == ["k:ERR_KEY", "  5 > put 5 k v"]
         assert terminal.do(f"step {script}") == [
-            "(paused before line 1, because the cluster already has servers and this script starts its own)",
-            "(step without a FILE uses the existing servers; to start afresh, type reset and then step FILE again)",
+            "(paused before line 1: this script starts its own servers, but some exist)",
+            "(step without a FILE uses the existing servers)",
+            "(to start afresh, type reset and then step FILE again)",
         ]
         assert terminal.do("reset") == [RESET_NOTICE]
         assert terminal.do(f"run {script}") == first
@@ -385,6 +396,16 @@ def test_reset(tmp_path: Path, term: str) -> None:
     shown = data_of(tmp_path / "page.html")
     assert "teal" in shown
     assert "blue" not in shown
+
+
+@pytest.mark.parametrize("keys", ["exit\r", "reset\rexit\r", CTRL_D], ids=["exit", "reset", "Ctrl-D"])
+def test_warning_at_the_end_names_no_command(tmp_path: Path, keys: str) -> None:
+    data, errors = tmp_path / "data", tmp_path / "errors"
+    with Terminal(tmp_path, "--data-dir", str(data), stderr=errors) as terminal:
+        terminal.do("joinServer 0")
+        shutil.rmtree(data)
+        terminal.end(keys)
+    assert errors.read_text() == f"warning: {data}/server-0: deleted while server 0 was running; its store is lost\n"
 
 
 def test_reset_keeps_input_and_data_dir(tmp_path: Path) -> None:
