@@ -8,6 +8,7 @@ each part that is not done. Only the first is shown.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -25,6 +26,11 @@ MAX_SEARCH_STEPS = 5_000
 """Bounds the search for a script's possible outputs, which runs while the page waits."""
 
 NO_REFUSAL = "No get has returned ERR_DEP."
+
+WORD = re.compile(r"\w+")
+_FLAG = r"[\U0001f1e6-\U0001f1ff]{2}"
+_PICTOGRAPH = r"[\u2300-\u2bff\U0001f000-\U0001faff][\U0001f3fb-\U0001f3ff]?"  # with its skin tone
+WORD_OR_EMOJI = re.compile(rf"\w+|{_FLAG}|{_PICTOGRAPH}(?:\ufe0f?\u200d{_PICTOGRAPH})*")
 
 
 @dataclass
@@ -56,6 +62,10 @@ class GoalStep:
     def holders(self, write: GoalStep) -> set[int]:
         """Return the running servers that hold the version that a put wrote or a get read."""
         return {server for server in self.links if self.stores.get(server, {}).get(write.key, 0) == write.version}
+
+    def agrees_on(self, key: str, servers: set[int | None]) -> bool:
+        """Return whether these servers all show the same version of a key."""
+        return len({self.stores.get(server, {}).get(key) for server in servers if server is not None}) == 1
 
 
 class Attempt:
@@ -141,9 +151,22 @@ def _relay_then_partition(attempt: Attempt) -> Iterator[str]:
 
 
 def _rivals(attempt: Attempt, put: GoalStep) -> list[GoalStep]:
-    """Return the writes to the same key that other servers accepted, if all were made during a partition."""
+    """Return the writes to the same key that other servers accepted during the same partition.
+
+    A partition counts as healed once the two servers agree on the key, not when a link is up but carries nothing.
+    """
     others = [other for other in attempt.puts if other.key == put.key and other.server != put.server]
-    return [other for other in others if other.is_partitioned and put.is_partitioned]
+    healed = {
+        server: [step.line for step in attempt.steps if step.agrees_on(put.key, {server, put.server})]
+        for server in {other.server for other in others}
+    }
+    return [
+        other
+        for other in others
+        if bisect_left(healed[other.server], other.line) == bisect_left(healed[other.server], put.line)
+        and other.is_partitioned
+        and put.is_partitioned
+    ]
 
 
 def _wins_across_partition(attempt: Attempt, puts: list[GoalStep], count: int, name: str) -> Iterator[str]:
@@ -152,7 +175,7 @@ def _wins_across_partition(attempt: Attempt, puts: list[GoalStep], count: int, n
         yield "The servers have not been partitioned."
     if not any(len(_rivals(attempt, put)) >= count for put in puts):
         times = "once on each side" if count == 1 else "twice on one side and once on the other"
-        yield f"No key has been written {times} during the partition."
+        yield f"No key has been written {times} during the same partition."
     later = [put for put in puts if sum(rival.line < put.line for rival in _rivals(attempt, put)) >= count]
     if any(map(attempt.has_won, later)):
         return
@@ -219,18 +242,37 @@ def _overwrite_elsewhere(attempt: Attempt) -> Iterator[str]:
         yield "The new value is not on both servers."
 
 
+def _possible_items(cart: str) -> set[str]:
+    """Return the words and emoji of a cart."""
+    return set(WORD_OR_EMOJI.findall(cart))
+
+
+def _certain_items(cart: str) -> set[str]:
+    """Return the items without the emoji that are next to words, which may only separate or decorate them."""
+    return {item for part in cart.split("+") for item in WORD.findall(part) or _possible_items(part)}
+
+
+def _items_to_keep(carts: list[str]) -> set[str]:
+    """Return the items of conflicting carts, or none if one cart has them all."""
+    for read_items in (_certain_items, _possible_items):
+        items = [read_items(cart) for cart in carts]
+        if (union := set[str]().union(*items)) not in items:
+            return union
+    return set()
+
+
 def _conflict_resolved(attempt: Attempt) -> Iterator[str]:
-    items = {put.line: set(re.findall(r"\w+", put.value)) for put in attempt.puts}
+    carts = {put.line: put.value for put in attempt.puts}
+    items = {line: _possible_items(cart) for line, cart in carts.items()}
     conflicts = {(key, tuple(many)) for step in attempt.steps for (_, key), many in step.siblings.items() if many[1:]}
     if not conflicts:
         yield "No server has held siblings. Write the same key at both servers, and only then stabilize."
     unions = []
     for key, versions in sorted(conflicts):
-        carts = [items.get(version, set()) for version in versions]
-        if (union := set[str]().union(*carts)) not in carts:
+        if union := _items_to_keep([carts.get(version, "") for version in versions]):
             unions.append((key, max(versions), union))
     if not unions:
-        yield "One sibling has all the items of the other. Each cart needs an item of its own."
+        yield "One sibling has all the items of the other. Each cart needs an item of its own: a word or an emoji."
     later = [(put, union) for key, last, union in unions for put in attempt.puts if put.key == key and put.line > last]
     if not later:
         yield "No put has replaced the siblings."
@@ -313,7 +355,7 @@ def _only_output(expected: str, attempt: Attempt) -> Iterator[str]:
         if (put.ids, put.key, get.ids, get.key) == ([5], "k", [6], "k")
     ]
     if not gets:
-        yield "The script does not have `put 5 k v` and, after it, `get 6 k`."
+        yield "The script needs `put 5 k v` and, after it, `get 6 k`, and both must succeed."
         return
     before = [step for step in attempt.steps if step.line < gets[-1].line and step.name not in ("get", "printStore")]
     script = "".join(f"{step.text}\n" for step in (*before, gets[-1]))

@@ -16,11 +16,14 @@ from tools.play.live_script import LiveScript
 
 EXERCISES = {f"{name}/{one.number + 1}": one for name, lesson in catalogue().items() for one in lesson.exercises}
 
+NEXT_PARTITION = "createConnection 0 1\nstabilize\nbreakConnection 0 1\n"
+
 NEAR_MISSES = [
     ("1-partition/1", "breakConnection 1 2", "", "but not to each other"),
     ("1-partition/1", "killServer 0", "", "Server 0 has not been killed"),
     ("1-partition/2", "breakConnection 0 1", "", "not been partitioned"),
     ("1-partition/2", "put 10 menu salad", "put 10 menu salad\nput 11 menu pie", "the other side wrote later"),
+    ("1-partition/2", "put 10", f"{NEXT_PARTITION}put 10", "once on each side"),
     ("2-sessions/1", "put 11 password friend", "createConnection 0 1\nstabilize", "copied from another server"),
     ("2-sessions/1", "put 11 password friend", "", "has not given the same client a value"),
     ("2-sessions/2", "joinClient 6 1", "joinClient 6 0", "No other client"),
@@ -32,6 +35,7 @@ NEAR_MISSES = [
     ("shopping-cart/1", "fig+ham", "fig+ham\nbreakConnection 0 1", "not yet the only version"),
     ("3-concurrent-writes/1", "put 10 colour orange", "", "twice on one side"),
     ("3-concurrent-writes/1", "stabilize", "", "not on both servers"),
+    ("3-concurrent-writes/1", "put 11", f"{NEXT_PARTITION}put 10 colour pink\nput 11", "twice on one side"),
     ("3-concurrent-writes/2", "get 11 colour", "", "No client has read"),
     ("4-revival/1", "killServer 0", "", "has not been killed"),
     ("4-revival/2", "killServer 1", "breakConnection 0 1", "Line 4 cuts a link"),
@@ -40,6 +44,7 @@ NEAR_MISSES = [
     ("7-slow-links/1", "50%", "1%", "50% loss"),
     ("8-rumours/1", "breakConnection 1 3", "", "two pairs"),
     ("9-outcomes/1", "breakConnection 0 1", "", "can print k:v"),
+    ("9-outcomes/1", "breakConnection 0 1", "killServer 0", "both must succeed"),
     ("9-outcomes/2", "stabilize", "", "can print k:ERR_KEY"),
 ]
 """An exercise, a replacement after which its solution no longer does what the task asks, and what is then missing."""
@@ -97,6 +102,29 @@ def test_session_exercise_needs_no_partition() -> None:
     exercise = EXERCISES["2-sessions/1"]
     moves = ["put 10 k a", "createConnection 10 1", "breakConnection 10 0", "get 10 k", "put 11 k b", "get 10 k"]
     assert find_missing_part(exercise, execute([*exercise.setup(), *moves])) is None
+
+
+@pytest.mark.long
+def test_writes_stay_rivals_over_a_restart() -> None:
+    exercise = EXERCISES["1-partition/2"]
+    script = "\n".join(exercise.commands).replace("put 10", "killServer 1\njoinServer 1\nbreakConnection 0 1\nput 10")
+    assert find_missing_part(exercise, execute(script.split("\n"))) is None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("one", "other", "merged", "missing"),
+    [
+        ("🍎", "🥚", "🥚🍎", "solved"),
+        ("tea, 🍎", "tea, 🥚", "tea+🍎", "has lost 🥚."),
+        ("fig+🇫🇷+👩🏽\u200d🍳", "ham+☕\ufe0f", "fig ham ☕", "has lost 🇫🇷 and 👩🏽\u200d🍳."),
+        ("tea🔸fig", "[tea, ham]", "tea & fig/ham", "solved"),
+    ],
+)
+def test_items_of_a_cart(one: str, other: str, merged: str, missing: str) -> None:
+    exercise = EXERCISES["shopping-cart/1"]
+    moves = [f"put 10 cart {one}", f"put 11 cart {other}", "stabilize", f"put 10 cart {merged}", "stabilize"]
+    assert missing in (find_missing_part(exercise, execute([*exercise.setup(), *moves])) or "solved")
 
 
 def test_lesson_keeps_its_line_numbers(play: PlayProcess) -> None:
