@@ -9,6 +9,8 @@ import { listenToKeys, View } from "./view.js";
 
 const NAMES = ["A", "B"];
 
+const titleOf = (run, side) => `${NAMES[side]}: ${run.name}`;
+
 /** A script panel for both runs, which shows each run's output where they differ. */
 class PairedScript extends Script {
   below(line) {
@@ -44,11 +46,7 @@ function compare(runs) {
   const { differences } = runs[0];
   const lines = pairedLines(runs);
   const views = runs.map((run, side) => {
-    const container = element(
-      "div",
-      { class: "centre" },
-      element("h2", { class: "name" }, `${NAMES[side]}: ${run.name}`),
-    );
+    const container = element("div", { class: "centre" }, element("h2", { class: "name" }, titleOf(run, side)));
     byId("main").append(container);
     return new View(run, container, side ? "-b" : "");
   });
@@ -120,7 +118,7 @@ export function showComparison(runs) {
   });
   listenToZoom(views);
   listenToKeys(views[0], closeMenus);
-  listenToPrinter(views, script);
+  listenToPrinter(views, script, runs.map(titleOf));
   for (const diagram of diagrams) diagram.layOut();
   open();
   Object.assign(globalThis, { runs, views, script });

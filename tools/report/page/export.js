@@ -12,7 +12,8 @@ const NOTE = 18; // pixels for a line that says what is left out
 
 /** Returns the diagram as the text of an SVG file. */
 export function toSvg(diagram) {
-  const copy = offscreen(diagram, diagram.layout.lanes().length * COLUMN, { alone: true });
+  const spare = diagram.layout.view === "bars" ? 2 : 0; // a bar's label cannot overflow into the next column
+  const copy = offscreen(diagram, (diagram.layout.lanes().length + spare) * COLUMN, { alone: true });
   const { layout, top, bottom } = copy;
   const svg = d3.create("svg").attr("xmlns", "http://www.w3.org/2000/svg").attr("class", "diagram");
   svg.append("style").text(withPlainColours(byId("diagram-style").textContent));
@@ -34,7 +35,7 @@ export function toSvg(diagram) {
   inner.attr("y", above + HEAD);
   // Allow for a wider font wherever the file is viewed.
   const ends = [...svg.selectAll("g.marks .label").data(), ...notes].map(({ from, to }) => from + 1.1 * (to - from));
-  const width = Math.ceil(d3.max([...ends, ...[...layout.x.values()].map((x) => x + 50)]) ?? 0);
+  const width = Math.ceil(d3.max([layout.width, ...ends]));
   const height = above + HEAD + bottom - top;
   svg.attr("viewBox", `0 0 ${width} ${height}`).attr("width", width).attr("height", height);
   paper.attr("width", width).attr("height", height);
@@ -51,8 +52,8 @@ function withPlainColours(css) {
     .replace(/color-mix\(in srgb, (#\w+) (\d+)%, (#\w+)\)/g, mix);
 }
 
-/** Returns the diagram for printing, as a table whose header of process names repeats on each page. */
-export function sheet(diagram) {
+/** Returns the diagram for printing, as a table whose header (any *title*, and the processes) repeats on each page. */
+export function sheet(diagram, title) {
   const copy = offscreen(diagram, WIDTH, { zoom: 1, fitting: false });
   const { layout } = copy;
   const drawn = (top, bottom, draw) => {
@@ -71,7 +72,7 @@ export function sheet(diagram) {
   return element(
     "table",
     { class: "sheet" },
-    element("thead", {}, row("th", ...notes, heads)),
+    element("thead", {}, row("th", title ? element("h2", {}, title) : null, ...notes, heads)),
     element(
       "tbody",
       {},
@@ -91,11 +92,11 @@ function* cuts({ marks, y }, from, end) {
   }
 }
 
-/** Builds the printable diagram before printing, and removes it afterwards. */
-export function listenToPrinter(views, script) {
+/** Builds the printable diagram before printing, and removes it afterwards. *titles* tell several views apart. */
+export function listenToPrinter(views, script, titles = []) {
   const fill = () => {
     if (byId("paper").childElementCount) return;
-    byId("paper").replaceChildren(...views.map(({ diagram }) => sheet(diagram)));
+    byId("paper").replaceChildren(...views.map(({ diagram }, index) => sheet(diagram, titles[index])));
     script.beginPrinting();
   };
   const empty = () => {

@@ -111,9 +111,11 @@ export class Script {
     const classes = [line === this.current ? "current" : "", this.marked.has(line.number) ? "marked" : ""]
       .join(" ")
       .trim();
+    // A comment is one element, so that the browser can wrap it again for paper.
+    const parts = isComment(line) ? [["comment", line.rows.map(([, text]) => text).join("\n")]] : line.rows;
     const inside = [
       element("span", { class: "number" }, line.line || "·"),
-      ...line.rows.map(([name, text]) => element("span", { class: name }, text)),
+      ...parts.map(([name, text]) => element("span", { class: name }, text)),
     ];
     const style = `top: ${this.tops[line.number]}px`;
     const attributes = { class: "line", title: [line.text, line.answer, line.error].filter(Boolean).join("\n") };

@@ -57,6 +57,35 @@ def test_printing(lesson: Path, chromium: Any) -> None:
 
 
 @pytest.mark.long
+def test_comments_are_wrapped_for_the_paper(lesson: Path, chromium: Any) -> None:
+    """A browser lays out the paper without running the page's resize handlers, so this test measures a copy."""
+    with opened(chromium, lesson, viewport={"width": 2560, "height": 1000}) as page:
+        page.evaluate(PRINT)
+        page.locator("#lines ol").evaluate("(list) => list.replaceWith(list.cloneNode(true))")
+        page.set_viewport_size({"width": 702, "height": 1030})
+        page.emulate_media(media="print")
+        fits = "(all) => all.map((one) => one.scrollWidth <= one.clientWidth && one.scrollHeight <= one.clientHeight)"
+        assert set(page.locator("#lines .comment").evaluate_all(fits)) == {True}
+
+
+@pytest.mark.long
+def test_printed_diagrams_name_their_runs(trace: Path, tmp_path: Path, chromium: Any) -> None:
+    with opened(chromium, make_report(tmp_path, trace, trace)) as page:
+        page.evaluate(PRINT)
+        names = page.locator(".sheet thead h2").all_text_contents()
+        assert names == [f"{side}: {page.evaluate('runs[0].name')}" for side in "AB"]
+
+
+@pytest.mark.long
+def test_saved_bars_are_whole(small: Any) -> None:
+    use(small, "[data-view=bars]")
+    svg = ElementTree.fromstring(small.evaluate("toSvg(diagram)"))
+    bars = [one.attrib for one in svg.iter(f"{SVG}rect") if one.get("class", "").startswith("bar ")]
+    assert max(float(bar["x"]) + float(bar["width"]) for bar in bars) <= float(svg.attrib["width"])
+    assert "put password swordfish" in saved(small, "label")
+
+
+@pytest.mark.long
 def test_save_svg(small: Any, tmp_path: Path, chromium: Any) -> None:
     with small.expect_download() as download:
         use(small, "#save")

@@ -26,7 +26,7 @@ def test_opens_on_first_err_dep(page: Any) -> None:
     assert page.locator("#canvas .ring").count() == 1
     assert page.locator("#table td.about").all_inner_texts() == ["mellon"]
     comments = page.locator("#lines .comment").all_inner_texts()
-    assert any("Bob, client 11, has not seen" in " ".join(comments[at : at + 3]) for at in range(len(comments)))
+    assert any("Bob, client 11, has not seen" in comment.replace("\n", " ") for comment in comments)
 
 
 @pytest.mark.long
