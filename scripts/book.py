@@ -34,6 +34,8 @@ SHIM = "https://unpkg.com/iframe-worker/shim"
 """The script that Material's offline plugin would download. `WORKER` replaces it."""
 
 LINK = re.compile(r"\]\(([^)#:\s]+)")
+TABLE_ROW = re.compile(r"^\|.*", re.MULTILINE)
+CODE_SPAN = re.compile(r"(`+).+?\1")
 
 
 def main() -> int:
@@ -76,13 +78,18 @@ def gather(pages: Path) -> None:
         text = page.read_text("utf-8")
         target = pages / page.relative_to(ROOT)
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_text(text, "utf-8")
+        target.write_text(unescape_pipes(text), "utf-8")
         for link in LINK.findall(text):
             linked = (page.parent / link).resolve()
             if linked.is_file() and linked.suffix != ".md" and linked.is_relative_to(ROOT):
                 copy = pages / linked.relative_to(ROOT)
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(linked, copy)
+
+
+def unescape_pipes(text: str) -> str:
+    """Remove the backslash that GitHub needs before a pipe in a table's code, and that MkDocs would show."""
+    return TABLE_ROW.sub(lambda row: CODE_SPAN.sub(lambda code: code[0].replace(r"\|", "|"), row[0]), text)
 
 
 def replace_shim(site: Path) -> None:

@@ -19,6 +19,7 @@ plugins:
   - offline  # embed the search index, since local pages can't fetch it
 markdown_extensions:
   - tables
+  - sane_lists  # a list starts at its first number
   - md_in_html
   - admonition
   - pymdownx.superfences

@@ -47,3 +47,11 @@ if (location.protocol === "file:") {
     }
   };
 }
+
+// In a query, "-" excludes a word and "--" is a syntax error. Search for an option such as --fsync by its name.
+window.Worker = class extends window.Worker {
+  postMessage(message) {
+    const isQuery = typeof message.data === "string";
+    super.postMessage(isQuery ? { ...message, data: message.data.replace(/-{2,}/g, " ") } : message);
+  }
+};

@@ -70,6 +70,20 @@ def test_offline_search(page: Any) -> None:
     page.wait_for_selector(".md-search-result__item a[href*='protocol.html']")
 
 
+def test_search_finds_an_option(page: Any) -> None:
+    page.locator("[data-md-component=search-query]").press_sequentially("--fsync")
+    page.wait_for_selector(".md-search-result__item a[href*='reference.html'] mark:text-is('fsync')", state="attached")
+
+
+def test_pipes_in_tables(site: Path) -> None:
+    assert "<td><code>--fsync always|interval|never</code></td>" in (site / "docs/reference.html").read_text("utf-8")
+
+
+def test_lists_keep_their_numbers_and_nesting(site: Path) -> None:
+    assert '<ol start="2">' in (site / "docs/lessons/1-partition.html").read_text("utf-8")
+    assert "Write a failing test:<ul>" in (site / "CONTRIBUTING.html").read_text("utf-8")
+
+
 def test_navigation_and_folded_answers(page: Any) -> None:
     page.click("nav >> text=Session guarantees")
     page.wait_for_selector("h1:has-text('Session guarantees')")
