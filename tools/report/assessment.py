@@ -13,7 +13,8 @@ from checking.outcomes.analysis import outcomes
 from checking.outcomes.plan import check_line_count
 from checking.outcomes.render import answers_text, qualified_heading
 from control import grammar
-from formats.text import clean, lines_of, read_file, shown, stripped
+from control.examples import DIRECTION
+from formats.text import clean, is_blank_or_comment, lines_of, read_file, shown, stripped
 from tools.report.timeline import OperationName, RunTimeline, ScriptLine
 
 MAX_COMMANDS = 400
@@ -139,18 +140,27 @@ def _is_source_of(source: bytes, line: ScriptLine) -> bool:
 
 
 def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, ScriptLine]) -> list[ScriptLine]:
+    """Add each paragraph of comments that the run reached as one line, without the directions for play."""
     merged: list[ScriptLine] = []
     following = deque(lines)
-    for number, text in enumerate(raw, 1):
+    paragraph: ScriptLine | None = None
+    for number, text in enumerate(map(stripped, raw), 1):
+        if text.startswith(DIRECTION.encode()):
+            continue
+        words = stripped(text.lstrip(b"#"))
         if number in ran:
             merged.append(following.popleft())
-        elif (comment := stripped(text)).startswith(b"#") and following:
-            words = stripped(comment.lstrip(b"#"))
-            last = merged[-1] if merged else None
-            if words and last is not None and last.text.startswith("#") and stripped(raw[number - 2]).lstrip(b"#"):
-                last.text += f" {shown(words)}"
-            elif words:
-                merged.append(ScriptLine(following[0].event, f"line {number}", number, shown(b"# " + words)))
+            paragraph = None
+        elif not following and (not lines or not is_blank_or_comment(text)):
+            break  # the run ended before this line
+        elif not words or not text.startswith(b"#"):
+            paragraph = None
+        elif paragraph:
+            paragraph.text += f" {shown(words)}"
+        else:
+            event = (following[0] if following else lines[-1]).event
+            paragraph = ScriptLine(event, f"line {number}", number, shown(b"# " + words))
+            merged.append(paragraph)
     return [*merged, *following]
 
 

@@ -36,12 +36,14 @@ export class Script {
   measure() {
     let y = 0;
     let command = null; // the most recent command line
+    const last = this.run.lines.findLast((line) => !isComment(line)); // any comment after it may reveal an answer
     this.tops = this.run.lines.map((line) => {
       const top = y;
-      line.isSpoiler = isAnswer(line) && command !== null && this.isHidden(command);
+      line.isSpoiler = (isAnswer(line) || command === last) && command !== null && this.isHidden(command);
       if (!isComment(line)) command = line;
+      const placeholder = isAnswer(line) ? "Answer: …" : "…";
       line.rows = isComment(line)
-        ? this.wrapped(line.isSpoiler ? "Answer: …" : line.text)
+        ? this.wrapped(line.isSpoiler ? placeholder : line.text)
         : [["text", line.text || "(no command)"], ...this.below(line)];
       y += ROW * line.rows.length + LINE_GAP;
       return top;

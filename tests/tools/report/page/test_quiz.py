@@ -94,3 +94,14 @@ def test_values_that_look_alike(tmp_path: Path, chromium: Any) -> None:
             page.keyboard.press("Enter")
         assert page.inner_text("#details .big") == "You got 9 of 10 correct."
         assert "The quiz leaves out 2 later gets." in page.inner_text("#details")
+
+
+@pytest.mark.long
+def test_conclusion_is_hidden_until_the_last_answer(tmp_path: Path, chromium: Any) -> None:
+    script = "joinServer 0\njoinClient 5 0\n# Which?\nget 5 k\n# Answer: none.\n#\n# Nobody wrote.\n"
+    (tmp_path / "script").write_text(script)
+    report = make_report(tmp_path, record(script, tmp_path / "trace"), "--script", tmp_path / "script")
+    with opened(chromium, report, "?quiz") as page:
+        assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: …", "…"]
+        page.click("#details .choices button")
+        assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: none.", "Nobody wrote."]
