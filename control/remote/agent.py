@@ -4,7 +4,7 @@ It is the host's fork server. It also does what the master does itself on a sing
 and inspects the servers' folders. The master connects to the agent, so the host never needs to reach the master.
 
 The agent leads its own session. It kills everything in that session and removes the run's files when the master's
-connection closes or times out, or when its parent (bootstrap.py) closes its standard input.
+connection closes or times out, when its parent (bootstrap.py) closes its standard input, and on SIGTERM.
 """
 
 from __future__ import annotations
@@ -14,8 +14,10 @@ import json
 import os
 import select
 import signal
+import socket
 import time
 import traceback
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import quote
@@ -28,6 +30,7 @@ from formats.files import Lock, make_folder
 from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import debugging, module_output, process_table, tagged_output, tls, tracing, transport
+from rpc.deadline import Deadline
 from rpc.descriptors import raise_descriptor_limit
 from rpc.forking import inherit
 from rpc.spawner import ForkService, Roles, kill_in_session, prepare_to_fork
@@ -41,7 +44,7 @@ PR_SET_CHILD_SUBREAPER = 36
 """An option of prctl(2)."""
 
 MASTER_SECONDS = 30.0
-"""How long the agent waits for the master to connect."""
+"""How long the master may take to authenticate, counted from the first connection to the agent."""
 
 TRACE_CHUNK_BYTES = 1 << 20
 """The size of the chunks in which a trace is sent."""
@@ -145,11 +148,13 @@ def main(config: bytes, folder: str) -> NoReturn:
     """Run an agent in *folder* with an encoded `AgentConfig`. Print its greeting, or an error, to stdout."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     tagged_output.process = "agent"
-    has_greeted = False
+    run, has_greeted = None, False
     try:
+        run = RunDirectory(folder)
+        _clean_up_on_sigterm(run)
         roles = _load_roles()
         module_output.note_open_files()
-        agent = _Agent(AgentConfig.from_bytes(config), folder)
+        agent = _Agent(AgentConfig.from_bytes(config), run)
         _report(agent.greeting())
         has_greeted = True
         agent.serve(roles)
@@ -159,7 +164,30 @@ def main(config: bytes, folder: str) -> NoReturn:
         else:
             _report({"error": _describe(error), "in use": isinstance(error, _DirectoryLockedError)})
     finally:
+        if run is not None:
+            run.remove_folders()
         os._exit(0)
+
+
+def _clean_up_on_sigterm(run: RunDirectory) -> None:
+    """Handle the end of a job, which terminates the parent too. rpc/forking.py resets the handler in children."""
+
+    def terminate(*_: object) -> None:  # an exception could be caught by the call that it interrupts
+        try:
+            _kill_others()
+            run.remove_folders()
+        finally:
+            os.killpg(0, signal.SIGKILL)
+
+    signal.signal(signal.SIGTERM, terminate)
+
+
+def _kill_others() -> None:
+    """Kill every other process of this session."""
+    for pid in process_table.all_pids():
+        with suppress(ProcessLookupError, PermissionError):
+            if pid != os.getpid() and os.getsid(pid) == os.getpid():
+                os.kill(pid, signal.SIGKILL)
 
 
 def _load_roles() -> Roles:
@@ -205,21 +233,21 @@ def _ssh_server_ip() -> str:
 
 
 class _Agent:
-    def __init__(self, config: AgentConfig, folder: str) -> None:
+    def __init__(self, config: AgentConfig, run: RunDirectory) -> None:
         """Prepare the folders and start listening. Raises OSError, StorageError."""
         os.umask(0o077)
         raise_descriptor_limit()
         _adopt_orphans()
         self._config = config
-        self._run = RunDirectory(folder)
+        self._run = run
         self._run.record_fork_server(os.getpid())
         self._stores = Path(config.data_directory) if config.data_directory else self._run.make_stores()
         check_length(self._stores)
         if config.data_directory:
             self._lock_data_directory()
         if config.traced:
-            tracing.enable(Path(folder, "trace"))
-        setproctitle(f"daadkvs agent ({folder})")
+            tracing.enable(Path(run.path, "trace"))
+        setproctitle(f"daadkvs agent ({run.path})")
         tls.use(config.credentials, config.host_timeout)
         self._children_sentinel, self._children_writer = os.pipe()
         agent_sentinel, self._agent_writer = os.pipe()
@@ -246,7 +274,7 @@ class _Agent:
         return {"address": self._listener.address, "stores": str(self._stores), "largest timestamp": largest}
 
     def serve(self, roles: Roles) -> None:
-        """Serve the master until the run is over, and then clean up."""
+        """Serve the master until the run is over, and then stop its processes."""
         self._service = AgentService(roles, self._run.path, self._address_prefix, self._stores)
         prepare_to_fork()
         timeout = END_TIMEOUT_SECONDS
@@ -257,12 +285,13 @@ class _Agent:
         except (EOFError, OSError):
             pass
         finally:
-            self._clean_up(timeout)
+            self._stop_children(timeout)
 
     def _serve(self) -> None:
         """Serve until a shutdown request or the parent's death. Raises EOFError or OSError if the master is gone."""
-        self._listener.settimeout(MASTER_SECONDS)
-        sock = transport.accept_only(self._listener)
+        sock = self._accept_master()
+        if sock is None:
+            return
         tls.detect_loss(sock, self._config.host_timeout)
         fd, self._serve_call = transport.serve_polled(sock, self._service)  # kept alive: its finalizer would block
         poller = select.poll()
@@ -274,28 +303,38 @@ class _Agent:
                 return
             self._serve_call()
 
-    def _clean_up(self, timeout: float) -> None:
-        """Give the run's processes *timeout* seconds to exit, kill the rest, and remove the run's files."""
+    def _accept_master(self) -> socket.socket | None:
+        """Return the master's connection, or None if only others connect. Raises EOFError if the parent dies.
+
+        The first wait has no timeout, because the master may be paused. If Dask has rerun the task, no master comes.
+        """
+        poller = select.poll()
+        poller.register(self._listener, select.POLLIN)
+        poller.register(PARENT_SENTINEL, 0)
+        poller.poll()
+
+        def admit(seconds: float) -> socket.socket | None:
+            if PARENT_SENTINEL in dict(poller.poll(0)):
+                raise EOFError
+            self._listener.settimeout(seconds)
+            with suppress(TimeoutError):
+                return self._listener.admit()
+            return None
+
+        with self._listener:
+            return Deadline(MASTER_SECONDS).wait(admit)
+
+    def _stop_children(self, timeout: float) -> None:
+        """Give the run's processes *timeout* seconds to exit, and kill the rest."""
         os.close(self._children_writer)
         os.close(self._agent_writer)
         poller = select.poll()
         poller.register(self._children_sentinel, select.POLLIN)
         while not poller.poll(timeout * 1000):
-            self._kill_all()
+            _kill_others()
             timeout = 0.05
         try:
             while True:
                 os.waitpid(-1, 0)
         except ChildProcessError:
             pass  # all have been reaped
-        self._run.remove()
-
-    def _kill_all(self) -> None:
-        """Kill every other process of this session."""
-        for pid in process_table.all_pids():
-            if pid != os.getpid():
-                try:
-                    if os.getsid(pid) == os.getpid():
-                        os.kill(pid, signal.SIGKILL)
-                except (ProcessLookupError, PermissionError):
-                    pass

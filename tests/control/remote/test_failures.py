@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,7 @@ DEFAULT_TESTS = {
         "master_killed_with_host_disconnected",
         "ssh_session_killed",
         "agent_killed",
+        "job_ends",
         "agent_frozen",
         "crash_on_stalled_host",
         "agent_reaps_orphans",
@@ -321,6 +323,16 @@ def test_local_fork_server_frozen(fresh_cluster: LabCluster) -> None:
     with start_master(fresh_cluster) as master:
         os.kill(master.pids()["spawner driver"], signal.SIGSTOP)
         assert master.do("put 11 b 2\nstabilize\nget 10 b") == (b"b:2\n", [])
+
+
+def test_job_ends(fresh_cluster: LabCluster) -> None:
+    host = beta(fresh_cluster)
+    with start_master(fresh_cluster) as master:
+        for pid in [agent(master, host), *(process.pid for process in host.processes())]:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
+        await_end(master, host)
+        check_others_survive(master)
 
 
 def test_agent_killed(fresh_cluster: LabCluster) -> None:
