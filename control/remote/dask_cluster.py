@@ -50,8 +50,9 @@ class DaskCluster:
     """A `Backend` for the workers of a running Dask cluster."""
 
     def __init__(self, engine: Engine) -> None:
-        for name in ("distributed", "asyncio", "tornado"):
-            logging.getLogger(name).setLevel(logging.CRITICAL + 1)  # we report each error ourselves, in one line
+        for name in [*logging.root.manager.loggerDict]:  # Dask gives some child loggers their own levels
+            if name.partition(".")[0] in ("distributed", "asyncio", "tornado"):
+                logging.getLogger(name).setLevel(logging.CRITICAL + 1)  # we report each error ourselves, in one line
         warnings.simplefilter("ignore")  # for example about different Python versions
         self._address = engine.scheduler
         self._timeout = engine.host_timeout
@@ -114,7 +115,7 @@ class DaskCluster:
                     )
                 except Exception as error:  # Dask and tornado raise many kinds
                     raise EngineError(f"{self._address}: {describe_error(error) or type(error).__name__}") from error
-                self._client.subscribe_topic(TOPIC, self._on_event)
+            self._client.subscribe_topic(TOPIC, self._on_event)  # each time: a restarted scheduler has forgotten it
             return self._client
 
     def _on_event(self, event: tuple[float, Any]) -> None:
