@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Any, NamedTuple, Protocol
 
 
@@ -21,7 +22,10 @@ class Backend(Protocol):
     """Starts and stops agents. The methods are thread-safe and may block."""
 
     def hosts(self) -> list[HostInfo]:
-        """List the hosts that are available now. Raises EngineError."""
+        """List the hosts for a new run. Raises EngineError, also if there are none."""
+
+    def find_host(self, name: str, used: Container[str]) -> HostInfo:
+        """Look up a host for a run that already has the hosts named in *used*. Raises EngineError if it is unusable."""
 
     def start_agent(self, host: HostInfo, payload: bytes) -> dict[str, Any]:
         """Run `bootstrap.run_agent` on a host and return the agent's greeting. Raises EngineError, also on timeout."""

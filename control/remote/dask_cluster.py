@@ -17,6 +17,8 @@ import socket
 import ssl
 import threading
 import warnings
+from collections import defaultdict
+from collections.abc import Container
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +44,8 @@ CLOSE_SECONDS = 1.0
 
 TOPIC = "daadkvs"
 """The Dask event topic for agents' greetings. All runs share it."""
+
+PAUSED = "paused, probably for lack of memory"
 
 PROGRAM = f"{Path(bootstrap.__file__).read_text('utf-8')}\nrun_from_dask(payload, topic, tag)\n"
 
@@ -79,15 +83,44 @@ class DaskCluster:
     # -- the scheduler -------------------------------------------------------------------------------------
 
     def hosts(self) -> list[HostInfo]:
+        running, paused = self._list_workers()
+        if not running:
+            hint = f" that accept tasks; they are {PAUSED}" if paused else ""
+            raise EngineError(f"{self._address}: this cluster has no workers{hint}")
+        by_ip: dict[str, HostInfo] = {}
+        for worker in running:
+            by_ip.setdefault(worker.ip, worker)
+        return [*by_ip.values()]
+
+    def find_host(self, name: str, used: Container[str]) -> HostInfo:
+        running, paused = self._list_workers()
+        host = next((worker for worker in running if worker.name == name), None)
+        if host is None:
+            is_paused = any(worker.name == name for worker in paused)
+            raise EngineError(f"its worker is {PAUSED}" if is_paused else "it is not in the cluster")
+        on_machine = [worker.name for worker in running if worker.ip == host.ip]
+        allowed = [each for each in on_machine if each in used] or on_machine[:1]
+        if name not in allowed:
+            raise EngineError(f"it shares a machine with {allowed[0]}, and a run uses only one worker per machine")
+        return host
+
+    def _list_workers(self) -> tuple[list[HostInfo], list[HostInfo]]:
+        """Return the running and the paused workers, in the order of their names. Raises EngineError."""
         if reason := self._probe(self._address):
             raise EngineError(f"{self._address}: {reason}")
-        workers = self._connected().scheduler_info(n_workers=-1)["workers"]
-        by_ip: dict[str, HostInfo] = {}
-        for address, worker in sorted(workers.items(), key=lambda item: natural_key(str(item[1]["name"]))):
-            if worker["status"] == "running":
-                name = worker["host"] if worker["name"] == address else str(worker["name"])
-                by_ip.setdefault(worker["host"], HostInfo(name, address))
-        return [*by_ip.values()]
+        info = Deadline(ANSWER_SECONDS).poll(self._ask_scheduler, 0.01)
+        if info is None:
+            raise EngineError(f"{self._address}: it does not answer")
+        by_status: defaultdict[str, list[HostInfo]] = defaultdict(list)
+        for address, worker in sorted(info["workers"].items(), key=lambda item: natural_key(str(item[1]["name"]))):
+            name = worker["host"] if worker["name"] == address else str(worker["name"])
+            by_status[worker["status"]].append(HostInfo(name, address))
+        return by_status["running"], by_status["paused"]
+
+    def _ask_scheduler(self) -> dict[str, Any] | None:
+        """Return `scheduler_info`, or None if Dask returns its cache, which counts the workers but lists none."""
+        info: dict[str, Any] = self._connected().scheduler_info(n_workers=-1)
+        return None if info.get("n_workers") and not info["workers"] else info
 
     def _probe(self, address: str) -> str:
         """Return why the scheduler or worker at a Dask address can't be used, or "". Dask's own errors are vaguer."""

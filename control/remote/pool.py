@@ -64,7 +64,7 @@ class HostPool:
         self._authority = CertificateAuthority()
         tls.use(self._authority.issue("master"), engine.host_timeout)
         try:
-            self._start_agents(self._list_hosts(), lock_wait=0.0)
+            self._start_agents(self._ask_backend(self._backend.hosts), lock_wait=0.0)
             self._check_usable()
         except BaseException:
             self.close()
@@ -72,8 +72,6 @@ class HostPool:
 
     def _check_usable(self) -> None:
         if not self.hosts:
-            if not self.errors:
-                raise EngineError(f"{self._engine.scheduler}: this cluster has no workers")
             name = min(self.errors, key=natural_key)
             raise EngineError(f"host {name}: {self.errors[name]}")
         local = [host for host in self.hosts.values() if ip_address(host.endpoint.ip).is_loopback]
@@ -87,11 +85,10 @@ class HostPool:
         host = self.hosts.get(name)
         if host is not None and not host.is_lost:
             return host
-        self.errors[name] = "it is not in the cluster" if self._engine.scheduler else "--hosts does not name it"
         try:
-            matching = [info for info in self._list_hosts() if info.name == name]
+            info = self._ask_backend(partial(self._backend.find_host, name, self.hosts))
             # The previous agent holds its lock until it notices that the master is gone.
-            self._start_agents(matching, lock_wait=self._engine.host_timeout + 1.0)
+            self._start_agents([info], lock_wait=self._engine.host_timeout + 1.0)
         except EngineError as error:
             self.errors[name] = str(error)
         host = self.hosts.get(name)
@@ -103,8 +100,8 @@ class HostPool:
 
     # -- starting ------------------------------------------------------------------------------------------
 
-    def _list_hosts(self) -> list[HostInfo]:
-        (future,) = _in_parallel([self._backend.hosts], BACKEND_SECONDS)
+    def _ask_backend(self, query: Callable[[], T]) -> T:
+        (future,) = _in_parallel([query], BACKEND_SECONDS)
         if not future.done():
             raise EngineError(f"{self._engine.scheduler}: it does not answer")
         return future.result()

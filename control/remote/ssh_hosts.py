@@ -21,7 +21,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any, NamedTuple
@@ -100,6 +100,11 @@ class SshHosts:
 
     def hosts(self) -> list[HostInfo]:
         return [HostInfo(name) for name in self._names]
+
+    def find_host(self, name: str, used: Container[str]) -> HostInfo:
+        if name not in self._names:
+            raise EngineError("--hosts does not name it")
+        return HostInfo(name)
 
     def start_agent(self, host: HostInfo, payload: bytes) -> dict[str, Any]:
         self.stop_agent(host)

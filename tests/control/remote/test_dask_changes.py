@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from rpc import process_table
-from tools.dev.driver import ROOT, MasterProcess, state, wait_until
+from tools.dev.driver import ROOT, MasterProcess, run, send_signal, state, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -83,3 +84,41 @@ def test_dask_logs_nothing(dask: LoopbackDask, tmp_path: Path) -> None:
     dask.do("start alpha")
     with MasterProcess(*dask.options, environment={"DASK_CONFIG": str(config)}) as master:
         assert master.do("joinServer 0") == (b"", [])
+
+
+def test_second_worker_of_machine(dask: LoopbackDask) -> None:
+    dask.do("start beta", "start alpha")
+    with MasterProcess(*dask.options) as master:
+        assert refusal(master, 1) == "it shares a machine with alpha, and a run uses only one worker per machine"
+
+
+def test_cache_hides_no_worker(dask: LoopbackDask) -> None:
+    """Dask's client refreshes a cache that has no workers, here so often that it overwrites some answers."""
+    dask.do("start alpha", "start beta")
+    environment = {"DASK_DISTRIBUTED__CLIENT__SCHEDULER_INFO_INTERVAL": "1ms"}
+    with MasterProcess(*dask.options, environment=environment) as master:
+        for _ in range(100):
+            assert "shares a machine" in refusal(master, 1)
+
+
+def test_new_worker_hides_no_host(dask: LoopbackDask, tmp_path: Path) -> None:
+    dask.do("start beta")
+    with MasterProcess(*dask.options, "--data-dir", str(tmp_path / "data")) as master:
+        assert master.do("joinServer 1\njoinClient 5 1\nput 5 k v\nkillServer 1") == (b"", [])
+        (agent,) = dask.agents()
+        send_signal(agent, signal.SIGKILL, "the agent")
+        dask.do("start alpha")
+        wait_until(lambda: master.do("joinServer 1\nprintStore 1").stdout == b"k:v\n", "the revival on beta")
+        assert "shares a machine with beta" in refusal(master, 0)
+
+
+def test_paused_workers(dask: LoopbackDask) -> None:
+    no_workers = f"error: {dask.address}: this cluster has no workers"
+    assert run("", *dask.options).errors == [no_workers]
+    dask.do("start alpha", "pause alpha")
+    result = run("", *dask.options)
+    assert result.errors == [f"{no_workers} that accept tasks; they are paused, probably for lack of memory"]
+    assert result.status == 2
+    dask.do("start beta")
+    with MasterProcess(*dask.options) as master:
+        assert refusal(master, 0) == "its worker is paused, probably for lack of memory"
