@@ -22,7 +22,7 @@ from collections.abc import Container
 from pathlib import Path
 from typing import Any
 
-from distributed import Client, Future
+from distributed import Client, Future, __version__
 from distributed.security import Security
 
 from control.hosts import EngineError
@@ -44,6 +44,9 @@ CLOSE_SECONDS = 1.0
 
 TOPIC = "daadkvs"
 """The Dask event topic for agents' greetings. All runs share it."""
+
+NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+"""How different versions of OpenSSL report a peer that answers in plain text."""
 
 PAUSED = "paused, probably for lack of memory"
 
@@ -125,17 +128,23 @@ class DaskCluster:
     def _probe(self, address: str) -> str:
         """Return why the scheduler or worker at a Dask address can't be used, or "". Dask's own errors are vaguer."""
         name, _, port = address.rpartition("://")[2].rpartition(":")
+        may_be_wrong_scheme = False
         try:
             with socket.create_connection((name.strip("[]"), int(port)), self._timeout) as plain:
+                may_be_wrong_scheme = self._client is None  # the port is open, but has never worked
                 plain.settimeout(ANSWER_SECONDS)
                 with plain if self._tls is None else self._tls.wrap_socket(plain) as sock:
                     # Dask speaks first, once it has accepted our certificate.
                     return "" if sock.recv(1) else "it has closed the connection; is this Dask?"
         except TimeoutError:
+            if may_be_wrong_scheme and self._tls is None:
+                return "it does not answer; does the scheduler use tls:// instead of tcp://?"
             return "it does not answer"
         except UnicodeError:
             return "invalid host name"
         except OSError as error:
+            if may_be_wrong_scheme and isinstance(error, ssl.SSLError) and error.reason in NOT_TLS:
+                return f"{_reason(error)}; does the scheduler use tcp:// instead of tls://?"
             return _reason(error)
 
     def _connected(self) -> Client:
@@ -147,7 +156,10 @@ class DaskCluster:
                         self._address, security=self._security, timeout=ANSWER_SECONDS, set_as_default=False
                     )
                 except Exception as error:  # Dask and tornado raise many kinds
-                    raise EngineError(f"{self._address}: {describe_error(error) or type(error).__name__}") from error
+                    reason = describe_error(error) or type(error).__name__
+                    if "unexpected keyword argument" in reason:
+                        reason += f"; the scheduler needs the same version of Dask as this machine ({__version__})"
+                    raise EngineError(f"{self._address}: {reason}") from error
             self._client.subscribe_topic(TOPIC, self._on_event)  # each time: a restarted scheduler has forgotten it
             return self._client
 

@@ -13,6 +13,7 @@ import pytest
 
 from rpc import process_table
 from tools.dev.driver import ROOT, MasterProcess, run, send_signal, state, wait_until
+from tools.dev.lab_dask import write_credentials
 
 pytestmark = pytest.mark.long
 
@@ -122,3 +123,20 @@ def test_paused_workers(dask: LoopbackDask) -> None:
     dask.do("start beta")
     with MasterProcess(*dask.options) as master:
         assert refusal(master, 0) == "its worker is paused, probably for lack of memory"
+
+
+def test_old_scheduler(dask: LoopbackDask) -> None:
+    dask.do("imitate_old_version")
+    result = run("", *dask.options)
+    assert result.status == 2
+    assert "'n_workers'; the scheduler needs the same version of Dask as this machine (20" in result.stderr
+
+
+def test_tls_to_plain_scheduler(dask: LoopbackDask, tmp_path: Path) -> None:
+    from control.remote.certificates import CertificateAuthority
+
+    files = write_credentials(CertificateAuthority().issue("driver"), str(tmp_path))
+    options = ("--tls-ca", files.authority, "--tls-cert", files.certificate, "--tls-key", files.key)
+    result = run("", "--engine", f"dask:{dask.address.replace('tcp', 'tls')}", *options)
+    assert result.status == 2
+    assert result.stderr.endswith("; does the scheduler use tcp:// instead of tls://?\n")

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tools.dev.driver import run
 from tools.dev.lab_cluster import LabMasterProcess, run_on
 from tools.dev.lab_dask import LabDaskCluster
 
@@ -58,3 +59,10 @@ def test_unreachable_worker(cluster: LabDaskCluster) -> None:
         r"warning: host alpha is not used: its worker can't be reached from here, at tls://\S+: it does not answer\n"
     )
     assert re.fullmatch(f"({warning})?", result.stderr)
+
+
+def test_tcp_to_tls_scheduler(cluster: LabDaskCluster) -> None:
+    address = cluster.address.replace("tls", "tcp")
+    result = run("", "--engine", f"dask:{address}", "--insecure-engine", prefix=cluster.prefix)
+    expected = f"error: {address}: it does not answer; does the scheduler use tls:// instead of tcp://?\n"
+    assert (result.stderr, result.status) == (expected, 2)
