@@ -22,6 +22,12 @@ NAMES = ("driver", "head", "alpha", "beta", "gamma")
 ENVIRONMENT = ("env", f"PATH={Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin")
 """Puts `dask` and `openssl` on the PATH."""
 
+LOCAL_SSH = """
+ssh() { mkdir -p /tmp/$1 && (cd /tmp/$1 && "${@:2}"); }
+scp() { target=${!#}; mkdir -p /tmp/${target%:*} && cp "${@:1:$#-1}" /tmp/${target/:/\\/}; }
+"""
+"""Stand-ins that keep each host's home in a folder on the driver, because these hosts run no sshd."""
+
 
 def steps() -> list[tuple[str, str]]:
     """Extract the recipe's steps as (host, commands)."""
@@ -60,9 +66,10 @@ def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
         driver.do(*in_shell(f"cd && openssl verify -x509_strict -CAfile {tls}/ca.pem {tls}/me.pem"))
 
     assert copies[0] == "the driver"
-    assert re.findall(r"scp \S+ (\S+) (\S+);?\n", copies[1]) == [("~/daadkvs-tls/$name", "$name:daadkvs-tls")]
+    driver.do(*in_shell(LOCAL_SSH + copies[1]))
+    driver.do(*in_shell(certificates[1] + LOCAL_SSH + copies[1]))  # a renewal must replace what the hosts have
     for name in NAMES[1:]:
-        shutil.copytree(driver.path(f"/tmp/home/daadkvs-tls/{name}"), lab[name].path("/tmp/home/daadkvs-tls"))
+        shutil.copytree(driver.path(f"/tmp/{name}/daadkvs-tls"), lab[name].path("/tmp/home/daadkvs-tls"))
 
     assert scheduler[0] == "head"
     start_dask(lab["head"], scheduler[1], "Scheduler at:")
