@@ -24,12 +24,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from functools import reduce
 from heapq import heapify, heappop, heappush
 from itertools import accumulate, count
+from operator import or_
 from typing import Any, NamedTuple
 
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Line, Question
+from tools.grading.judging.write_order import bits
 
 _INITIAL_BEAM = 30
 """The beam is widened tenfold until the result is known to be optimal."""
@@ -129,8 +132,8 @@ def _in_place(printed: Sequence[Line], allowed: Allowed, free: bool) -> list[_Sp
     return spans if end == len(printed) else None
 
 
-_States = tuple[frozenset[int], ...]
-"""The possible automaton states of each key that has more than one correct output."""
+_States = int
+"""The possible automaton states of all keys: the bit set of each key that has several, side by side."""
 
 
 class _Alignment(NamedTuple):
@@ -147,8 +150,8 @@ class _Alignment(NamedTuple):
 class _Possible(NamedTuple):
     """The correct answers to a question in given states."""
 
-    lines: dict[bytes, dict[bytes | None, frozenset[int]]]
-    """For each key, a map from correct line (None for no line) to the next states."""
+    lines: dict[bytes, dict[bytes | None, int]]
+    """For each key, a map from correct line (None for no line) to a bit set of the next states."""
     needed: int
     """The number of keys that must be printed."""
     if_empty: _States
@@ -167,7 +170,12 @@ class _Aligner:
         self._free = free
         self._finished = finished
         several = {key for steps in allowed.steps for key, step in steps.items() if len(step) > 1 or len(step[0]) > 1}
-        self._indexes = {key: index for index, key in enumerate(several)}  # in `_States`
+        widths = dict.fromkeys(several, 1)
+        for steps in allowed.steps:
+            for key in several.intersection(steps):
+                widths[key] = max(widths[key], *(1 + after for correct in steps[key] for after in correct.values()))
+        self._offsets = dict(zip(widths, accumulate(widths.values(), initial=0), strict=False))  # in `_States`
+        self._masks = {key: (1 << width) - 1 for key, width in widths.items()}
         self._cache: dict[tuple[int, _States], _Possible] = {}
         # A wrong line costs 1 more than a missing one, and so does each incomplete answer. This breaks ties in favour
         # of a line that answers a get rather than a small part of a store.
@@ -180,7 +188,7 @@ class _Aligner:
 
     def best(self) -> list[_Span]:
         """Return the spans that give the best mark."""
-        steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._indexes) // 100)
+        steps = 1 + sum(1 + len(steps) for steps in self._steps) * (1 + len(self._offsets) // 100)
         limit = max(1, min(_INITIAL_BEAM, _MAX_STEPS // steps))
         while True:
             alignment, dropped = self._search(limit)
@@ -196,7 +204,7 @@ class _Aligner:
     def _search(self, limit: int) -> tuple[_Alignment, float]:
         """Search with a beam of width *limit*. Return the best alignment and the lowest cost that was dropped."""
         dropped = math.inf
-        beam = [self._ranked(0, _Alignment(None, 0, 0, (frozenset([0]),) * len(self._indexes)))]
+        beam = [self._ranked(0, _Alignment(None, 0, 0, sum(1 << offset for offset in self._offsets.values())))]
         for number in range(len(self._questions)):
             found: dict[tuple[int, _States], _Alignment] = {}
             done: set[tuple[int, _States]] = set()
@@ -238,7 +246,7 @@ class _Aligner:
         reached = self._finished or start < len(self._printed)
         missing = needed or int(not reached)
         yield start, missing * self._line_cost + bool(missing), if_empty
-        after = [*if_empty]
+        after = if_empty
         indexes = {key: index for index, key in enumerate(correct)}
         shown: dict[bytes, bool] = {}  # whether the key has a correct line
         found = last = 0
@@ -261,28 +269,30 @@ class _Aligner:
                     found += 1
                     unsorted = unsorted or (indexes[key] < last and not self._free)
                     last = indexes[key]
-                if key in self._indexes:
-                    after[self._indexes[key]] = lines.get(line) or frozenset().union(*values)
+                after = self._with_states(after, key, lines.get(line) or reduce(or_, values))
             cost = lines_lost(len(shown) + needed, size, found, unsorted)
-            yield start + size, cost * self._line_cost + bool(cost) + size - found, tuple(after)
+            yield start + size, cost * self._line_cost + bool(cost) + size - found, after
 
     def _correct(self, number: int, states: _States) -> _Possible:
         """Return the correct answers to a question in these states."""
         if (number, states) not in self._cache:
-            lines: dict[bytes, dict[bytes | None, frozenset[int]]] = {}
-            if_empty = [*states]
+            lines: dict[bytes, dict[bytes | None, int]] = {}
+            if_empty = states
             for key, step in self._steps[number].items():
-                index = self._indexes.get(key)
-                correct: dict[bytes | None, frozenset[int]] = {}
-                lines[key] = correct
-                for state in states[index] if index is not None else (0,):
+                correct = lines[key] = {}
+                for state in bits(self._states_of(states, key)):
                     for line, after in step[state].items():
-                        correct[line] = correct.get(line, frozenset()) | {after}
-                if index is not None:
-                    if_empty[index] = correct.get(None) or frozenset().union(*correct.values())
+                        correct[line] = correct.get(line, 0) | 1 << after
+                if_empty = self._with_states(if_empty, key, correct.get(None) or reduce(or_, correct.values(), 0))
             needed = sum(None not in correct for correct in lines.values())
-            self._cache[number, states] = _Possible(lines, needed, tuple(if_empty))
+            self._cache[number, states] = _Possible(lines, needed, if_empty)
         return self._cache[number, states]
+
+    def _states_of(self, states: _States, key: bytes) -> int:
+        return states >> self._offsets[key] & self._masks[key] if key in self._offsets else 1
+
+    def _with_states(self, states: _States, key: bytes, new: int) -> _States:
+        return states ^ (self._states_of(states, key) ^ new) << self._offsets[key] if key in self._offsets else states
 
 
 def lines_lost(expected: int, size: int, found: int, unsorted: bool) -> int:
