@@ -85,11 +85,20 @@ MUTANTS = [
     Mutant(
         "a merged reading forgets its last answer",
         "tools/grading/judging/readings.py",
-        "if line <= last_line:",
-        "if line < last_line:",
+        "shared[line] = answer",
+        "pass",
         fails(
             "tools/grading/judging/test_readings.py::test_merged_reading_keeps_the_undisputed_answers",
             "ValueError: not enough values to unpack",
+        ),
+    ),
+    Mutant(
+        "all readings ask the same stand-in",
+        "tools/grading/judging/shared_checkers.py",
+        "checks[numbers[indexes[key]]]",
+        "checks[0]",
+        fails(
+            "tools/grading/judging/test_readings.py::test_each_reading_remembers_its_own_stores", "assert verdicts =="
         ),
     ),
     Mutant(

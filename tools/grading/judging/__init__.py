@@ -5,6 +5,7 @@ script_rules, network, pitfalls  what a script may assume of any implementation
 output, patterns, crashes        parse stdout, and interpret the end of a run
 expected, allowed, matching      with `check = "outputs"`: compute the correct outputs, and align a run with them
 verdict, readings                with `check = "guarantees"`: divide a run into answers, and check them
+shared_checkers                  lets the many ways to divide a run share their work
 guarantees, spread, write_order  the guarantee checker
 marking                          turns either check into a mark with feedback
 """

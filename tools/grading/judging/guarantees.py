@@ -14,7 +14,7 @@ that it misses violations that only a case analysis would show. docs/testing.md 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from enum import Enum
 from typing import NamedTuple, assert_never
 
@@ -76,6 +76,9 @@ class _Access(NamedTuple):
     value: bytes
     """ERR_KEY if a store doesn't have the key."""
 
+    def __deepcopy__(self, _: object) -> _Access:
+        return self  # It is immutable, and most of what a checker holds.
+
     def __str__(self) -> str:
         key, value = printable(self.key), printable(self.value)
         if self.command == "printStore":
@@ -108,9 +111,18 @@ class GuaranteeChecker:
         self._agreed: dict[tuple[Agreement, bytes], _Access] = {}  # the first answer that each agreement covered
         self._stabilize_lines: set[int] = set()
 
+    @property
+    def keys(self) -> Collection[bytes]:
+        """The keys so far. A store that leaves one out is checked as if its value were ERR_KEY."""
+        return self._writes_to.keys()
+
     def check(self, line: int, command: Command, answer: Mapping[bytes, bytes]) -> list[RunViolation]:
         """Return the violations in the answer to a get or printStore, at most one per key."""
         return [violation for read in self._reads(line, command, answer) if (violation := self._check_read(read))]
+
+    def is_wrong(self, line: int, command: Command, key: bytes, value: bytes) -> bool:
+        """Check one line of an answer. The result doesn't depend on the other lines."""
+        return self._check_read(_Access(line, command.known_name, command.ids[0], key, value)) is not None
 
     def apply(self, line: int, command: Command, answer: Mapping[bytes, bytes] | None = None) -> None:
         """Advance past a valid command, and learn from its answer if that is known."""

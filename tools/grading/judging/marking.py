@@ -30,6 +30,7 @@ _MAX_UNMATCHED = 5
 _MAX_UNMATCHED_BYTES = 500
 _MAX_DIAGNOSES = 3
 _MAX_DIAGNOSED_LINES = 2_000
+_MAX_DIAGNOSED_ANSWERS = 5_000
 _MAX_OUTPUT_BYTES = 20_000
 
 
@@ -204,7 +205,8 @@ def _start_of(line: bytes) -> str:
 
 def _diagnose(case: Case, output: ParsedOutput, extra: list[bytes], wrong_lines: set[int]) -> Iterator[str]:
     """Name the bugs that no single answer shows, leaks and divergence, and then any unexplained lines."""
-    if (extra or wrong_lines) and len(case.script) <= _MAX_DIAGNOSED_LINES:
+    is_small = len(case.script) <= _MAX_DIAGNOSED_LINES and len(output.answers) <= _MAX_DIAGNOSED_ANSWERS
+    if (extra or wrong_lines) and is_small:
         verdict = check_output(replace(case, settings=replace(case.settings, client_cache=False)), output)
         bugs = [
             violation

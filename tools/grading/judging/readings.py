@@ -5,10 +5,13 @@ Theory of operation
 Nothing marks the end of a printStore, so an output can have several *readings*: if two stores print one line between
 them, either may be the empty one. An output is wrong only if every reading is.
 
-A first pass uses the format alone to find the spans of lines that can answer each question. A second pass follows the
-readings through the script, each with its own checker, and drops those that violate a guarantee. If too many readings
-reach the same position, they are merged into one in which the disputed answers are unknown. That keeps the time
-polynomial, and can only make the check more lenient.
+A first pass uses the format alone to find the positions at which each answer can end. A second pass follows the
+readings through the script, and drops those that violate a guarantee. Keys are checked independently, so one walk along
+a store checks all of its possible ends. If too many readings reach the same position, they are merged into one in which
+the disputed answers are unknown. That keeps the time polynomial, and can only make the check more lenient.
+
+Most readings of a correct output take lines that a later store needs. None of them stays valid, so they are followed
+only if all others fail too.
 
 If the program was stopped, its output may end at any question, or in the middle of a store. The answers from there on
 are unknown, and violate nothing.
@@ -19,14 +22,17 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Iterator
-from copy import copy, deepcopy
+from copy import copy
+from itertools import pairwise
+from operator import attrgetter
 from typing import NamedTuple
 
 from formats.text import printable
-from tools.grading.judging.case import ERRORS, Case, Question
-from tools.grading.judging.guarantees import GuaranteeChecker, Kind, RunViolation
+from tools.grading.judging.case import ERRORS, Case
+from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
+from tools.grading.judging.shared_checkers import Answer, AnswerCheck, Checkpoint, Reading, answer_checks
 
 _MAX_READINGS = 8
 """Per position in the output."""
@@ -37,11 +43,8 @@ _MAX_EXAMINED_LINES = 200
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
 
-_Answer = dict[bytes, bytes]
-"""Values by key."""
-
-_Spans = dict[int, list[int]]
-"""The possible ends of one question's answer, by its start."""
+_Ends = dict[int, list[int]]
+"""The positions at which each question's answer can end, in ascending order, by script line."""
 
 
 class OutputVerdict(NamedTuple):
@@ -56,20 +59,14 @@ class OutputVerdict(NamedTuple):
     """Whether every answer is there and correct, even if there are other lines too."""
 
 
-class _Reading(NamedTuple):
-    position: int
-    answers: dict[int, _Answer]
-    checker: GuaranteeChecker
-    unanswered: int = 0
-
-
 class _Option(NamedTuple):
     """One way to extend a reading by the next answer."""
 
-    reading: _Reading
+    reading: Reading
     end: int
-    answer: _Answer | None
-    violations: list[RunViolation]
+    is_known: bool
+    """False if the answer was cut off, or has a bare value that could belong to several keys."""
+    wrong_keys: int
     unanswered: int
 
 
@@ -87,11 +84,16 @@ class _OutputReader:
         for command in case.commands.values():
             if command.name == "put":
                 self._keys_with.setdefault(command.value, set()).add(command.key)
+        self._entries = [(key or self._only_key_with(value), value) for key, value in self._pairs]  # as part of a store
+        self._store_limits = self._find_store_limits()
 
     def check(self) -> OutputVerdict:
-        spans, end = self._find_spans()
-        violations, reading = self._follow(spans)
-        problem = self._format_problem(len(spans), end)
+        ends, furthest = self._find_ends()
+        likely = self._without_short_stores(ends)
+        violations, reading = self._follow(likely)
+        if violations and likely != ends:  # the least wrong reading may have a short store
+            violations, reading = self._follow(ends)
+        problem = self._format_problem(len(ends), furthest)
         unanswered = problem.unanswered if problem else reading.unanswered
         answers_correct = not (problem or violations or unanswered)
         if problem:
@@ -105,41 +107,46 @@ class _OutputReader:
 
     # -- the format ----------------------------------------------------------------------------------------
 
-    def _find_spans(self) -> tuple[dict[int, _Spans], int]:
-        """Return the spans, by script line, of the readings that get furthest, and the position that they reach."""
-        spans: dict[int, _Spans] = {}
-        positions = {0}
+    def _find_ends(self) -> tuple[_Ends, int]:
+        """Return where the answers end in the readings that get furthest, and the position that those reach."""
+        starts: dict[int, list[int]] = {}  # by script line
+        positions = [0]
         for question in self._case.questions:
-            options = {start: ends for start in positions if (ends := [*self._ends(question, start)])}
-            if not options:
+            reached: list[int] = []
+            for start in positions:
+                possible = self._possible_ends(question.line, start)
+                reached += range(max(possible.start, reached[-1] + 1 if reached else 0), possible.stop)
+            if not reached:
                 break
-            spans[question.line] = options
-            positions = {end for ends in options.values() for end in ends}
-        furthest = max(positions)
-        positions = {furthest}
-        for options in reversed(spans.values()):  # remove dead ends
-            for ends in options.values():
-                ends[:] = [end for end in ends if end in positions]
-            positions = {start for start, ends in options.items() if ends}
-        return spans, furthest
+            starts[question.line], positions = positions, reached
+        furthest = positions[-1]
+        ends: _Ends = {}
+        positions = [furthest]
+        for line in reversed(starts):  # leave out dead ends
+            ends[line] = positions
+            positions = [start for start in starts[line] if _indexes(positions, self._possible_ends(line, start))]
+        return ends, furthest
 
-    def _ends(self, question: Question, start: int) -> Iterator[int]:
-        """Yield each position at which a well-formed answer that begins at *start* can end."""
-        if question.key is not None:
-            if start < len(self._pairs) and self._pairs[start][0] in (question.key, b""):
-                yield start + 1
-            elif self._is_cut_off_at(start):
-                yield start
-            return
-        yield start
-        keys = set()
-        for position in range(start, min(len(self._pairs), start + len(self._case.keys))):
-            key, value = self._pairs[position]
-            key = key or self._only_key_with(value)
-            if (key and key in keys) or (value in ERRORS and value not in self._keys_with):
-                return
-            keys.add(key)
-            yield position + 1
+    def _possible_ends(self, line: int, start: int) -> range:
+        """Return the positions at which a well-formed answer that begins at *start* can end."""
+        command = self._case.commands[line]
+        if command.name == "printStore":
+            return range(start, min(self._store_limits[start], start + len(self._case.keys), len(self._pairs)) + 1)
+        if start < len(self._pairs) and self._pairs[start][0] in (command.key, b""):
+            return range(start + 1, start + 2)
+        return range(start, start + 1) if self._is_cut_off_at(start) else range(0)
+
+    def _find_store_limits(self) -> list[int]:
+        """Return, for each position, where a store that begins there would meet an error or repeat a key."""
+        limits = [len(self._entries)]
+        next_with: dict[bytes, int] = {}  # the next position of each key
+        for position in reversed(range(len(self._entries))):
+            key, value = self._entries[position]
+            is_error = value in ERRORS and value not in self._keys_with
+            limits.append(position if is_error else min(limits[-1], next_with.get(key, limits[-1])))
+            if key:
+                next_with[key] = position
+        return limits[::-1]
 
     def _is_cut_off_at(self, position: int) -> bool:
         return self._output.cut_off and position == len(self._pairs)
@@ -148,11 +155,11 @@ class _OutputReader:
         keys = self._keys_with.get(value, set())
         return min(keys) if len(keys) == 1 else b""
 
-    def _answer(self, line: int, start: int, end: int) -> _Answer | None:
-        """Return the answer in a span, or None if it has a bare value that could belong to several keys."""
-        asked = self._case.commands[line].key
-        answer = {key or asked or self._only_key_with(value): value for key, value in self._pairs[start:end]}
-        return None if b"" in answer else answer
+    def _answer(self, line: int, start: int, end: int) -> Answer:
+        """Return the answer in a span. A bare value that could belong to several keys has the empty key."""
+        if asked := self._case.commands[line].key:
+            return {asked: self._pairs[start][1]} if end > start else {}
+        return dict(self._entries[start:end])
 
     def _format_problem(self, answered: int, end: int) -> RunViolation | None:
         raw, positions = self._output.raw, self._output.positions
@@ -176,7 +183,7 @@ class _OutputReader:
             if line in noise and resemble_answers(self._case, [line]):
                 reader = copy(self)
                 reader._pairs = self._pairs[: bisect_left(positions, position)]
-                answered = len(reader._find_spans()[0])
+                answered = len(reader._find_ends()[0])
                 is_missing = answered < len(self._case.questions)
                 return self._missing_answer(answered, position) if is_missing else self._noise_problem(line)
         return None
@@ -205,72 +212,111 @@ class _OutputReader:
 
     # -- the guarantees ------------------------------------------------------------------------------------
 
-    def _follow(self, spans: dict[int, _Spans]) -> tuple[list[RunViolation], _Reading]:
+    def _without_short_stores(self, ends: _Ends) -> _Ends:
+        """Leave out the ends after which too few lines remain for the keys that later stores must have.
+
+        Return all ends if they are few, if none would be left, or if a bare value may leave a store unchecked.
+        """
+        if all(len(found) <= _MAX_READINGS for found in ends.values()) or not all(key for key, _ in self._entries):
+            return ends
+        checkpoint, sizes = Checkpoint(self._case), dict.fromkeys(sorted(ends), 0)
+        for line in sizes:
+            if (command := self._case.commands[line]).name == "printStore":
+                sizes[line] = len(checkpoint.advance(self._case, {}, line).check(line, command, {}))
+        kept = dict(ends)
+        for later, line in pairwise(reversed(sizes)):
+            kept[line] = []
+            for start in ends[line]:
+                indexes = _indexes(kept[later], self._possible_ends(later, start))
+                if indexes and ((end := kept[later][indexes[-1]]) - start >= sizes[later] or self._is_cut_off_at(end)):
+                    kept[line].append(start)
+        return kept if all(kept.values()) else ends
+
+    def _follow(self, ends: _Ends) -> tuple[list[RunViolation], Reading]:
         """Return the violations of the reading that stays valid longest, and that reading."""
         violations: list[RunViolation] = []
-        readings = [_Reading(0, {}, self._replay({}, 0))]
-        for line, command in self._case.commands.items():
-            if line in spans:
-                readings, found = self._extend(readings, line, spans[line])
-                violations += found
-            else:
-                for reading in readings:
-                    reading.checker.apply(line, command)
+        readings = [Reading(0, {}, Checkpoint(self._case))]
+        for line in sorted(ends):
+            readings, found = self._extend(readings, line, ends[line])
+            violations += found
         return violations, max(readings, key=lambda reading: (not reading.unanswered, reading.unanswered))
 
-    def _extend(self, readings: list[_Reading], line: int, spans: _Spans) -> tuple[list[_Reading], list[RunViolation]]:
+    def _extend(self, readings: list[Reading], line: int, ends: list[int]) -> tuple[list[Reading], list[RunViolation]]:
         """Extend readings by one answer. If none stays valid, continue with the least wrong one."""
-        command = self._case.commands[line]
-        options = [
-            self._option(reading, line, end) for reading in readings for end in reversed(spans[reading.position])
-        ]
-        best = min(options, key=lambda option: len(option.violations))
-        options = [option for option in options if not option.violations] or [best]
+        checks = answer_checks(self._case, readings, line)
+        options = _best([option for check in checks for option in _best([*self._options(check, line, ends)][::-1])])
         by_end: dict[int, list[_Option]] = {}
         for option in options:
             by_end.setdefault(option.end, []).append(option)
+        violations = self._violations(line, options[0]) if options[0].wrong_keys else []
         extended = []
+        merged = None
         for end, rivals in by_end.items():
             if len(rivals) > _MAX_READINGS:
-                extended.append(self._merge(rivals, line))
+                merged = self._merge(rivals, line, merged)
+                extended.append(merged)
                 continue
-            for (_, answers, checker, _), _, answer, _, unanswered in rivals:
-                if len(options) > 1:
-                    answers, checker = dict(answers), deepcopy(checker)
-                checker.apply(line, command, answer)
-                if answer is not None:
+            for option in rivals:
+                answers = dict(option.reading.answers) if len(options) > 1 else option.reading.answers
+                if (answer := self._known_answer(line, option)) is not None:
                     answers[line] = answer
-                extended.append(_Reading(end, answers, checker, unanswered))
-        return extended, best.violations
+                extended.append(Reading(end, answers, option.reading.checkpoint, option.unanswered))
+        return extended, violations
 
-    def _option(self, reading: _Reading, line: int, end: int) -> _Option:
-        """Check the answer that ends at *end*."""
-        command = self._case.commands[line]
-        answer = self._answer(line, reading.position, end)
-        is_missing = command.name == "get" and end == reading.position
-        violations = [] if answer is None or is_missing else reading.checker.check(line, command, answer)
-        if is_missing or (violations and command.name == "printStore" and self._is_cut_off_at(end)):
-            return _Option(reading, end, None, [], reading.unanswered or line)
-        return _Option(reading, end, answer, violations, reading.unanswered)
+    def _options(self, check: AnswerCheck, line: int, ends: list[int]) -> Iterator[_Option]:
+        """Check each answer that can continue a reading, shortest first. Only the added keys are checked again."""
+        reading, keys, is_wrong = check
+        is_store = self._case.commands[line].name == "printStore"
+        ends = [ends[index] for index in _indexes(ends, self._possible_ends(line, reading.position))]
+        answer = dict.fromkeys(keys if is_store else (), ERR_KEY) | self._answer(line, reading.position, ends[0])
+        wrong = {key for key, value in answer.items() if not key or is_wrong(key, value)}
+        for previous, end in pairwise([ends[0], *ends]):
+            for key, value in self._entries[previous:end]:
+                if not key or is_wrong(key, value):
+                    wrong.add(key)
+                else:
+                    wrong.discard(key)
+            if b"" in wrong:  # a bare value that could belong to several keys
+                yield _Option(reading, end, False, 0, reading.unanswered)
+            elif (wrong if is_store else not answer) and self._is_cut_off_at(end):
+                yield _Option(reading, end, False, 0, reading.unanswered or line)
+            else:
+                yield _Option(reading, end, True, len(wrong), reading.unanswered)
 
-    def _merge(self, options: list[_Option], line: int) -> _Reading:
-        """Make one reading from the answers that all options share."""
-        first, *others = ({**option.reading.answers, line: option.answer} for option in options)
+    def _violations(self, line: int, option: _Option) -> list[RunViolation]:
+        """Describe the wrong keys of the only option that is left."""
+        start, answers, checkpoint, _ = option.reading
+        checker = checkpoint.advance(self._case, answers, line)
+        return checker.check(line, self._case.commands[line], self._answer(line, start, option.end))
+
+    def _known_answer(self, line: int, option: _Option) -> Answer | None:
+        return self._answer(line, option.reading.position, option.end) if option.is_known else None
+
+    def _merge(self, options: list[_Option], line: int, previous: Reading | None) -> Reading:
+        """Make one reading from the answers that all options share. The *previous* merge often had the same."""
+        first, *others = options
         shared = {
             number: answer
-            for number, answer in first.items()
-            if answer is not None and all(other.get(number) == answer for other in others)
+            for number, answer in first.reading.answers.items()
+            if all((theirs := option.reading.answers.get(number)) is answer or theirs == answer for option in others)
         }
+        answer = self._known_answer(line, first)
+        if answer is not None and all(self._known_answer(line, option) == answer for option in others):
+            shared[line] = answer
+        checkpoint = previous.checkpoint if previous and previous.answers == shared else Checkpoint(self._case)
+        checkpoint.advance(self._case, shared, line + 1)
         unanswered = [option.unanswered for option in options]
-        return _Reading(options[0].end, shared, self._replay(shared, line), max(unanswered) if all(unanswered) else 0)
+        return Reading(first.end, shared, checkpoint, max(unanswered) if all(unanswered) else 0)
 
-    def _replay(self, answers: dict[int, _Answer], last_line: int) -> GuaranteeChecker:
-        settings = self._case.settings
-        checker = GuaranteeChecker(settings.durable, settings.client_cache, settings.allow_err_key)
-        for line, command in self._case.commands.items():
-            if line <= last_line:
-                checker.apply(line, command, answers.get(line))
-        return checker
+
+def _best(options: list[_Option]) -> list[_Option]:
+    """Return the valid options, or else the first of the least wrong ones."""
+    return [option for option in options if not option.wrong_keys] or [min(options, key=attrgetter("wrong_keys"))]
+
+
+def _indexes(positions: list[int], within: range) -> range:
+    """Return the indexes of those sorted *positions* that lie *within* a range."""
+    return range(bisect_left(positions, within.start), bisect_left(positions, within.stop))
 
 
 def _wrong_format(message: str, position: int) -> RunViolation:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import cProfile
+
 import pytest
 from support.cases import CORRECT, marked
 
@@ -30,6 +32,30 @@ def test_merged_reading_keeps_the_undisputed_answers(monkeypatch: pytest.MonkeyP
     script = START + b"joinClient 6 1\nput 5 x a\nput 5 x b\nget 6 x\nget 6 x"
     (violation,) = marked(b"x:b\nx:a\n", script=script, check="guarantees").violations
     assert violation.kind is Kind.MONOTONIC_READS
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("lost", "growth"), [(0, 2.5), (1, 4)])
+def test_cost_of_consecutive_stores(lost: int, growth: float) -> None:
+    """Twice the keys take about twice the calls if the output is correct, and at most four times if it is wrong."""
+
+    def count_calls(keys: int) -> int:
+        stores = b"\nprintStore 0" + b"\nprintStore 1" * 2
+        script = START + b"\n".join(b"put 5 k%d v" % key for key in range(keys)) + stores + b"\nstabilize" + stores
+        lines = [b"k%d:v\n" % key for key in range(keys)]
+        with cProfile.Profile() as profile:
+            result = marked(b"".join(lines * 3 + lines[lost:]), script=script, check="guarantees")
+        assert result.correct == (not lost)
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert count_calls(40) < growth * count_calls(20)
+
+
+def test_each_reading_remembers_its_own_stores() -> None:
+    """Once server 1 has shown a key, it must keep it."""
+    script = START + b"put 5 x a\nput 5 y b" + b"\nprintStore 1" * 4
+    verdicts = [marked(b"x:a\ny:b\n" + b"x:a\n" * n, script=script, check="guarantees").correct for n in (1, 2)]
+    assert verdicts == [True, False]
 
 
 def test_truncated_value() -> None:

@@ -1,0 +1,115 @@
+"""Checking the next answer for many readings of an output with few checkers.
+
+Theory of operation
+-------------------
+A store with n keys may end in n places. Teaching each of these readings' answers to a checker of its own would take
+n copies of the checker, and n² checks. Instead, readings keep sharing the checker from before they diverged.
+
+Until the next get, what a checker knows of one key doesn't depend on the answers about other keys. Each key has only a
+few *histories* among the readings, such as "in the first store" and "in the second". So one *stand-in* checker learns
+the first history of every key, another the second, and so on. For each key, a reading asks the stand-in with its
+history.
+
+A get does depend on other keys, through ERR_DEP, so it needs a checker for each reading. But its answer names its key,
+which leaves few readings.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from copy import deepcopy
+from functools import cache, partial
+from typing import NamedTuple
+
+from tools.grading.judging.case import Case
+from tools.grading.judging.guarantees import GuaranteeChecker
+
+Answer = dict[bytes, bytes]
+"""Values by key."""
+
+
+class Checkpoint:
+    """A checker that has followed the script up to some line."""
+
+    def __init__(self, case: Case) -> None:
+        settings = case.settings
+        self.checker = GuaranteeChecker(settings.durable, settings.client_cache, settings.allow_err_key)
+        self.next_line = 1
+
+    def advance(self, case: Case, answers: dict[int, Answer], stop: int) -> GuaranteeChecker:
+        """Apply the commands before line *stop*, with their answers if those are known. Return the checker."""
+        for line in range(self.next_line, stop):
+            if line in case.commands:
+                self.checker.apply(line, case.commands[line], answers.get(line))
+        self.next_line = stop
+        return self.checker
+
+
+class Reading(NamedTuple):
+    """One way to divide the output into answers, up to a position."""
+
+    position: int
+    answers: dict[int, Answer]
+    """By script line."""
+    checkpoint: Checkpoint
+    """Other readings may share it. The answers that it has yet to learn are then all stores."""
+    unanswered: int = 0
+
+
+class AnswerCheck(NamedTuple):
+    """Checks the next answer of a reading, key by key."""
+
+    reading: Reading
+    keys: Collection[bytes]
+    """The keys that a store may be required to have."""
+    is_wrong: Callable[[bytes, bytes], bool]
+    """Takes a key and its value."""
+
+
+def answer_checks(case: Case, readings: Sequence[Reading], line: int) -> list[AnswerCheck]:
+    """Return the check of the answer to *line* for each reading. Continue with the readings in the result."""
+    command = case.commands[line]
+    users = Counter(reading.checkpoint for reading in readings)
+    checks: dict[int, AnswerCheck] = {}
+    groups: dict[tuple[Checkpoint, tuple[int, ...]], dict[int, Reading]] = {}
+    for index, reading in enumerate(readings):
+        checkpoint = reading.checkpoint
+        if users[checkpoint] > 1 and command.name == "printStore":
+            stores = tuple(number for number in reading.answers if number >= checkpoint.next_line)
+            groups.setdefault((checkpoint, stores), {})[index] = reading
+            continue
+        if users[checkpoint] > 1:
+            reading = reading._replace(checkpoint=deepcopy(checkpoint))
+        checker = reading.checkpoint.advance(case, reading.answers, line)
+        checks[index] = AnswerCheck(reading, checker.keys, partial(checker.is_wrong, line, command))
+    for (_, stores), group in groups.items():
+        checks.update(zip(group, _stand_in_checks(case, [*group.values()], stores, line), strict=True))
+    return [checks[index] for index in range(len(readings))]
+
+
+def _stand_in_checks(case: Case, readings: list[Reading], stores: Sequence[int], line: int) -> Iterator[AnswerCheck]:
+    """Yield the checks of readings that share a checkpoint, and have since read the answers to the same *stores*."""
+    histories: dict[bytes, dict[tuple[bytes | None, ...], int]] = {key: {} for key in case.keys}  # with their numbers
+    choices = []  # for each reading, the number of each key's history
+    for reading in readings:
+        rows = zip(histories, *(map(reading.answers[store].get, histories) for store in stores), strict=True)
+        choices.append(
+            [known.setdefault(row[1:], len(known)) for known, row in zip(histories.values(), rows, strict=True)]
+        )
+    count = max(map(len, histories.values()), default=1)
+    answers: list[dict[int, Answer]] = [{store: {} for store in stores} for _ in range(count)]
+    for key, known in histories.items():
+        for history, number in known.items():
+            for store, value in zip(stores, history, strict=True):
+                if value is not None:
+                    answers[number][store][key] = value
+    stand_ins = [deepcopy(readings[0].checkpoint).advance(case, own, line) for own in answers]
+    checks = [cache(partial(checker.is_wrong, line, case.commands[line])) for checker in stand_ins]
+    indexes = {key: index for index, key in enumerate(histories)}
+
+    def is_wrong(numbers: list[int], key: bytes, value: bytes) -> bool:
+        return checks[numbers[indexes[key]]](key, value)
+
+    for reading, numbers in zip(readings, choices, strict=True):
+        yield AnswerCheck(reading, stand_ins[0].keys, partial(is_wrong, numbers))
