@@ -39,6 +39,7 @@ from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
+from tools.grading.judging.expected import GUARANTEES_ADVICE
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.patterns import as_setting
 from tools.grading.judging.settings import CaseSettings, SettingError, SubmissionSettings
@@ -97,7 +98,7 @@ def _run(options: argparse.Namespace) -> int:
             runner = TrialRunner(_prepare(options, setup.rules, workers), workers, workers.jobs)
             search, interrupted = _search(options, setup, runner)
     except (SuiteError, SettingError, SubmissionError, OutputError) as error:
-        return _fail(str(error))
+        return _fail(str(error).replace(GUARANTEES_ADVICE, ", or omit --strict"))
     except CannotRunError as error:
         summary, *output = str(error).split("\n")
         status = _fail(f"the program can't be run: {summary}")

@@ -154,3 +154,16 @@ def test_progress_bar_and_ctrl_c(tmp_path: Path) -> None:
     assert b"% |" in shown and process.returncode == 1
     assert output.startswith("Availability violated") and "Interrupted." in output
     assert (tmp_path / "failures" / "availability.txt").exists()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("files", "ending"), [({}, "or omit --strict"), ({"one.out": ""}, "its puts and gets")])
+def test_advice_for_too_many_outputs(tmp_path: Path, files: dict[str, str], ending: str) -> None:
+    """An expected output is compared even without --strict. A low limit saves the seconds that the real one takes."""
+    hand_in(tmp_path, {"one.txt": SCRIPT, **files})
+    code = (
+        "from scripts import test; from tools.grading.judging import expected; expected.MAX_SCENARIOS = 0; test.main()"
+    )
+    argv = [sys.executable, "-c", code, "--strict", "--tests", str(tmp_path)]
+    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+    assert done.stderr.endswith(f"{ending}\n")

@@ -46,6 +46,9 @@ from tools.grading.judging.write_order import bits
 MAX_SCENARIOS = 200_000
 """The limit for all keys of a script together. Reaching it takes a few seconds."""
 
+GUARANTEES_ADVICE = ', or set `check = "guarantees"`'
+"""Ends the message about that limit. Callers that override the setting replace it."""
+
 
 class ExpectationError(ValueError):
     """The correct outputs of a script can't be determined, or an expected output doesn't match it."""
@@ -320,7 +323,7 @@ class _KeyTracker:
         if self.budget < 0:
             raise ExpectationError(
                 "it can print too many different outputs, depending on how gossip runs and which of several concurrent "
-                'puts wins; add a stabilize between its puts and gets, or set `check = "guarantees"`'
+                f"puts wins; add a stabilize between its puts and gets{GUARANTEES_ADVICE}"
             )
         stores = dict(stores)
         for partition in self._partitions:

@@ -24,7 +24,7 @@ from formats.commands import Command, UnsupportedCommandError
 from formats.text import NotTextError, TooLargeError, clean, read_file
 from tools.grading.judging.allowed import Allowed
 from tools.grading.judging.case import Case, Question
-from tools.grading.judging.expected import ExpectationError, allowed_by_output, allowed_by_plan
+from tools.grading.judging.expected import GUARANTEES_ADVICE, ExpectationError, allowed_by_output, allowed_by_plan
 from tools.grading.judging.header import ignored, read_header
 from tools.grading.judging.pitfalls import find_pitfalls
 from tools.grading.judging.script_rules import first_problem
@@ -262,7 +262,10 @@ def _with_output(name: str, lines: Sequence[bytes], settings: CaseSettings, outp
     checks_guarantees = settings.check == "guarantees"
     if checks_guarantees:  # the expected output takes precedence
         settings = replace(settings, check="outputs", credit="script", order="free")
-    case = make_case(name, lines, settings)
+    try:
+        case = make_case(name, lines, settings)
+    except ExpectationError as error:
+        raise ExpectationError(str(error).removesuffix(GUARANTEES_ADVICE)) from None
     output = b"\n".join(_read_lines(outputs[0]))
     try:
         allowed = allowed_by_output(case, output)
