@@ -96,7 +96,7 @@ class BugSearch:
 
     def smoke_test(self) -> bool:
         """Run a trivial script, and return whether the program works well enough to search. Raises CannotRunError."""
-        (trial,) = self._search([make_case("smoke test", _SMOKE_TEST, self._settings)], "starting")
+        (trial,) = self._search([self._smoke_case()], "starting")
         self._check_start(trial, is_trivial=True)
         (trial,) = self._adopt_pattern([trial])
         unreadable = trial.violation(Kind.FORMAT)
@@ -140,6 +140,9 @@ class BugSearch:
                 if finding := _tally(trials, kind):
                     self.findings.setdefault(kind.name if kind is Kind.FORMAT else f"{case.name} {kind.name}", finding)
 
+    def _smoke_case(self) -> Case:
+        return make_case("smoke test", _SMOKE_TEST, self._settings)
+
     def _search(self, cases: Sequence[Case], activity: str) -> list[Trial]:
         self._report(activity)
         trials = self._runner.run(cases)
@@ -155,17 +158,19 @@ class BugSearch:
         """Raise CannotRunError if a run failed without any answer, and the script is not the cause.
 
         That is so if the program refuses a trivial script with an error status, or fails on an empty script too.
+        A program that answers the trivial script does start, even if it crashes at the end of every input.
         """
         case, run, _ = trial
-        lines = read_lines(run.stdout)
-        if not _has_failed(trial) or resemble_answers(case, lines) or ParsedOutput(case, run.stderr).answers:
+        if not _has_failed(trial) or _has_answers(trial):
+            return
+        if not is_trivial and _has_answers(self._runner.run([self._smoke_case()])[0]):
             return
         refused = run.ending == "ended" and run.status > 0 and not shows_failure(run.stderr)
         if (is_trivial and refused) or _has_failed(self._runner.run([make_case("empty", [], self._settings)])[0]):
             notes = notes_of_ending(
                 run, crash_of(case, run) or (f"It exited with status {run.status}." if refused else "")
             )
-            output = [printable(line, 200) for line in lines[-_MAX_QUOTED_LINES:]]
+            output = [printable(line, 200) for line in read_lines(run.stdout)[-_MAX_QUOTED_LINES:]]
             hints = [STDIN_HINT] if run.ending == "ended" and not environment_cause(run) else []
             summary = " ".join(notes + hints + notes_of_stderr(run))
             raise CannotRunError("\n  ".join([f"{summary}\nEnd of stdout:", *output]) if output else summary)
@@ -270,6 +275,12 @@ def _has_failed(trial: Trial) -> bool:
     """Check whether a program crashed or exited with an error status, other than for reaching the end of its input."""
     run = trial.run
     return bool(trial.violation(Kind.CRASH)) or (run.status != 0 and not ended_with_input(run.stderr))
+
+
+def _has_answers(trial: Trial) -> bool:
+    """Check whether a program printed any answer, even in another format or on stderr."""
+    case, run, _ = trial
+    return resemble_answers(case, read_lines(run.stdout)) or bool(ParsedOutput(case, run.stderr).answers)
 
 
 def _is_misread(trial: Trial) -> bool:

@@ -101,3 +101,13 @@ def test_flaky_script_is_rejected(tmp_path: Path) -> None:
     assert (finding.reproduced, finding.repetitions) == (10, 10)
     assert not finding.out_of_time
     assert any(tmp_path.iterdir()), "no flaky script was tried"
+
+
+@pytest.mark.long
+def test_replay_tells_a_crash_at_the_end_from_a_failed_start() -> None:
+    cases = [make_case("saved", [b"joinServer 0"], SETTINGS)]
+    with searching(f"{CORRECT}; kill -9 $$", shrink_seconds=0) as search:
+        search.replay(cases)
+    assert report(search).startswith("Crash")
+    with searching("kill -9 $$", shrink_seconds=0) as search, pytest.raises(CannotRunError):
+        search.replay(cases)
