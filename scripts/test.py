@@ -39,6 +39,7 @@ from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
 from tools.grading.intake.submissions import Submission, SubmissionError, choose_python, prepare
 from tools.grading.judging.case import Case
+from tools.grading.judging.crashes import leftover_note
 from tools.grading.judging.expected import GUARANTEES_ADVICE
 from tools.grading.judging.guarantees import Kind
 from tools.grading.judging.patterns import as_setting
@@ -109,6 +110,11 @@ def _run(options: argparse.Namespace) -> int:
     _print_summary(options, search, interrupted)
     if runner.exceeded_timeout:
         print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
+    is_reported = any(
+        leftover_note(found.trial.run.left) in found.violation.message for found in search.findings.values()
+    )
+    if runner.left_processes and not is_reported:
+        print("note: the program left processes running, which were killed; in a shell, they would keep running")
     for note in workers.notes:
         print(note)
     if search.findings:

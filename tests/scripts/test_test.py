@@ -167,3 +167,11 @@ def test_advice_for_too_many_outputs(tmp_path: Path, files: dict[str, str], endi
     argv = [sys.executable, "-c", code, "--strict", "--tests", str(tmp_path)]
     done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
     assert done.stderr.endswith(f"{ending}\n")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("end", "status"), [("", 0), ("1 / 0", 1)])
+def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: int) -> None:
+    program(tmp_path, f"import os\nos.system('sleep 600 &')\nmain(Plain())\n{end}")
+    output = search(tmp_path, *OWN_SUITE, "--shrink-time", "0", status=status)
+    assert len(re.findall("left .*process.* running", output)) == 1

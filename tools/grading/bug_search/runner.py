@@ -57,6 +57,7 @@ class TrialRunner:
         self.jobs = jobs
         self.pattern = ""  # overrides the pattern of every case
         self.exceeded_timeout = 0.0  # a time limit that a run exceeded even alone, although it then finished
+        self.left_processes = False  # whether the program ever exited before its other processes
         self._program = program
         self._workers = workers
         self._slowest = 0.0  # the longest run that did not time out, in seconds
@@ -84,6 +85,7 @@ class TrialRunner:
         if failure := next(filter(None, map(failure_of_run, runs.values())), ""):
             raise GraderError(failure)
         self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
+        self.left_processes |= any(run.left for run in runs.values())
         return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]
 
 

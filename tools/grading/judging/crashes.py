@@ -103,11 +103,14 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
         notes.append(f"It could not be started: {printable(result.error, _MAX_SCANNED_LENGTH)}.")
     elif result.ending in _ENDINGS:
         notes.append(_ENDINGS[result.ending])
-    if result.left == 1:
-        notes.append("It left 1 process running, which was killed.")
-    elif result.left:
-        notes.append(f"It left {result.left} processes running, which were killed.")
-    return notes
+    return [*notes, leftover_note(result.left)] if result.left else notes
+
+
+def leftover_note(count: int) -> str:
+    """Say that a program exited before this many of its processes."""
+    if count == 1:
+        return "It left 1 process running, which was killed."
+    return f"It left {count} processes running, which were killed."
 
 
 def notes_of_stderr(result: RunResult) -> list[str]:
