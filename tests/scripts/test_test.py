@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 from submissions import variants
 from support import forking
-from support.grades import SCRIPT, hand_in
+from support.grades import SCRIPT, hand_in, own_network
 
 from rpc.process_table import HAS_PROC
 from tools.dev.driver import LIMIT_SECONDS, ROOT
@@ -175,3 +175,34 @@ def test_leftover_processes_are_reported_once(tmp_path: Path, end: str, status: 
     program(tmp_path, f"import os\nos.system('sleep 600 &')\nmain(Plain())\n{end}")
     output = search(tmp_path, *OWN_SUITE, "--shrink-time", "0", status=status)
     assert len(re.findall("left .*process.* running", output)) == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("flags", "message", "hint"),
+    [
+        ("", "", "listening on port 7311."),
+        ("-E", "tcp :7311:", "listening on port 7311."),
+        ("-E", "", "is a server from an earlier run still listening?"),
+    ],
+)
+def test_old_server_holds_the_port(tmp_path: Path, flags: str, message: str, hint: str) -> None:
+    """With -E, Python doesn't report its ports, like another language. Without a get, the failure is a crash."""
+    master = f"""\
+import os, socket, sys
+try:
+    socket.create_server(("127.0.0.1", 7311))
+except OSError as error:
+    print({message!r}, os.strerror(error.errno), file=sys.stderr)
+print("a:ERR_KEY") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(script))
+"""
+    wrong = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
+    hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": "joinServer 0\n"})
+    server = (
+        "import socket, subprocess, sys\nwith socket.create_server(('127.0.0.1', 7311)): subprocess.run(sys.argv[1:])"
+    )
+    options = "--no-namespaces", "--jobs", "1", "--shrink-time", "0", "--master", f"{sys.executable} {flags} master.py"
+    argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options, "wrong.txt", "crash.txt"]
+    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
+    assert done.stdout.count(hint) == 2, done
+    assert ("SO_REUSEADDR" in done.stdout) == ("7311" not in hint)

@@ -30,6 +30,8 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.kind.headline}{frequency}{location}"
     yield printable(violation.message, 2000)
+    if run.hint not in violation.message:
+        yield run.hint
     if finding.repetitions > 1 and not finding.reproduced:
         yield "The script failed once but passed when it was repeated, so this is probably a race condition."
     if violation.kind is Kind.MISSING_ERR_DEP:

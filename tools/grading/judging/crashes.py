@@ -120,7 +120,7 @@ def notes_of_stderr(result: RunResult) -> list[str]:
     has_fatal_error = errors and not _is_only_logged(lines, errors[-1])
     last = _quote(lines, errors, len(errors) - 1) if has_fatal_error else _last_line(lines)
     notes = [result.hint] if result.hint else []
-    if _PORT_IN_USE.search(" ".join(first + last)):
+    if _PORT_IN_USE.search(" ".join(first + last)) and not result.port_taken:
         notes.append("A server that restarts on the same port must set SO_REUSEADDR before it calls bind.")
     if first and first[0] != last[0]:
         notes.append(f"First error on stderr: {'; '.join(first).removesuffix('.')}.")

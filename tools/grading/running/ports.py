@@ -34,6 +34,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from formats.text import listed
 from rpc.process_table import HAS_PROC
 from tools.grading.running.process_tree import open_files
 from tools.grading.running.sandbox import RunResult
@@ -107,7 +108,21 @@ class SharedPorts:
         self._inodes = inodes
 
     def run(self, program: object, attempt: Callable[[], RunResult]) -> RunResult:
-        """Call *attempt* to run a program, and again if earlier connections may have changed the result."""
+        """Call *attempt* to run a program, and again if earlier connections may have changed the result.
+
+        If it failed to bind, the result has a hint. Its own processes are gone by then, so any listener is another's.
+        """
+        result = self._run(program, attempt)
+        if not _failed_to_bind(result):
+            return result
+        taken = sorted(_with_listener(self._requested_ports() or _quoted_ports(result)))
+        if not taken:
+            return result._replace(hint="A port was in use; is a server from an earlier run still listening?")
+        ports = f"port{'s' if len(taken) > 1 else ''} {listed(map(str, taken))}"
+        hint = f"Another process is listening on {ports}. If it is a server from an earlier run, stop it and try again."
+        return result._replace(hint=hint, port_taken=True)
+
+    def _run(self, program: object, attempt: Callable[[], RunResult]) -> RunResult:
         before = _closed_connections()
         if program != self._program:
             self._program, self._ports, self._inherited = program, set(), before
@@ -126,14 +141,18 @@ class SharedPorts:
 
     def _release(self, before: set[_Socket]) -> set[int]:
         """Remove the closed connections on the run's ports. Return the fixed ports that Python tried to bind."""
-        requested: set[int] = set()
-        with suppress(OSError):  # The program has removed the folder.
-            requested = {int(name) for name in os.listdir(self._folder) if name.isdecimal()}
+        requested = self._requested_ports()
         self._ports |= requested
         for closed in _closed_connections() if self._ports else ():
             if closed.port in (requested if closed in before else self._ports):
                 _reset(closed)
         return requested
+
+    def _requested_ports(self) -> set[int]:
+        try:
+            return {int(name) for name in os.listdir(self._folder) if name.isdecimal()}
+        except OSError:  # The program has removed the folder.
+            return set()
 
     def _obstacles(self, result: RunResult, suspects: set[_Socket]) -> set[_Socket]:
         """Return those of the *suspects* that may have kept a run from binding its port."""
@@ -160,6 +179,20 @@ class SharedPorts:
 
 def _failed_to_bind(result: RunResult) -> bool:
     return any(map(_BIND_FAILED.search, (result.stdout, result.full_stderr)))
+
+
+def _quoted_ports(result: RunResult) -> set[int]:
+    """Return the ports in the messages about failed binds. Go and Node.js name them."""
+    lines = filter(_BIND_FAILED.search, result.stdout.splitlines() + result.full_stderr.splitlines())
+    return {int(port) for line in lines for port in re.findall(rb"(?::|port )(\d{4,5})\b", line)}
+
+
+def _with_listener(ports: set[int]) -> set[int]:
+    """Return those ports on which a process listens. Nothing connects to it."""
+    if HAS_PROC:
+        return ports & {found.port for found in _sockets() if found.listens}
+    addresses = IPv4Address("127.0.0.1"), IPv4Address(0)  # With SO_REUSEADDR, macOS refuses only the same address.
+    return {port for port in ports if port < 1 << 16 and any(_refuses_reuse(address, port) for address in addresses)}
 
 
 def _closed_connections() -> set[_Socket]:

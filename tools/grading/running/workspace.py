@@ -145,7 +145,8 @@ class Workspace:
             self._copy.discard()  # Other workers may need the space.
             folders.remove(self._folder)
             return failed_start(error)
-        return result._replace(hint=sandbox_hint(result, self._config.folder, self._config.inherit))
+        hint = sandbox_hint(result, self._config.folder, self._config.inherit)
+        return result._replace(hint=f"{result.hint} {hint}".strip())
 
     def _check_space(self, result: RunResult) -> None:
         """Raise OSError if the temporary folder is full, or was before the program removed its files."""
