@@ -26,6 +26,8 @@ from tools.grading.judging.write_order import WriteOrder, bits
 
 ERR_KEY, ERR_DEP = ERRORS
 
+OLD_DATA_HINT = "is a data file left over from an earlier run?"
+
 
 class Kind(Enum):
     """A kind of failure. Most are named after the guarantee that is violated."""
@@ -105,6 +107,7 @@ class GuaranteeChecker:
         self._predecessors: dict[int, _Access] = {}  # by write: what its client had last seen of the key
         self._writes_to: defaultdict[bytes, int] = defaultdict(int)  # a bit set for each key
         self._writes_of: dict[tuple[bytes, bytes], list[int]] = {}  # by key and value
+        self._values: set[bytes] = set()  # of all keys
         self._sessions: dict[tuple[int, bytes], tuple[int, _Access]] = {}  # a client's latest write or read of a key
         self._cached: dict[tuple[int, bytes], bytes | None] = {}  # by client and key; None if it could be any value
         self._dependencies: defaultdict[int, int] = defaultdict(int)  # what each client may require of a server
@@ -172,6 +175,7 @@ class GuaranteeChecker:
     def _put(self, put: _Access) -> None:
         write = self._order.add()
         self._puts.append(put)
+        self._values.add(put.value)
         self._writes_to[put.key] |= 1 << write
         self._writes_of.setdefault((put.key, put.value), []).append(write)
         self._spread.put(put.line, put.node, write)
@@ -220,7 +224,9 @@ class GuaranteeChecker:
                 return None
             return self._check_refusal(read) if read.value == ERR_DEP else self._rule_out(read, None)
         if not writes:
-            return _violation(Kind.VALIDITY, read, f"{read}, but no earlier put wrote that value to that key")
+            sentence = capital(f"{read}, but no earlier put wrote that value to that key")
+            ending = "." if read.value in self._values else f"; {OLD_DATA_HINT}"
+            return RunViolation(Kind.VALIDITY, read.line, sentence + ending)
         violations = [self._rule_out(read, write) for write in writes]
         return violations[-1] if all(violations) else None
 

@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.judging.case import ERRORS, Case
-from tools.grading.judging.guarantees import ERR_KEY, Kind, RunViolation
+from tools.grading.judging.guarantees import ERR_KEY, OLD_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.shared_checkers import Answer, AnswerCheck, Checkpoint, Reading, answer_checks
@@ -42,6 +42,9 @@ _MAX_EXAMINED_LINES = 200
 
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
+
+_NO_VALUE = re.compile(rb"(?i)none|null|nil|undefined|err.*")
+"""What programs print by mistake instead of ERR_KEY."""
 
 _Ends = dict[int, list[int]]
 """The positions at which each question's answer can end, in ascending order, by script line."""
@@ -201,13 +204,14 @@ class _OutputReader:
         reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
         if longer := [full for full in self._keys_with if len(value) > _SHOWN_LENGTH and full.startswith(value)]:
             reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
-        return _wrong_format(f"It printed '{printable(self._output.raw[position])}', but {reason}.", position)
+        ending = f"; {OLD_DATA_HINT}" if value.isalnum() and not (longer or _NO_VALUE.fullmatch(value)) else "."
+        return _wrong_format(f"It printed '{printable(self._output.raw[position])}', but {reason}{ending}", position)
 
     def _noise_problem(self, line: bytes) -> RunViolation:
         problem = f"It printed a line that is not an answer: '{printable(line)}'."
         entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line)
         if entry and entry[1].lower() not in map(bytes.lower, self._case.keys):
-            problem += f" The script has no key {printable(entry[1])}; is a data file left over from an earlier run?"
+            problem += f" The script has no key {printable(entry[1])}; {OLD_DATA_HINT}"
         return _wrong_format(problem, self._output.raw.index(line))
 
     # -- the guarantees ------------------------------------------------------------------------------------

@@ -34,3 +34,9 @@ def test_divergence_names_both_lines(conflicts: str) -> None:
     assert marked(b"x:a\nx:b\n", script=script, conflicts=conflicts).notes == (
         "After the stabilize in line 9, server 0 had x = a in line 10, but server 1 had x = b in line 11.",
     )
+
+
+@pytest.mark.parametrize(("value", "hint"), [(b"old", True), (b"b", True), (b"null", False), (b" ERR_KEY", False)])
+def test_value_from_nowhere_suggests_old_data(value: bytes, hint: bool) -> None:
+    result = marked(b"y:" + value, script=CUT + b"get 5 y\nput 5 y b", check="guarantees")
+    assert ("data file left over" in str((result.notes, result.differences))) == hint
