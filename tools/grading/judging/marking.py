@@ -14,7 +14,7 @@ from tools.grading.judging.allowed import AnswerLines
 from tools.grading.judging.case import Case
 from tools.grading.judging.crashes import crash_of, environment_cause, notes_of_ending, notes_of_stderr
 from tools.grading.judging.guarantees import Kind, RunViolation
-from tools.grading.judging.matching import Matched, lines_lost, match
+from tools.grading.judging.matching import Matched, divide, lines_lost, match, spans_as_printed
 from tools.grading.judging.output import ParsedOutput, with_keys
 from tools.grading.judging.patterns import as_setting, candidate_patterns
 from tools.grading.judging.readings import check_output
@@ -140,17 +140,12 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     finished = run.ending == "ended" and not crash and (bool(run.stdout.strip()) or not case.awaited)
     output = ParsedOutput(case, run.stdout)
     free = case.settings.order == "free"
-    matched = match(case.questions, output.answers, case.allowed, free, finished)
-    nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
-    total = sum(max(1, len(correct)) for correct in nearest) or 1
-    gained = int(finished and not case.questions) - len(matched.extra)
+    matched, nearest, gained, total = _align(case, output, finished)
     interrupted = _interrupted_answer(case, run, matched)
     differences = []
     rows = zip(case.questions, matched.answers, nearest, _unmatched(output, matched), strict=True)
     for number, (question, got, correct, (unmatched, more_unmatched)) in enumerate(rows):
-        score = _score(got, correct, free)
-        gained += score
-        if score < max(1, len(correct)):
+        if _score(got, correct, free) < max(1, len(correct)):
             alternatives = case.allowed.alternatives(nearest, number)
             expected = tuple(_format_answer([*answer.values()]) for answer in alternatives[:_MAX_ALTERNATIVES])
             why = tuple(_why(case, number, got, correct, finished))
@@ -174,6 +169,33 @@ def compare_output(case: Case, run: RunResult) -> Mark:
     if case.questions and case.settings.credit == "script" and not (differences or matched.extra):
         return result._replace(sole_fault=" ".join(notes))
     return result
+
+
+class _Scored(NamedTuple):
+    """A division of an output into answers, the nearest correct output, and the counts of a `Mark`."""
+
+    matched: Matched
+    nearest: tuple[AnswerLines, ...]
+    gained: int
+    total: int
+
+
+def _align(case: Case, output: ParsedOutput, finished: bool) -> _Scored:
+    """Divide an output for the best mark. Keep its stores as they were printed if that gives the same mark."""
+    free = case.settings.order == "free"
+
+    def score(matched: Matched) -> _Scored:
+        nearest = case.allowed.nearest([_by_key(case, *answer) for answer in enumerate(matched.answers)])
+        gained = sum(_score(got, correct, free) for got, correct in zip(matched.answers, nearest, strict=True))
+        gained += int(finished and not case.questions) - len(matched.extra)
+        return _Scored(matched, nearest, gained, sum(max(1, len(correct)) for correct in nearest) or 1)
+
+    best = score(match(case.questions, output.answers, case.allowed, free, finished))
+    spans = spans_as_printed(case.questions, output.answers, best.matched.spans)
+    if spans == best.matched.spans:
+        return best
+    printed = score(divide(case.questions, output.answers, case.allowed, spans, finished))
+    return printed if (printed.gained, printed.total) == (best.gained, best.total) else best
 
 
 def _interrupted_answer(case: Case, run: RunResult, matched: Matched) -> int | None:

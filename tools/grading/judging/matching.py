@@ -26,7 +26,7 @@ import math
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from heapq import heapify, heappop, heappush
-from itertools import accumulate, count
+from itertools import accumulate, count, groupby, pairwise
 from operator import or_
 from typing import Any, NamedTuple
 
@@ -58,6 +58,13 @@ def match(
     spans = _in_place(printed, allowed, free)
     if spans is None:
         spans = _Aligner(questions, printed, allowed, free, finished).best()
+    return divide(questions, printed, allowed, spans, finished)
+
+
+def divide(
+    questions: Sequence[Question], printed: Sequence[Line], allowed: Allowed, spans: list[_Span], finished: bool
+) -> Matched:
+    """Give each question the lines in its span."""
     found = Matched([], [], spans)
     last = 0
     for question, correct, (start, end) in zip(questions, allowed.lines, spans, strict=True):
@@ -69,6 +76,32 @@ def match(
         last = end
     found.extra.extend(line for _, line in printed[last:])
     return found
+
+
+def spans_as_printed(questions: Sequence[Question], printed: Sequence[Line], spans: list[_Span]) -> list[_Span]:
+    """Divide consecutive stores where their keys start over, if that gives the right number of stores."""
+    spans = [*spans]
+    for is_store, group in groupby(range(len(questions)), lambda number: questions[number].key is None):
+        numbers = [*group]
+        first, stop = numbers[0], numbers[-1] + 1
+        if is_store and len(numbers) > 1:
+            start, end = spans[first - 1][1] if first else 0, spans[stop][0] if stop < len(spans) else len(printed)
+            if starts := _store_starts([key for key, _ in printed[start:end]], len(numbers)):
+                spans[first:stop] = pairwise([*(start + index for index in starts), end])
+    return spans
+
+
+def _store_starts(keys: list[bytes], stores: int) -> Sequence[int]:
+    """Return where each store starts, if all have the same keys or all are sorted. Otherwise return nothing."""
+    if not keys or not all(keys):
+        return []
+    distinct = [*dict.fromkeys(keys)]
+    if keys == distinct * stores:
+        return range(0, len(keys), len(distinct))
+    starts = [0, *(index for index in range(1, len(keys)) if keys[index] <= keys[index - 1])]
+    runs = [set(keys[start:end]) for start, end in pairwise([*starts, len(keys)])]
+    are_separate = all(one & other for one, other in pairwise(runs))  # or else two may be one unsorted store
+    return starts if len(starts) == stores and are_separate else []
 
 
 _CorrectLines = Mapping[bytes, Collection[bytes | None]]

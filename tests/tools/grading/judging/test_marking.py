@@ -40,3 +40,17 @@ def test_divergence_names_both_lines(conflicts: str) -> None:
 def test_value_from_nowhere_suggests_old_data(value: bytes, hint: bool) -> None:
     result = marked(b"y:" + value, script=CUT + b"get 5 y\nput 5 y b", check="guarantees")
     assert ("data file left over" in str((result.notes, result.differences))) == hint
+
+
+@pytest.mark.parametrize(
+    ("order", "stores"),
+    [
+        ("sorted", ["v:c\nw:d\nx:b"] * 2),
+        ("free", ["w:d\nv:c\nx:b"] * 2),
+        ("sorted", ["w:d\nx:b", "v:c\nw:d\nx:b"]),
+    ],
+)
+def test_wrong_stores_are_quoted_as_printed(order: str, stores: list[str]) -> None:
+    script = CUT + b"put 5 w d\nput 6 v c\nput 6 x b\nprintStore 0\nprintStore 0"
+    result = marked("\n".join(stores).encode(), script=script, order=order)
+    assert [difference.got for difference in result.differences] == stores
