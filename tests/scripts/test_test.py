@@ -194,9 +194,9 @@ try:
     socket.create_server(("127.0.0.1", 7311))
 except OSError as error:
     print({message!r}, os.strerror(error.errno), file=sys.stderr)
-print("a:ERR_KEY") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(script))
+print("a:b") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bool(script))
 """
-    wrong = "joinServer 0\njoinClient 5 0\nput 5 a b\nget 5 a\n"
+    wrong = "joinServer 0\njoinClient 5 0\nget 5 a\nput 5 a b\n"
     hand_in(tmp_path, {"master.py": master, "wrong.txt": wrong, "crash.txt": "joinServer 0\n"})
     server = (
         "import socket, subprocess, sys\nwith socket.create_server(('127.0.0.1', 7311)): subprocess.run(sys.argv[1:])"
@@ -205,4 +205,4 @@ print("a:ERR_KEY") if "get 5 a" in (script := sys.stdin.read()) else sys.exit(bo
     argv = [*own_network(), sys.executable, "-c", server, *COMMAND, *options, "wrong.txt", "crash.txt"]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=10 * LIMIT_SECONDS, check=True)
     assert done.stdout.count(hint) == 2, done
-    assert ("SO_REUSEADDR" in done.stdout) == ("7311" not in hint)
+    assert ("SO_REUSEADDR" in done.stdout) == ("data file" in done.stdout) == ("7311" not in hint)
