@@ -198,7 +198,7 @@ def test_script_with_its_own_servers_starts_paused_among_others(tmp_path: Path, 
         first = terminal.do(f"run {script}")
         assert first[-2:] == ["k:ERR_KEY", "  5 > put 5 k v"]
         assert terminal.do(f"step {script}") == [
-            "(paused before line 1: this script starts its own servers, but some exist)",
+            "(paused before line 1; this script starts its own servers, but some exist)",
             "(step without a FILE uses the existing servers)",
             "(to start afresh, type reset and then step FILE again)",
         ]
