@@ -29,7 +29,7 @@ def heading(found: Outcomes) -> str:
     """Say how many outputs there are."""
     died = " and which server dies by itself" if found.deaths else ""
     if found.is_always_the_same and not found.gossip:
-        return "Gossip was off, so only one output was possible. For the outputs with gossip, try daadkvs outcomes."
+        return "Gossip was off. For its effect, try daadkvs outcomes."
     if found.is_always_the_same:
         return f"It prints the same, however gossip runs{died}."
     if found.is_complete:

@@ -22,7 +22,7 @@ def test_valid_verdict(page: Any) -> None:
     text_shown = page.locator("#verdict").inner_text()
     assert text_shown.split("\n\n") == [
         "✓ valid 24 commands checked",
-        "Gossip was off, so only one output was possible. For the outputs with gossip, try daadkvs outcomes.",
+        "Gossip was off. For its effect, try daadkvs outcomes.",
     ]
 
 
