@@ -32,7 +32,7 @@ UNREACHABLE = (errno.ETIMEDOUT, errno.EHOSTUNREACH, errno.ENETUNREACH, errno.ENE
 
 
 PROBE_SECONDS = 0.5
-"""The timeout for diagnostic calls and test connections."""
+"""The timeout for diagnostic calls and test connections, and for the watching thread to notice a lost agent."""
 
 
 class RemoteHost:
@@ -155,8 +155,9 @@ class RemoteHost:
             return True  # the agent will execute this call before any later one
         except transport.UnresponsiveError:
             return self.kill_agent()
-        except transport.CallError:
-            return True  # the agent is gone, and so are its children
+        except transport.CallError:  # the agent is gone, and so are its children
+            Deadline(PROBE_SECONDS).wait(self._disconnected.wait)  # `is_lost` decides how their deaths are reported
+            return True
 
     def exit_signal(self, pid: int) -> int:
         return exit_signal(self._agent, pid)

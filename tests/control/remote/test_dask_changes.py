@@ -113,6 +113,33 @@ def test_new_worker_hides_no_host(dask: LoopbackDask, tmp_path: Path) -> None:
         assert "shares a machine with beta" in refusal(master, 0)
 
 
+LATE_THREADS = """\
+import runpy, sys, threading, time
+
+def delay(frame, event, function):
+    if event == "c_return" and function.__qualname__ == "poll.poll":
+        time.sleep(0.1)
+
+threading.setprofile(delay)
+del sys.argv[0]
+runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+"""Runs a program whose background threads wake up late, as on a busy machine."""
+
+
+def test_deaths_name_a_terminated_host(dask: LoopbackDask) -> None:
+    """The main thread notices the deaths before the thread that watches the agent does."""
+    dask.do("start alpha")
+    with MasterProcess(*dask.options, begin=(sys.executable, "-c", LATE_THREADS, str(ROOT / "master.py"))) as master:
+        assert master.do("joinServer 0\njoinClient 5 0") == (b"", [])
+        (agent,) = dask.agents()
+        processes = [agent, *process_table.children(agent)]
+        os.kill(agent, signal.SIGTERM)
+        wait_until(lambda: all(state(pid) in "ZXx" for pid in processes), "the exit of the host's processes")
+        deaths = master.do("stabilize").errors
+        assert deaths == [f"stabilize: {member} died with its host, alpha" for member in ("server 0", "client 5")]
+
+
 def test_paused_workers(dask: LoopbackDask) -> None:
     no_workers = f"error: {dask.address}: this cluster has no workers"
     assert run("", *dask.options).errors == [no_workers]
