@@ -93,9 +93,12 @@ class DataDirectory:
         self._lock.release()
 
     def is_gone(self) -> bool:
-        """Check whether the directory has been deleted or moved, even if another one has taken its place."""
+        """Check whether the directory has been deleted or moved, even if another one has taken its place.
+
+        A pooled file system may give an intact directory a new inode number, so our lock file identifies it too.
+        """
         try:
-            return not os.path.samestat(self._identity, self.path.stat())
+            return not (os.path.samestat(self._identity, self.path.stat()) or self._lock.is_at(self.path / "lock"))
         except OSError as error:
             return isinstance(error, FileNotFoundError | NotADirectoryError)
 

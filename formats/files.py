@@ -159,6 +159,13 @@ class Lock:
             return False
         return True
 
+    def is_at(self, path: Path) -> bool:
+        """Check whether *path* leads to this lock's file."""
+        try:
+            return os.path.samestat(os.fstat(self._fd), path.stat())
+        except OSError:
+            return False
+
     def read(self) -> bytes:
         """Return the short note that `write` has left in the file. Raises OSError."""
         return os.pread(self._fd, 100, 0)

@@ -22,6 +22,16 @@ def test_new_clock_is_zero(tmp_path: Path) -> None:
     assert DataDirectory(tmp_path / "new" / "data").read_clock() == 0
 
 
+@pytest.mark.parametrize(("transfer", "is_gone"), [(os.rename, False), (shutil.copy, True)])
+def test_directory_with_a_new_inode_is_known_by_its_lock(tmp_path, transfer, is_gone):
+    data = DataDirectory(tmp_path / "data")
+    old = data.path.rename(tmp_path / "old")
+    data.path.mkdir()
+    assert data.is_gone()
+    transfer(old / "lock", data.path / "lock")
+    assert data.is_gone() == is_gone
+
+
 def test_clock_of_a_replacement_is_left_alone(tmp_path: Path) -> None:
     first = DataDirectory(tmp_path / "data")
     shutil.rmtree(first.path)
