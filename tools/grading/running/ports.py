@@ -115,9 +115,12 @@ class SharedPorts:
         result = self._run(program, attempt)
         if not _failed_to_bind(result):
             return result
-        taken = sorted(_with_listener(self._requested_ports() or _quoted_ports(result)))
-        if not taken:
+        wanted = self._requested_ports() or _quoted_ports(result)
+        if not wanted:
             return result._replace(hint="A port was in use; is a server from an earlier run still listening?")
+        taken = sorted(_with_listener(wanted))
+        if not taken:
+            return result._replace(hint="A port was in use.")
         ports = f"port{'s' if len(taken) > 1 else ''} {listed(map(str, taken))}"
         hint = f"Another process is listening on {ports}. If it is a server from an earlier run, stop it and try again."
         return result._replace(hint=hint, port_taken=True)

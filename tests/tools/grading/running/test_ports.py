@@ -96,6 +96,12 @@ def test_connections_from_the_shell_are_removed(tests: Path, tmp_path: Path) -> 
     assert "ann: 2 of 3" in done.stdout and not done.stderr
 
 
+def test_free_port_suggests_no_old_server(tests: Path, tmp_path: Path) -> None:
+    ann = hand_in(tmp_path / "ann", {"master.py": store()})
+    done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=own_network())
+    assert "SO_REUSEADDR" in done.stdout and "earlier run" not in done.stdout
+
+
 @pytest.mark.parametrize("address", ["127.0.0.2", "::"])
 def test_listener_at_another_address_is_no_obstacle(tests: Path, tmp_path: Path, address: str) -> None:
     """The listener on :: accepts only IPv6."""
