@@ -12,6 +12,9 @@ history.
 
 A get does depend on other keys, through ERR_DEP, so it needs a checker for each reading. But its answer names its key,
 which leaves few readings.
+
+A shared checker can't advance, so its stand-ins must learn all the stores since then again for each new one. Once those
+stores outnumber the readings, a checker for each reading is cheaper.
 """
 
 from __future__ import annotations
@@ -27,6 +30,9 @@ from tools.grading.judging.guarantees import GuaranteeChecker
 
 Answer = dict[bytes, bytes]
 """Values by key."""
+
+_FEW_STORES = 5
+"""Readings share a checker for at least this many stores, however few the readings are."""
 
 
 class Checkpoint:
@@ -77,8 +83,9 @@ def answer_checks(case: Case, readings: Sequence[Reading], line: int) -> list[An
         checkpoint = reading.checkpoint
         if users[checkpoint] > 1 and command.name == "printStore":
             stores = tuple(number for number in reading.answers if number >= checkpoint.next_line)
-            groups.setdefault((checkpoint, stores), {})[index] = reading
-            continue
+            if len(stores) <= max(_FEW_STORES, len(readings)):
+                groups.setdefault((checkpoint, stores), {})[index] = reading
+                continue
         if users[checkpoint] > 1:
             reading = reading._replace(checkpoint=deepcopy(checkpoint))
         checker = reading.checkpoint.advance(case, reading.answers, line)

@@ -51,6 +51,18 @@ def test_cost_of_consecutive_stores(lost: int, growth: float) -> None:
     assert count_calls(40) < growth * count_calls(20)
 
 
+def test_cost_of_many_small_stores() -> None:
+    """Two readings stay valid to the end, because either of the first two stores may be the empty one."""
+
+    def count_calls(stores: int) -> int:
+        script = START + b"joinServer 2\nput 5 x a\nprintStore 1\nprintStore 2" + b"\nprintStore 0" * stores
+        with cProfile.Profile() as profile:
+            assert marked(b"x:a\n" * (1 + stores), script=script, check="guarantees").correct
+        return sum(entry.callcount for entry in profile.getstats())
+
+    assert count_calls(80) < 2.5 * count_calls(40)
+
+
 def test_each_reading_remembers_its_own_stores() -> None:
     """Once server 1 has shown a key, it must keep it."""
     script = START + b"put 5 x a\nput 5 y b" + b"\nprintStore 1" * 4
