@@ -9,7 +9,7 @@ from pathlib import Path
 from formats.output_paths import check_outputs
 from formats.text import printable
 from tools.grading.bug_search.search import STDIN_HINT, Finding
-from tools.grading.judging.guarantees import OLD_DATA_HINT, Kind
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 from tools.grading.judging.output import ParsedOutput, read_lines
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.verdict import check_run
@@ -30,7 +30,7 @@ def describe(finding: Finding, location: str) -> Iterator[str]:
     frequency = f" (reproduced {finding.reproduced} of {finding.repetitions} times)" if finding.repetitions > 1 else ""
     yield f"{violation.kind.headline}{frequency}{location}"
     message = printable(violation.message, 2000)
-    yield message.replace(f"; {OLD_DATA_HINT}", ".") if run.port_taken else message  # the old server has the old data
+    yield message.replace(f"; {UNKNOWN_DATA_HINT}", ".") if run.port_taken else message  # the cause is known
     if run.hint not in violation.message:
         yield run.hint
     if finding.repetitions > 1 and not finding.reproduced:

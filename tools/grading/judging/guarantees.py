@@ -26,7 +26,7 @@ from tools.grading.judging.write_order import WriteOrder, bits
 
 ERR_KEY, ERR_DEP = ERRORS
 
-OLD_DATA_HINT = "is a data file left over from an earlier run?"
+UNKNOWN_DATA_HINT = "did the program alter what was put, or is a server or a data file left over from an earlier run?"
 
 
 class Kind(Enum):
@@ -225,7 +225,7 @@ class GuaranteeChecker:
             return self._check_refusal(read) if read.value == ERR_DEP else self._rule_out(read, None)
         if not writes:
             sentence = capital(f"{read}, but no earlier put wrote that value to that key")
-            ending = "." if read.value in self._values else f"; {OLD_DATA_HINT}"
+            ending = "." if read.value in self._values else f"; {UNKNOWN_DATA_HINT}"
             return RunViolation(Kind.VALIDITY, read.line, sentence + ending)
         violations = [self._rule_out(read, write) for write in writes]
         return violations[-1] if all(violations) else None

@@ -29,7 +29,7 @@ from typing import NamedTuple
 
 from formats.text import printable
 from tools.grading.judging.case import ERRORS, Case
-from tools.grading.judging.guarantees import ERR_KEY, OLD_DATA_HINT, Kind, RunViolation
+from tools.grading.judging.guarantees import ERR_KEY, UNKNOWN_DATA_HINT, Kind, RunViolation
 from tools.grading.judging.output import ParsedOutput
 from tools.grading.judging.patterns import resemble_answers
 from tools.grading.judging.shared_checkers import Answer, AnswerCheck, Checkpoint, Reading, answer_checks
@@ -204,14 +204,14 @@ class _OutputReader:
         reason = f"'{printable(value)}' is not ERR_KEY, ERR_DEP or a value from the script"
         if longer := [full for full in self._keys_with if len(value) > _SHOWN_LENGTH and full.startswith(value)]:
             reason = f"that is only the first {len(value):,} of the value's {len(longer[0]):,} characters"
-        ending = f"; {OLD_DATA_HINT}" if value.isalnum() and not (longer or _NO_VALUE.fullmatch(value)) else "."
+        ending = f"; {UNKNOWN_DATA_HINT}" if value.isalnum() and not (longer or _NO_VALUE.fullmatch(value)) else "."
         return _wrong_format(f"It printed '{printable(self._output.raw[position])}', but {reason}{ending}", position)
 
     def _noise_problem(self, line: bytes) -> RunViolation:
         problem = f"It printed a line that is not an answer: '{printable(line)}'."
         entry = re.fullmatch(rb"([A-Za-z0-9]+):[A-Za-z0-9]+", line)
         if entry and entry[1].lower() not in map(bytes.lower, self._case.keys):
-            problem += f" The script has no key {printable(entry[1])}; {OLD_DATA_HINT}"
+            problem += f" The script has no key {printable(entry[1])}; {UNKNOWN_DATA_HINT}"
         return _wrong_format(problem, self._output.raw.index(line))
 
     # -- the guarantees ------------------------------------------------------------------------------------

@@ -37,9 +37,10 @@ def test_divergence_names_both_lines(conflicts: str) -> None:
 
 
 @pytest.mark.parametrize(("value", "hint"), [(b"old", True), (b"b", True), (b"null", False), (b" ERR_KEY", False)])
-def test_value_from_nowhere_suggests_old_data(value: bytes, hint: bool) -> None:
+def test_value_from_nowhere_suggests_all_causes(value: bytes, hint: bool) -> None:
     result = marked(b"y:" + value, script=CUT + b"get 5 y\nput 5 y b", check="guarantees")
-    assert ("data file left over" in str((result.notes, result.differences))) == hint
+    feedback = str((result.notes, result.differences))
+    assert [cause in feedback for cause in ("alter", "a server", "a data file")] == [hint] * 3
 
 
 @pytest.mark.parametrize(

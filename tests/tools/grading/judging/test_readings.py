@@ -8,7 +8,7 @@ import pytest
 from support.cases import CORRECT, marked
 
 from tools.grading.judging import readings
-from tools.grading.judging.guarantees import Kind
+from tools.grading.judging.guarantees import UNKNOWN_DATA_HINT, Kind
 
 START = b"joinServer 0\njoinServer 1\njoinClient 5 0\n"
 
@@ -97,7 +97,7 @@ def test_answers_without_keys() -> None:
         (b"a:red\nb=big\n", "the next output is 'b=big'."),
         (CORRECT + b"b:big\n", "more answers than the script asks for, such as 'b:big'."),
         (CORRECT + b"bye\n", "a line that is not an answer: 'bye'."),
-        (CORRECT + b"old:value\n", "The script has no key old; is a data file left over from an earlier run?"),
+        (CORRECT + b"old:value\n", f"The script has no key old; {UNKNOWN_DATA_HINT}"),
         (CORRECT.replace(b"ERR_KEY", b"None"), "'None' is not ERR_KEY, ERR_DEP or a value from the script."),
     ],
 )
