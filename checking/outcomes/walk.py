@@ -38,106 +38,134 @@ class Outputs(NamedTuple):
 def find_outputs(scenario: Scenario, limit: int, steps: int) -> Outputs:
     """Return all outputs, or some examples if there are more than *limit* or the *steps* run out."""
     walk = _Walk(scenario, steps)
-    for index, step in walk.open_steps():
-        after: _Frontier = {}
-        try:
-            is_complete = _fill(after, walk.successors(step), limit)
-        except BudgetExhaustedError:
-            is_complete = False
-            if _count_distinct(after) < _count_distinct(walk.frontier):
-                return walk.examples(start=index)
-        walk.frontier = after
-        if not is_complete:
-            return walk.examples(start=index + 1)
-    return Outputs(walk.outputs(), True, len(walk.frontier))
+    while step := walk.run_to_open_step():
+        if not walk.branch(step, limit):
+            return walk.examples()
+    outputs = walk.outputs()
+    return Outputs(outputs, True, len(outputs))
 
 
 def can_print(scenario: Scenario, stdout: bytes, steps: int) -> bool | None:
-    """Search for one output. Return None if that is inconclusive.
-
-    Whenever the *steps* run out, the search goes on greedily from a few states, with a new budget. It can then still
-    find the output, but can't rule it out.
-    """
+    """Search for one output. Return None if that is inconclusive, because the *steps* have run out."""
     walk = _Walk(scenario, steps, wanted=tuple(io.BytesIO(stdout)))
-    is_greedy = False
-    for _, step in walk.open_steps():
-        after: _Frontier = {}
-        try:
-            _fill(after, walk.successors(step, is_greedy))
-        except BudgetExhaustedError:
-            after, is_greedy, walk.budget.left = {}, True, steps
-            walk.frontier = {printed: {state: None} for printed, state in walk.sample(EXAMPLES)}
-            try:
-                _fill(after, walk.successors(step, is_greedy))
-            except BudgetExhaustedError:
-                return None
-        walk.frontier = after
+    try:
+        while step := walk.run_to_open_step():
+            walk.follow(step)
+    except BudgetExhaustedError:
+        return None
     if stdout in walk.outputs():
         return True
-    return None if is_greedy else False
+    return None if walk.is_greedy else False
 
 
 class _Walk:
-    """The reachable states at one point of a script. With *wanted*, only those that have printed a prefix of it."""
+    """The reachable states at one point of a script. With *wanted*, only those that have printed a prefix of it.
+
+    A step is *open* if it may have several answers. `run_to_open_step` stops before each one, and `branch` or `follow`
+    executes it.
+    """
 
     def __init__(self, scenario: Scenario, steps: int, wanted: Lines | None = None) -> None:
         plan = scenario.plan
-        self.budget = Budget(steps)
-        self.frontier: _Frontier = {(): {SearchState(): None}}
+        self.is_greedy = False
+        """Whether `follow` has dropped states. The walk can then still find an output, but can't rule it out."""
+        self._full_budget = steps
+        self._budget = Budget(steps)
+        self._position = 0  # the index of the next step
+        self._frontier: _Frontier = {(): {SearchState(): None}}
         self._common: list[bytes] = []  # output that all states share; the prefixes of the frontier continue from it
         self._scenario = scenario
         self._wanted = wanted
         self._projection = scenario.projection(live_puts(plan, scenario.open_keys))
         self._sessions = [(s.client, s.key) for s in plan.steps if isinstance(s, Get) and scenario.open_keys(s)]
-        self._search = OutcomeSearch(self._projection, self.budget, self._sessions, keep_past=True)
+        self._search = OutcomeSearch(self._projection, self._budget, self._sessions, keep_past=True)
 
-    def open_steps(self) -> Iterator[tuple[int, Get | Print]]:
-        """Yield each step that may have several answers, with its index, and execute the steps in between.
+    # -- transitions ---------------------------------------------------------------------------------------
 
-        The caller executes the open steps, by replacing the frontier.
-        """
+    def run_to_open_step(self) -> Get | Print | None:
+        """Execute the steps before the next open one, and return that step. Return None at the end of the script."""
+        steps = self._scenario.plan.steps
         fixed: list[PlanStep] = []
-        for index, step in enumerate(self._scenario.plan.steps):
+        while self._position < len(steps):
+            step = steps[self._position]
             if isinstance(step, Get | Print) and self._scenario.open_keys(step):
                 self._print(fixed)
                 self._advance(fixed)
-                fixed = []
-                yield index, step
-            else:
-                fixed.append(step)
+                return step
+            fixed.append(step)
+            self._position += 1
         self._print(fixed)
+        return None
+
+    def branch(self, step: Get | Print, limit: int) -> bool:
+        """Execute an open step in every way. Return False if the budget runs out or the outputs exceed *limit*.
+
+        A step that the budget cuts short is undone, unless it has found at least as many outputs as were known before.
+        """
+        after: _Frontier = {}
+        try:
+            is_complete = _fill(after, self._successors(step), limit)
+        except BudgetExhaustedError:
+            if _count_distinct(after) < _count_distinct(self._frontier):
+                return False
+            is_complete = False
+        self._finish_step(after)
+        return is_complete
+
+    def follow(self, step: Get | Print) -> None:
+        """Execute an open step, greedily if the budget runs out. Raises BudgetExhaustedError if that fails too."""
+        after: _Frontier = {}
+        try:
+            _fill(after, self._successors(step))
+        except BudgetExhaustedError:
+            after.clear()
+            self._turn_greedy()
+            _fill(after, self._successors(step))
+        self._finish_step(after)
+
+    def _turn_greedy(self) -> None:
+        """Keep only a few states, and renew the budget."""
+        self.is_greedy = True
+        self._budget.left = self._full_budget
+        self._frontier = {printed: {state: None} for printed, state in self._sample(EXAMPLES)}
+
+    def _finish_step(self, frontier: _Frontier) -> None:
+        self._frontier = frontier
+        self._position += 1
 
     def _print(self, fixed: Sequence[PlanStep]) -> None:
         """Append the output of steps that have only one possible result to every prefix."""
         lines = tuple(line for step in fixed for line in self._scenario.output(step, ()))
-        extended = ((printed + lines, states) for printed, states in self.frontier.items())
-        self.frontier = {printed: states for printed, states in extended if self._is_wanted(printed)}
-        if len(self.frontier) == 1:
-            printed, states = self.frontier.popitem()
+        extended = ((printed + lines, states) for printed, states in self._frontier.items())
+        self._frontier = {printed: states for printed, states in extended if self._is_wanted(printed)}
+        if len(self._frontier) == 1:
+            printed, states = self._frontier.popitem()
             self._common += printed
-            self.frontier = {(): states}
+            self._frontier = {(): states}
 
     def _advance(self, fixed: Sequence[PlanStep]) -> None:
         """Apply steps that have only one possible result to every state."""
         for step in filter(self._search.tracks, fixed):
-            self.frontier = {
+            self._frontier = {
                 printed: {after: None for state in states for after, _ in self._results(self._search, state, step)}
-                for printed, states in self.frontier.items()
+                for printed, states in self._frontier.items()
             }
+
+    # -- queries -------------------------------------------------------------------------------------------
 
     def _is_wanted(self, printed: Lines) -> bool:
         start = len(self._common)
         return self._wanted is None or self._wanted[start : start + len(printed)] == printed
 
-    def successors(self, step: Get | Print, is_greedy: bool = False) -> Iterator[tuple[Lines, SearchState]]:
-        """Yield each prefix and state after a step, or only the first for each state. Raises BudgetExhaustedError."""
-        for printed, states in self.frontier.items():
+    def _successors(self, step: Get | Print) -> Iterator[tuple[Lines, SearchState]]:
+        """Yield each prefix and state after a step; if greedy, only one per state. Raises BudgetExhaustedError."""
+        for printed, states in self._frontier.items():
             for state in states:
                 for successor, versions in self._results(self._search, state, step):
                     total = printed + self._scenario.output(step, versions)
                     if self._is_wanted(total):
                         yield total, successor
-                        if is_greedy:
+                        if self.is_greedy:
                             break
 
     def _results(
@@ -156,25 +184,25 @@ class _Walk:
 
     def outputs(self) -> dict[bytes, SearchState]:
         """Return everything that can have been printed so far, each with its simplest state."""
-        return {b"".join((*self._common, *printed)): _simplest(states) for printed, states in self.frontier.items()}
+        return {b"".join((*self._common, *printed)): _simplest(states) for printed, states in self._frontier.items()}
 
-    def sample(self, count: int) -> list[tuple[Lines, SearchState]]:
+    def _sample(self, count: int) -> list[tuple[Lines, SearchState]]:
         """Return roughly *count* prefixes, including the first, each with its simplest state."""
-        some = list(self.frontier.items())[:: max(1, len(self.frontier) // count)]
+        some = list(self._frontier.items())[:: max(1, len(self._frontier) // count)]
         return [(printed, _simplest(states)) for printed, states in some]
 
-    def examples(self, start: int) -> Outputs:
-        """Complete a few prefixes without adding exchanges. *start* is the index of the next step."""
+    def examples(self) -> Outputs:
+        """Complete a few prefixes without adding exchanges."""
         search = OutcomeSearch(self._projection, Budget(math.inf), self._sessions, keep_past=True, max_exchanges=0)
         count = max(1, min(EXAMPLES, STEPS_FOR_EXAMPLES // self._scenario.size))
         outputs: dict[bytes, SearchState] = {}
-        for printed, simplest in self.sample(count):
+        for printed, simplest in self._sample(count):
             lines, state = [*self._common, *printed], simplest
-            for step in self._scenario.plan.steps[start:]:
+            for step in self._scenario.plan.steps[self._position :]:
                 state, versions = next(self._results(search, state._replace(limits=()), step))
                 lines += self._scenario.output(step, versions)
             outputs.setdefault(b"".join(lines), state)
-        return Outputs(outputs, False, max(_count_distinct(self.frontier), len(outputs)))
+        return Outputs(outputs, False, max(_count_distinct(self._frontier), len(outputs)))
 
 
 def _fill(frontier: _Frontier, successors: Iterable[tuple[Lines, SearchState]], limit: float = math.inf) -> bool:
