@@ -95,7 +95,7 @@ MUTANTS = [
     Mutant(
         "all readings ask the same stand-in",
         "tools/grading/judging/shared_checkers.py",
-        "checks[numbers[indexes[key]]]",
+        "checks[choice[key]]",
         "checks[0]",
         fails(
             "tools/grading/judging/test_readings.py::test_each_reading_remembers_its_own_stores", "assert verdicts =="

@@ -31,6 +31,12 @@ from tools.grading.judging.guarantees import GuaranteeChecker
 Answer = dict[bytes, bytes]
 """Values by key."""
 
+_History = tuple[bytes | None, ...]
+"""A key's value in each of several stores, or None where it is missing."""
+
+_Numbering = dict[bytes, dict[_History, int]]
+"""Key -> history -> the number of the stand-in that learns it."""
+
 _FEW_STORES = 5
 """Readings share a checker for at least this many stores, however few the readings are."""
 
@@ -97,26 +103,44 @@ def answer_checks(case: Case, readings: Sequence[Reading], line: int) -> list[An
 
 def _stand_in_checks(case: Case, readings: list[Reading], stores: Sequence[int], line: int) -> Iterator[AnswerCheck]:
     """Yield the checks of readings that share a checkpoint, and have since read the answers to the same *stores*."""
-    histories: dict[bytes, dict[tuple[bytes | None, ...], int]] = {key: {} for key in case.keys}  # with their numbers
-    choices = []  # for each reading, the number of each key's history
-    for reading in readings:
-        rows = zip(histories, *(map(reading.answers[store].get, histories) for store in stores), strict=True)
-        choices.append(
-            [known.setdefault(row[1:], len(known)) for known, row in zip(histories.values(), rows, strict=True)]
-        )
-    count = max(map(len, histories.values()), default=1)
+    numbering: _Numbering = {key: {} for key in case.keys}
+    choices = [_choose_stand_ins(reading, stores, numbering) for reading in readings]
+    checkpoint = readings[0].checkpoint
+    stand_ins = [deepcopy(checkpoint).advance(case, answers, line) for answers in _answers_to_learn(stores, numbering)]
+    checks = [cache(partial(stand_in.is_wrong, line, case.commands[line])) for stand_in in stand_ins]
+
+    def ask_stand_in(choice: dict[bytes, int], key: bytes, value: bytes) -> bool:
+        return checks[choice[key]](key, value)
+
+    for reading, choice in zip(readings, choices, strict=True):
+        yield AnswerCheck(reading, stand_ins[0].keys, partial(ask_stand_in, choice))
+
+
+def _choose_stand_ins(reading: Reading, stores: Sequence[int], numbering: _Numbering) -> dict[bytes, int]:
+    """Return the number of the stand-in that a reading asks about each key. New histories are added to *numbering*."""
+    choice = {}
+    for key, history in _find_histories(reading, stores, numbering.keys()):
+        numbers = numbering[key]
+        choice[key] = numbers.setdefault(history, len(numbers))
+    return choice
+
+
+def _find_histories(
+    reading: Reading, stores: Sequence[int], keys: Collection[bytes]
+) -> Iterator[tuple[bytes, _History]]:
+    """Pair each key with its history in a reading."""
+    values_by_store = [map(reading.answers[store].get, keys) for store in stores]
+    values_by_key = zip(*values_by_store, strict=True) if stores else [()] * len(keys)
+    return zip(keys, values_by_key, strict=True)
+
+
+def _answers_to_learn(stores: Sequence[int], numbering: _Numbering) -> list[dict[int, Answer]]:
+    """Return each stand-in's answers to the *stores*: the first history of every key, then the second, and so on."""
+    count = max(map(len, numbering.values()), default=1)
     answers: list[dict[int, Answer]] = [{store: {} for store in stores} for _ in range(count)]
-    for key, known in histories.items():
-        for history, number in known.items():
+    for key, numbers in numbering.items():
+        for history, number in numbers.items():
             for store, value in zip(stores, history, strict=True):
                 if value is not None:
                     answers[number][store][key] = value
-    stand_ins = [deepcopy(readings[0].checkpoint).advance(case, own, line) for own in answers]
-    checks = [cache(partial(checker.is_wrong, line, case.commands[line])) for checker in stand_ins]
-    indexes = {key: index for index, key in enumerate(histories)}
-
-    def is_wrong(numbers: list[int], key: bytes, value: bytes) -> bool:
-        return checks[numbers[indexes[key]]](key, value)
-
-    for reading, numbers in zip(readings, choices, strict=True):
-        yield AnswerCheck(reading, stand_ins[0].keys, partial(is_wrong, numbers))
+    return answers
