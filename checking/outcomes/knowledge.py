@@ -270,12 +270,16 @@ class PathFinder:
 
     def to(self, server: int, time: int, above: int) -> Iterator[Chain]:
         """Yield the paths worth trying that deliver a version newer than *above* to *server* before *time*."""
-        if self._projection.gossip:
+        if self._projection.gossip and self._is_written_by(time - 1, above):
             yield from self._before(_Suffix((server,), time - 1), above)
+
+    def _is_written_by(self, time: int, above: int) -> bool:
+        """Return whether a version newer than *above* exists at *time*."""
+        return self._projection.first_above(self._key, above) <= time
 
     def _before(self, end: _Suffix, above: int) -> Iterator[Chain]:
         """Yield the paths that finish with *end*."""
-        if len(end.path) > self._longest or self._projection.first_above(self._key, above) > end.until:
+        if len(end.path) > self._longest:
             return
         for source, intervals in self._links.get(end.path[-1], {}).items():
             if source not in end.path:
@@ -297,9 +301,10 @@ class PathFinder:
             if version > above and (self._with_surplus or version not in found):
                 yield self._restrict(end.prepend(exchange, interval).exchanges, version)
             found.add(version)
-            exchange = ScheduledExchange(source, last, target, received)
-            if last > interval.start and self._is_needed(exchange, end):
-                yield from self._before(end.prepend(exchange, interval), max(above, version))
+            if last > interval.start and self._is_written_by(last, max(above, version)):
+                exchange = ScheduledExchange(source, last, target, received)
+                if self._is_needed(exchange, end):
+                    yield from self._before(end.prepend(exchange, interval), max(above, version))
 
     def _is_needed(self, exchange: ScheduledExchange, end: _Suffix) -> bool:
         """Return False if the source could skip this hop and send directly to the next target at the same times."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import io
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import lru_cache, partial
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -22,6 +23,9 @@ EXAMPLES = 20
 
 STEPS_FOR_EXAMPLES = 50_000
 """The budget for completing examples, at one step per command and answer. A long script may get only one."""
+
+_CACHED_LINES = 1_000_000
+"""Roughly how many lines of a step's outputs are cached. Many states print the same store."""
 
 _Frontier = dict[Lines, dict[SearchState, None]]
 """Output prefix -> the states in which it has been printed, as an ordered set."""
@@ -159,10 +163,12 @@ class _Walk:
 
     def _successors(self, step: Get | Print) -> Iterator[tuple[Lines, SearchState]]:
         """Yield each prefix and state after a step; if greedy, only one per state. Raises BudgetExhaustedError."""
+        cache_size = 1 + _CACHED_LINES // len(self._scenario.plan.puts)  # a store has at most one line per put
+        output = lru_cache(cache_size)(partial(self._scenario.output, step))
         for printed, states in self._frontier.items():
             for state in states:
                 for successor, versions in self._results(self._search, state, step):
-                    total = printed + self._scenario.output(step, versions)
+                    total = printed + output(versions)
                     if self._is_wanted(total):
                         yield total, successor
                         if self.is_greedy:

@@ -1,6 +1,7 @@
 """Whichever budget runs out, the analysis ends with a true result. `--seeds 600` tries 6,000 scripts."""
 
 import cProfile
+from collections import Counter
 from itertools import combinations
 from random import Random
 
@@ -115,3 +116,26 @@ def test_search_stops_once_the_list_is_incomplete(deaths):
         return sum(entry.callcount for entry in profile.getstats())
 
     assert calls(40) <= 5 * calls(20)
+
+
+def calls_with_a_kill(stable_keys):
+    """Count the calls by function for a store that has few possible contents, but many schedules for each."""
+    script = cluster(5) + "".join(f"put 10 old{n} v\n" for n in range(stable_keys)) + "stabilize\n"
+    script += "".join(f"put {10 + n % 5} k{n} v\n" for n in range(50)) + "killServer 4\nstabilize\nprintStore 0\n"
+    with cProfile.Profile() as profile:
+        assert outcomes(script.encode(), steps=20_000).at_least > 1
+    calls = Counter()
+    for entry in profile.getstats():
+        calls[getattr(entry.code, "co_qualname", entry.code)] += entry.callcount
+    return calls
+
+
+@pytest.mark.long
+def test_paths_that_begin_before_the_put_are_not_built():
+    calls = calls_with_a_kill(0)
+    assert calls["_Suffix.prepend"] < calls["PathFinder._over"]
+
+
+@pytest.mark.long
+def test_stable_keys_are_not_printed_again_for_each_schedule():
+    assert calls_with_a_kill(500).total() < 1.5 * calls_with_a_kill(0).total()
