@@ -120,7 +120,11 @@ def _parser(program: str | None) -> argparse.ArgumentParser:
         metavar="FILE",
         help="the zip file to write (default: %(default)s)",
     )
-    add("--master", metavar="COMMAND", help="the command that starts a submission (default: ./master or master.py)")
+    add(
+        "--master",
+        metavar="COMMAND",
+        help="the command that starts a submission; no shell is used (default: ./master or master.py)",
+    )
     add(
         "--requirements", type=Path, metavar="FILE", help="a pip requirements file of packages that submissions may use"
     )
