@@ -69,3 +69,11 @@ def test_backup_of_a_symlink_has_the_data(tmp_path: Path) -> None:
     assert succeeds(BACK_UP, tmp_path)
     shutil.rmtree(tmp_path / "disk")
     assert (tmp_path / "backup" / "log").read_text() == "good"
+
+
+@both_directions
+def test_destination_on_another_disk(tmp_path: Path, recipe: str, source: str, target: str) -> None:
+    hand_in(tmp_path, {f"{source}/log": "new", f"disk/{target}/log": "old"})
+    (tmp_path / target).symlink_to(f"disk/{target}")
+    assert succeeds(recipe.replace(source, f"'{tmp_path / source}'"), tmp_path / "disk")
+    assert (tmp_path / target).is_symlink() and (tmp_path / target / "log").read_text() == "new"
