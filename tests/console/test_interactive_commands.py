@@ -174,8 +174,8 @@ def test_script_runs_if_it_cannot_be_copied(tmp_path: Path) -> None:
 
 
 def test_long_comments_wrap(tmp_path: Path) -> None:
-    script = write_script(tmp_path, f"# {'all of this is said ' * 10}\n")
     with Terminal(tmp_path) as terminal:
+        script = write_script(tmp_path, f"# {'all of this is said ' * (terminal.screen.columns // 20 + 1)}\n")
         first, second = terminal.do(f"run {script}")
         assert first.startswith("  1 # all of this")
         assert second.startswith("    # ")

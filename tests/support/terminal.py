@@ -59,8 +59,9 @@ class Terminal:
         for package in OPTIONAL:  # the prompt looks different without them
             import_module(package)
         self.fd, child_fd = pty.openpty()
-        self.resize(ROWS, COLUMNS)
-        self.screen = pyte.Screen(COLUMNS, ROWS)
+        columns = COLUMNS + len(str(home))  # so that a line with a path fits, however long TMPDIR is
+        self.resize(ROWS, columns)
+        self.screen = pyte.Screen(columns, ROWS)
         self._stream = pyte.ByteStream(self.screen)
         self.raw = b""
         variables = {name: value for name, value in os.environ.items() if name not in USER_VARIABLES}
