@@ -120,7 +120,8 @@ def test_data_directory_contents(tmp_path: Path) -> None:
 
 WITHOUT_TMP = (
     "unshare",
-    "-m" if os.geteuid() == 0 else "-Urm",
+    *([] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]),  # cleanup finds only runs with its own uid
+    "--mount",
     "sh",
     "-c",
     'mount -t tmpfs -o ro none /tmp && exec "$@"',

@@ -380,13 +380,13 @@ def test_read_only_data_directory(disks: Disks, tmp_path: Path) -> None:
     folder = tmp_path / "data"
     disks.small(folder)
     script = "joinServer 0\njoinClient 5 0\nput 5 k v\n"
-    subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
+    subprocess.run(["mount", "-o", "remount,bind,ro", str(folder)], check=True)
     for path, name in ((folder, "lock"), (folder / "new", "")):
         refused = f"error: {path / name}: Read-only file system\n"
         assert run(script, "--data-dir", str(path)) == (b"", refused, 2)
-    subprocess.run(["mount", "-o", "remount,rw", str(folder)], check=True)
+    subprocess.run(["mount", "-o", "remount,bind,rw", str(folder)], check=True)
     assert run(script, "--data-dir", str(folder)) == (b"", "", 0)
-    subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
+    subprocess.run(["mount", "-o", "remount,bind,ro", str(folder)], check=True)
     refused = f"error: {folder}/lock: Read-only file system\n"
     assert run(script, "--data-dir", str(folder)) == (b"", refused, 2)
 
@@ -396,10 +396,10 @@ def test_read_only_server_folder(disks: Disks, tmp_path: Path) -> None:
     disks.small(folder)
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\nkillServer 0")
-        subprocess.run(["mount", "-o", "remount,ro", str(folder)], check=True)
+        subprocess.run(["mount", "-o", "remount,bind,ro", str(folder)], check=True)
         error = f"joinServer: server 0 could not be started: {folder}/lock: Read-only file system"
         assert master.do("joinServer 0") == (b"", [error])
-        subprocess.run(["mount", "-o", "remount,rw", str(folder)], check=True)
+        subprocess.run(["mount", "-o", "remount,bind,rw", str(folder)], check=True)
         assert master.do("joinServer 0\nget 5 k") == (b"k:v\n", [])
 
 
