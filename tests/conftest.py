@@ -52,6 +52,7 @@ __all__ = [
 
 for variable in [name for name in os.environ if name.startswith("PYTHON")]:
     del os.environ[variable]  # keep them from affecting child processes
+os.environ["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"  # pip would go online, and announce a newer version on stderr
 # A version manager's `python3` is a shell script that takes ten times as long to start as the interpreter behind it.
 os.environ["PATH"] = os.pathsep.join(
     f"{sys.base_prefix}/bin:{folder}" if folder.endswith("/shims") else folder for folder in os.get_exec_path()
