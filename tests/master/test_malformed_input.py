@@ -100,12 +100,14 @@ def test_non_blocking_stdin() -> None:
 
 
 def test_binary_scripts(tmp_path: Path) -> None:
-    """An executable, NUL bytes and a named pipe."""
-    pipe = tmp_path / "pipe"
+    """The start of an executable, NUL bytes and a named pipe."""
+    executable, pipe = tmp_path / "executable", tmp_path / "pipe"
+    with open(sys.executable, "rb") as python:
+        executable.write_bytes(python.read(64 * 1024))
     os.mkfifo(pipe)
     feeder = threading.Thread(target=lambda: pipe.write_bytes(b"joinServer 0\0\njoinServer 0\nprintStore 0"))
     feeder.start()
-    result = run(b"\0\0\n\0", sys.executable, str(pipe), "-")
+    result = run(b"\0\0\n\0", str(executable), str(pipe), "-")
     feeder.join()
     assert (result.stdout, result.status) == (b"", 1)
     assert all(error.startswith("error: ") and error.isprintable() and len(error) < 300 for error in result.errors)
