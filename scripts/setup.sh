@@ -70,7 +70,11 @@ install_packages() {
         fail ".venv has no pip, and ensurepip could not add it (on Debian and Ubuntu, install python3-venv);" \
             "to use another Python, remove .venv and run \`make PYTHON=path\`"
     PIP_USER=0 .venv/bin/python -I -m pip install --quiet --disable-pip-version-check --require-hashes \
-        -r requirements.txt >&2 || fail "pip could not install requirements.txt into .venv"
+        -r requirements.txt >&2 ||
+        fail "pip could not install requirements.txt into .venv. If a package failed to build, this Python may be too" \
+            "new for the pinned versions: remove .venv if it exists, and run \`make PYTHON=path\` with an older one;" \
+            "or run \`pip install -e '.[test]'\` in a virtual environment, and use \`python3 master.py\` and" \
+            "\`pytest\` there instead of make"
     .venv/bin/python -I tools/dev/installed.py requirements.txt | grep -q requirements.txt ||
         fail "pip did not install the packages into .venv; check its configuration and the PIP_* variables"
     cp requirements.txt .venv/ready

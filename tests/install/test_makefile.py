@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -285,6 +286,23 @@ def test_failed_first_make_leaves_no_venv(machine: Machine) -> None:
     machine.add("python3")
     (machine.checkout / "offline").touch()
     assert (machine.make().returncode, [*machine.checkout.glob(".venv*")]) == (2, [])
+
+
+@pytest.mark.parametrize("has_venv", [False, True])
+def test_advice_for_a_python_without_wheels(machine: Machine, has_venv: bool) -> None:
+    """PYTHON alone has no effect on an existing .venv."""
+    newest = machine.add("python3")
+    newest.write_text(newest.read_text().replace("[ ! -e offline ]", "false"))
+    machine.add("older")
+    if has_venv:
+        (machine.checkout / ".venv/bin").mkdir(parents=True)
+        shutil.copy(newest, machine.checkout / ".venv/bin/python")
+    error = errors(machine.make())[-1]
+    assert "`pip install -e '.[test]'`" in error
+    if "remove .venv" in error:
+        shutil.rmtree(machine.checkout / ".venv", ignore_errors=True)
+    (variable,) = re.findall(r"`make (\w+)=path`", error)
+    assert (machine.make(f"{variable}=older").returncode, machine.set_up_by()) == (0, ["older"])
 
 
 def pinned_wheel(folder: Path, name: str) -> str:
