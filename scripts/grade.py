@@ -328,8 +328,8 @@ def _add_submission_options(parser: argparse.ArgumentParser) -> None:
     add(
         "--master",
         metavar="COMMAND",
-        help="the command that starts the program; no shell is used, so a pipe needs sh -c '...'; with --submissions, "
-        "it runs inside each submission (default there: ./master or master.py)",
+        help="the command that starts the program; no shell is used; with --submissions, it runs inside each "
+        "submission (default there: ./master or master.py)",
     )
     add(
         "--submissions",
