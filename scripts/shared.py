@@ -156,9 +156,9 @@ def need(package: str, requirements: str) -> None:
     """Exit with installation advice if *package* is missing. *requirements* names a file in scripts/."""
     if find_spec(package) is None:
         python = ".venv/bin/python" if os.path.isdir(os.path.join(ROOT, ".venv")) else sys.executable
-        how = f"{python} -m pip install -r scripts/{requirements}"
+        how = f"{shlex.quote(python)} -m pip install -r scripts/{requirements}"
         if not IS_CHECKOUT:
-            how = f"{sys.executable} -m pip install {package}"
+            how = f"{shlex.quote(sys.executable)} -m pip install {package}"
         print(f"error: the package {package} is missing: {how}", file=sys.stderr)
         sys.exit(2)
 

@@ -59,7 +59,7 @@ class HostPool:
             option = "--engine" if engine.scheduler else "--hosts"
             package = (error.name or str(error)).partition(".")[0]
             raise EngineError(
-                f"{option} needs the package {package}, which is missing; `pip install .[cluster]` installs it"
+                f"{option} needs the package {package}, which is missing; `pip install '.[cluster]'` installs it"
             ) from error
         self._authority = CertificateAuthority()
         tls.use(self._authority.issue("master"), engine.host_timeout)

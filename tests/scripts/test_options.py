@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import shlex
 import signal
 import subprocess
 import sys
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 from support import forking
@@ -72,6 +74,16 @@ def test_missing_package(package: str, name: str, options: str, requirements: st
     how = f".venv/bin/python -m pip install -r scripts/{requirements}"
     assert done.stderr == f"error: the package {package} is missing: {how}\n"
     assert (ROOT / "scripts" / requirements).exists()
+
+
+@pytest.mark.long
+def test_missing_package_advice_quotes_the_python(checkout: Path) -> None:
+    (checkout / ".venv").unlink()
+    python = checkout / "python"
+    python.symlink_to(sys.executable)
+    command = [python, "-c", "from scripts.shared import need; need('absent', 'requirements-book.txt')"]
+    done = subprocess.run(command, cwd=checkout, capture_output=True, text=True, timeout=LIMIT_SECONDS)
+    assert shlex.split(done.stderr.partition(" is missing: ")[2])[:3] == [str(python), "-m", "pip"]
 
 
 def test_ctrl_c_is_silent() -> None:

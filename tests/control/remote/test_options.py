@@ -94,7 +94,8 @@ def test_missing_package(package: str) -> None:
     done = subprocess.run(
         command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LIMIT_SECONDS, cwd=ROOT, check=False
     )
-    expected = f"error: --engine needs the package {package}, which is missing; `pip install .[cluster]` installs it\n"
+    advice = "`pip install '.[cluster]'` installs it"  # zsh needs the quotes
+    expected = f"error: --engine needs the package {package}, which is missing; {advice}\n"
     assert (done.stdout, done.stderr, done.returncode) == ("", expected, 2)
 
 
