@@ -50,6 +50,8 @@ _UNUSED_ADDRESS = IPv4Address("127.255.255.254")
 
 _BIND_FAILED = re.compile(rb"address (already )?in use|EADDRINUSE", re.IGNORECASE)
 
+_UDP = re.compile(rb"\budp[46]?\b", re.IGNORECASE)
+
 _WAITING = "note: waiting up to a minute for a port in TIME_WAIT; programs avoid that by setting SO_REUSEADDR"
 
 _HOOK = """\
@@ -115,12 +117,13 @@ class SharedPorts:
         result = self._run(program, attempt)
         if not _failed_to_bind(result):
             return result
-        wanted = self._requested_ports() or _quoted_ports(result)
-        if not wanted:
-            return result._replace(hint="A port was in use; is a server from an earlier run still listening?")
+        errors = _bind_errors(result)
+        wanted = self._requested_ports() or _quoted_tcp_ports(errors)
         taken = sorted(_with_listener(wanted))
         if not taken:
-            return result._replace(hint="A port was in use.")
+            is_unknown = not wanted or any(map(_UDP.search, errors))  # Only TCP ports are looked up.
+            ending = "; is a server from an earlier run still listening?" if is_unknown else "."
+            return result._replace(hint=f"A port was in use{ending}")
         ports = f"port{'s' if len(taken) > 1 else ''} {listed(map(str, taken))}"
         hint = f"Another process is listening on {ports}. If it is a server from an earlier run, stop it and try again."
         return result._replace(hint=hint, port_taken=True)
@@ -184,9 +187,13 @@ def _failed_to_bind(result: RunResult) -> bool:
     return any(map(_BIND_FAILED.search, (result.stdout, result.full_stderr)))
 
 
-def _quoted_ports(result: RunResult) -> set[int]:
-    """Return the ports in the messages about failed binds. Go and Node.js name them."""
-    lines = filter(_BIND_FAILED.search, result.stdout.splitlines() + result.full_stderr.splitlines())
+def _bind_errors(result: RunResult) -> list[bytes]:
+    return [*filter(_BIND_FAILED.search, result.stdout.splitlines() + result.full_stderr.splitlines())]
+
+
+def _quoted_tcp_ports(errors: list[bytes]) -> set[int]:
+    """Return the ports in messages about failed binds, unless they say UDP. Go and Node.js name the port."""
+    lines = [line for line in errors if not _UDP.search(line)]
     return {int(port) for line in lines for port in re.findall(rb"(?::|port )(\d{4,5})\b", line)}
 
 

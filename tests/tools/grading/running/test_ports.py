@@ -102,6 +102,19 @@ def test_free_port_suggests_no_old_server(tests: Path, tmp_path: Path) -> None:
     assert "SO_REUSEADDR" in done.stdout and "earlier run" not in done.stdout
 
 
+@pytest.mark.parametrize(
+    ("protocols", "binds_tcp", "is_unknown"),
+    [("udp", False, True), ("udp4", False, True), ("UDP", True, True), ("tcp udp", False, True), ("tcp", False, False)],
+)
+def test_udp_port_is_unknown(tests: Path, tmp_path: Path, protocols: str, binds_tcp: bool, is_unknown: bool) -> None:
+    """Only TCP ports are looked up, so a free one rules out nothing if the error is about UDP."""
+    errors = "\n".join(f"listen {name} 127.0.0.1:7311: bind: address already in use" for name in protocols.split())
+    program = f"import socket, sys\nif {binds_tcp}: socket.create_server(('127.0.0.1', 7312))\nsys.exit({errors!r})"
+    ann = hand_in(tmp_path / "ann", {"master.py": program})
+    done = grade(tests, "--submissions", ann, "--no-namespaces", wrapper=own_network())
+    assert "A port was in use" in done.stdout and ("earlier run" in done.stdout) == is_unknown
+
+
 @pytest.mark.parametrize("address", ["127.0.0.2", "::"])
 def test_listener_at_another_address_is_no_obstacle(tests: Path, tmp_path: Path, address: str) -> None:
     """The listener on :: accepts only IPv6."""
