@@ -43,7 +43,10 @@ _MAX_EXAMINED_LINES = 200
 _SHOWN_LENGTH = 60
 """Messages shorten longer values, so they don't show that one is truncated."""
 
-_NO_VALUE = re.compile(rb"(?i)none|null|nil|undefined|err.*")
+_NO_VALUE = re.compile(
+    rb"(?i)none|null|nil|undefined|nothing|empty|unset|no(such)?(key|value)"
+    rb"|(key)?(err.*|notfound|missing|absent|unknown)(key)?"
+)
 """What programs print by mistake instead of ERR_KEY."""
 
 _Ends = dict[int, list[int]]

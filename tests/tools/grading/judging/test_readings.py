@@ -104,3 +104,17 @@ def test_answers_without_keys() -> None:
 def test_wrong_format_is_one_violation(output: bytes, message: str) -> None:
     (violation,) = marked(output, check="guarantees").violations
     assert violation.kind is Kind.FORMAT and violation.message.endswith(message)
+
+
+@pytest.mark.parametrize(
+    ("words", "has_hint"),
+    [
+        (b"NotFound KeyNotFound NOKEY NoSuchKey NoValue KeyError missing MissingKey absent unknown empty unset", False),
+        (b"RED re red1 v17 key found nothing2 notfoundland", True),
+    ],
+    ids=["no value", "stale or altered"],
+)
+def test_word_for_no_value_suggests_no_earlier_run(words: bytes, has_hint: bool) -> None:
+    for word in words.split():
+        (violation,) = marked(CORRECT.replace(b"ERR_KEY", word), check="guarantees").violations
+        assert (UNKNOWN_DATA_HINT in violation.message) == has_hint, word
