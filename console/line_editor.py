@@ -50,8 +50,11 @@ MAX_HISTORY_BYTES = 64 << 20
 CURSOR_KEYS = ("left", "right", "up", "down", "home", "end", "c-left", "c-right", "c-home", "c-end")
 """Shift is ignored with these keys. It would select text, which the next letter would replace."""
 
-SEARCH_ENDING_KEYS = (*(key for key in CURSOR_KEYS if key not in ("up", "down")), "c-a", "c-e", "c-b", "c-f")
-"""As in readline, these end a search and then move in the line that it has found. Up and Down go to other matches."""
+SEARCH_ENDING_KEYS = (
+    *(key for key in CURSOR_KEYS if key not in ("up", "down")),
+    *("c-a", "c-e", "c-b", "c-f", "c-k", "delete"),
+)
+"""As in readline, these end a search and then act on the line that it has found. Up and Down go to other matches."""
 
 EMACS_PREFIXES: list[tuple[Keys | str, ...]] = [
     *(("escape", letter) for letter in "0123456789-aet"),

@@ -452,6 +452,16 @@ def test_enter_runs_the_line_that_a_search_found(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("keys", "value"), [("\x0bfig", "fig"), ("\x1b[3~b", "bear")], ids=["Ctrl-K", "Delete"])
+def test_deleting_keys_end_a_search_and_edit(tmp_path: Path, keys: str, value: str) -> None:
+    with Terminal(tmp_path) as terminal:
+        terminal.do("# a pear")
+        terminal.type(f"{CTRL_R}pear{keys}\r")
+        terminal.until_prompt(3)
+        assert terminal.lines[2] == f"{PROMPT}# a {value}"
+
+
+@pytest.mark.long
 def test_cursor_keys_end_a_search_and_move(tmp_path: Path) -> None:
     """As in readline, the cursor starts where the match does."""
     marked = {
