@@ -479,13 +479,14 @@ def unprivileged(script: str, data: Path, *options: str) -> Result:
 # -- the tests that mount ----------------------------------------------------------------------------------
 
 
-def test_with_private_mounts(pytestconfig: pytest.Config) -> None:
+def test_with_private_mounts(pytestconfig: pytest.Config, tmp_path: Path) -> None:
     unshare = ["unshare", "--mount"] if IS_ROOT else ["unshare", "--map-root-user", "--mount"]
     if not works(*unshare, "true"):
         pytest.skip("mount namespaces are unavailable")
     tests = {name: test for name, test in globals().items() if name.startswith("test_")}
     mounting = [f"{__file__}::{name}" for name, test in tests.items() if "disks" in signature(test).parameters]
     options = ["--fail-on-skip"] if pytestconfig.getoption("--fail-on-skip") else []
+    options.append(f"--basetemp={tmp_path}")  # the default may be the real root's folder
     done = subprocess.run(
         [*unshare, sys.executable, "-m", "pytest", *options, *mounting],
         cwd=ROOT,
