@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+from support.leftovers import remove_run_folders
 from support.sources import copy_sources
 
 from control import run_directory as run_directories
@@ -66,7 +67,7 @@ class IdleRun:
         for stream in (self.process.stdin, self.process.stdout):
             assert stream is not None
             stream.close()
-        shutil.rmtree(self.directory, ignore_errors=True)
+        remove_run_folders(self.directory)
 
 
 def members(directory: Path) -> dict[str, int]:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from support.errors import not_running
+from support.leftovers import remove_run_folders
 
 from tools.dev.driver import MasterProcess, run, send_signal, states, wait_until
 
@@ -94,7 +95,7 @@ def test_master_and_spawner_killed_during_join() -> None:
         master.process.wait()
         wait_until(lambda: not any(set(states(pid)) - set("ZXx") for pid in pids.values()), "the end of all", 5.0)
         assert master.run_directory is not None
-        shutil.rmtree(master.run_directory)  # as cleanup.sh would
+        remove_run_folders(Path(master.run_directory))  # as cleanup.sh would
 
 
 def test_two_roles_for_one_id() -> None:

@@ -6,7 +6,6 @@ import fcntl
 import os
 import pty
 import select
-import shutil
 import signal
 import struct
 import termios
@@ -22,6 +21,7 @@ import pytest
 
 from console.environment import OPTIONAL
 from support import forking
+from support.leftovers import remove_run_folders
 from tools.dev.driver import LIMIT_SECONDS, command_with_titles, processes, run_directory, send_signal, wait_until
 
 PROMPT = "daadkvs> "
@@ -99,7 +99,7 @@ class Terminal:
             os.close(self.fd)
             if self.directory is not None:
                 wait_until(lambda: not processes(self.directory), "the end")
-                shutil.rmtree(self.directory, ignore_errors=True)
+                remove_run_folders(self.directory)
 
     def resize(self, rows: int, columns: int) -> None:
         fcntl.ioctl(self.fd, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
