@@ -34,6 +34,17 @@ def use(page: Any, control: str) -> None:
     page.evaluate("document.getElementById('menu').open = false")
 
 
+def wait_for_frame(page: Any) -> None:
+    """Wait for a whole frame. A browser delays scroll and resize handlers until then."""
+    page.evaluate("new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
+
+
+def resize(page: Any, size: dict[str, int]) -> None:
+    """Resize the window, and wait until the page has adapted."""
+    page.set_viewport_size(size)
+    wait_for_frame(page)
+
+
 def axe(page: Any) -> list[str]:
     """Return the WCAG 2.2 AA violations that axe finds."""
     from axe_playwright_python.sync_playwright import Axe

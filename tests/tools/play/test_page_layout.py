@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+from support.pages import resize
 from support.play_page import LAPTOP, OVERLAPS, assert_unmoved, open_lesson, places, run_step, shown
 from support.playing import PlayProcess
 
 
 def test_kill_and_revival_move_no_node(page: Any, play: PlayProcess) -> None:
     """Server 3 has the only value. In the second round, its revival also heals a partition."""
-    page.set_viewport_size(LAPTOP)
+    resize(page, LAPTOP)
     for setup in (["put 11 k a"], [f"breakConnection {one} {other}" for one in (0, 1, 2) for other in (3, 4)]):
         shown(page, len(play.do(*setup)))
         before = places(page)
@@ -20,7 +21,7 @@ def test_kill_and_revival_move_no_node(page: Any, play: PlayProcess) -> None:
 
 
 def test_no_label_touches_a_client_with_six_servers(page: Any, play: PlayProcess) -> None:
-    page.set_viewport_size(LAPTOP)
+    resize(page, LAPTOP)
     play.do("joinServer 5", *(f"joinClient 2{server} {server}" for server in range(6)))
     play.do("put 10 k mediumpurple", "put 11 k mediumorchid", "stabilize", *(f"get 2{one} k" for one in range(6)))
     page.reload()  # skips the animation

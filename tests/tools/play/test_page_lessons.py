@@ -6,6 +6,7 @@ import re
 from typing import Any
 
 import pytest
+from support.pages import resize
 from support.play_page import (
     LAPTOP,
     OVERLAPS,
@@ -29,7 +30,7 @@ from tools.play.lessons import UNLISTED, catalogue
 
 
 def test_question_then_answer_on_a_phone(page: Any) -> None:
-    page.set_viewport_size(PHONE)
+    resize(page, PHONE)
     page.click("#lessons")
     page.click("text=Session guarantees")
     expect(page, "#go-on", "Next")
@@ -126,7 +127,7 @@ def test_present_forwards_and_backwards(name: str, page: Any, play: PlayProcess)
         )
         return [sorted(nodes), [re.sub(r"after [\d.]+ s", "after some time", text) for text in narration], *rest]
 
-    page.set_viewport_size(LAPTOP)
+    resize(page, LAPTOP)
     open_lesson(page, play, name)
     slides = []
     caption = page.evaluate(SIZES)["caption"]
@@ -227,7 +228,7 @@ def test_own_nodes_in_a_lesson(page: Any, play: PlayProcess) -> None:
 
 
 def test_chain_on_a_phone(page: Any, play: PlayProcess) -> None:
-    page.set_viewport_size(PHONE)
+    resize(page, PHONE)
     skip_steps(page, play, "5-chain", 4)
     assert texts(page, ".bridge title") == ["Restore 2–3"]
     size = "node => parseFloat(getComputedStyle(node).fontSize) * node.getScreenCTM().a"

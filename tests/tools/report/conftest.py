@@ -81,6 +81,5 @@ def busy_report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def busy(busy_report: Path, chromium: Any) -> Iterator[Any]:
     """Open a report with many processes."""
-    with opened(chromium, busy_report) as page:
-        page.set_viewport_size({"width": 2000, "height": 1000})
+    with opened(chromium, busy_report, viewport={"width": 2000, "height": 1000}) as page:
         yield page

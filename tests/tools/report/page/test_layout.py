@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.pages import resize
 from support.reports import (
     SIZES,
     assert_no_overlap,
@@ -101,17 +102,17 @@ def test_expanded_sections_fit(page: Any) -> None:
 def test_wide_table_scrolls(busy: Any) -> None:
     width = "[table.scrollWidth, table.clientWidth]"
     busy.click("#next-dependency")
-    busy.set_viewport_size({"width": 1000, "height": 1000})
+    resize(busy, {"width": 1000, "height": 1000})
     wide, seen = busy.evaluate(width)
     assert wide > seen
-    busy.set_viewport_size({"width": 2000, "height": 1000})
+    resize(busy, {"width": 2000, "height": 1000})
     wide, seen = busy.evaluate(width)
     assert wide == seen
 
 
 @pytest.mark.long
 def test_narrow_window(busy: Any) -> None:
-    busy.set_viewport_size({"width": 600, "height": 900})
+    resize(busy, {"width": 600, "height": 900})
     height, seen = busy.evaluate(
         "['scrollHeight', 'clientHeight'].map((size) => document.getElementById('details')[size])"
     )

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.pages import resize, wait_for_frame
 from support.reports import (
     current,
     filter_key,
@@ -114,7 +115,7 @@ def test_stepping_skips_hidden_events(small: Any) -> None:
 @pytest.mark.long
 def test_stores_follow_current_event(small: Any) -> None:
     """The current event is the selected one, or else the last visible one."""
-    small.set_viewport_size({"width": 1400, "height": 480})
+    resize(small, {"width": 1400, "height": 480})
     small.keyboard.press("Escape")
     small.evaluate("diagram.scroller.scrollTop = 0")
     small.wait_for_function("view.moment === diagram.lastVisible()")
@@ -127,7 +128,7 @@ def test_stores_follow_current_event(small: Any) -> None:
     assert table(small)[1] == ["password", "swordfish", "—"]
     assert re.fullmatch(r"[\d.]+ m?s", small.locator("#moment").inner_text())
     small.evaluate("diagram.scroller.scrollTop = 1e6")
-    small.evaluate("new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
+    wait_for_frame(small)
     assert table(small)[1] == ["password", "swordfish", "—"]
     small.keyboard.press("Escape")
     assert table(small)[1] == ["password", "mellon", "mellon"]
