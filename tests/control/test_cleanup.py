@@ -9,10 +9,11 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 
 import pytest
+from support.background import running, starting_master
 from support.leftovers import remove_run_folders
 from support.sources import copy_sources
 
@@ -138,35 +139,26 @@ def test_only_own_checkout_is_cleaned(checkout: Path, started: list[IdleRun]) ->
         assert cleanup(checkout) == ""
 
 
-def test_master_without_run_directory(checkout: Path, tmp_path: Path) -> None:
-    """The master is blocked on opening its script. The bystanders merely have master.py in their arguments."""
-    pipe = tmp_path / "pipe"
-    os.mkfifo(pipe)
+def test_master_without_run_directory(checkout: Path) -> None:
+    """The bystanders merely have master.py in their arguments."""
     with (
-        subprocess.Popen([sys.executable, "master.py", pipe], cwd=checkout) as waiting,
-        subprocess.Popen(["tail", "-f", checkout / "master.py"], stdout=subprocess.DEVNULL) as other,
-        subprocess.Popen([sys.executable, "-c", "input()", checkout / "master.py"], stdin=subprocess.PIPE) as reader,
+        starting_master([sys.executable, "master.py"], cwd=checkout) as waiting,
+        running(["tail", "-f", checkout / "master.py"], stdout=subprocess.DEVNULL) as other,
+        running([sys.executable, "-c", "input()", checkout / "master.py"], stdin=subprocess.PIPE) as reader,
     ):
-        wait_until(lambda: b"master.py" in Path(f"/proc/{waiting.pid}/cmdline").read_bytes(), "the master")
         assert f"ended master {waiting.pid}\n" == cleanup(checkout)
         assert waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert other.poll() is None and reader.poll() is None
-        other.kill()
-        reader.kill()
 
 
-def test_other_subcommands_survive(checkout: Path, tmp_path: Path) -> None:
-    pipe = tmp_path / "pipe"
-    os.mkfifo(pipe)
+def test_other_subcommands_survive(checkout: Path) -> None:
     command = [sys.executable, str(checkout / "scripts" / "subcommands.py")]
     with (
-        subprocess.Popen([*command, pipe]) as one,
-        subprocess.Popen([*command, "run", pipe]) as another,
+        starting_master(command) as one,
+        starting_master([*command, "run"]) as another,
         subprocess.Popen([*command, "outcomes", "-"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as tool,
     ):
-        for process in (one, another, tool):
-            command_line = Path(f"/proc/{process.pid}/cmdline")
-            wait_until(lambda path=command_line: b"subcommands.py" in path.read_bytes(), "the program")
+        wait_until(lambda: b"subcommands.py" in Path(f"/proc/{tool.pid}/cmdline").read_bytes(), "the program")
         assert sorted(cleanup(checkout).splitlines()) == sorted(f"ended master {run.pid}" for run in (one, another))
         assert one.wait(LIMIT_SECONDS) == another.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert tool.poll() is None
@@ -241,19 +233,12 @@ def test_stale_owner_file(checkout: Path, started: list[IdleRun]) -> None:
     stem, directory = started[0].stem, started[0].directory
     orphan(started[0])
     old = Path(tempfile.mkdtemp(prefix=stem, dir="/tmp"))
-    with (
-        subprocess.Popen(["sleep", "1000"], start_new_session=True) as other,
-        subprocess.Popen(["sleep", "1000"], cwd=directory) as visitor,
-    ):
+    with bystander() as other, running(["sleep", "1000"], cwd=directory) as visitor:
         (old / "owner").write_text(f"master {other.pid} 1\nspawner {other.pid} 1\n")
-        try:
-            reported = cleanup(checkout)
-            assert f"removed {old}\n" in reported and f"removed {directory}\n" in reported
-            assert not old.exists() and started[0].is_gone()
-            assert other.poll() is None and visitor.poll() is None
-        finally:
-            other.kill()
-            visitor.kill()
+        reported = cleanup(checkout)
+        assert f"removed {old}\n" in reported and f"removed {directory}\n" in reported
+        assert not old.exists() and started[0].is_gone()
+        assert other.poll() is None and visitor.poll() is None
 
 
 def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -263,8 +248,6 @@ def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, mo
         file.write("\nHAS_PROC = False\n")
     plain = tmp_path / "checkout"
     checkout.rename(plain)
-    pipe = tmp_path / "pipe"
-    os.mkfifo(pipe)
     for _ in range(3):
         started.append(IdleRun(plain))
     healthy, hung, orphaned = started
@@ -273,15 +256,14 @@ def test_without_proc(checkout: Path, started: list[IdleRun], tmp_path: Path, mo
     assert orphaned.is_gone() and healthy.is_healthy() and hung.is_healthy()
     os.kill(hung.process.pid, signal.SIGSTOP)
     with (
-        subprocess.Popen([sys.executable, plain / "master.py", pipe]) as waiting,
-        subprocess.Popen(["tail", "-f", plain / "master.py"], stdout=subprocess.DEVNULL) as other,
+        starting_master([sys.executable, plain / "master.py"]) as waiting,
+        running(["tail", "-f", plain / "master.py"], stdout=subprocess.DEVNULL) as other,
     ):
         masters = {process.pid for process in (healthy.process, hung.process, waiting)}
         reported = cleanup(plain).splitlines()
         assert {int(line.split()[-1]) for line in reported if line.startswith("ended master ")} == masters
         assert waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert other.poll() is None
-        other.kill()
     wait_until(lambda: healthy.is_gone() and hung.is_gone(), "the end of all runs")
 
 
@@ -329,14 +311,9 @@ def chown_to_nobody(path: Path) -> Path:
     return path
 
 
-@contextmanager
-def bystander() -> Iterator[subprocess.Popen[bytes]]:
+def bystander() -> AbstractContextManager[subprocess.Popen[bytes]]:
     """Start a process that belongs to no run."""
-    with subprocess.Popen(["sleep", "1000"], start_new_session=True) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
+    return running(["sleep", "1000"], start_new_session=True)
 
 
 def identity_of(process: subprocess.Popen[bytes]) -> str:

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from support.background import starting_master
 from support.examples import assert_examples_work
 from support.playing import played
 from support.product import PACKAGES, ROOT_MODULES
@@ -251,14 +252,11 @@ def started(command: list[str]) -> subprocess.Popen[bytes]:
 
 
 @pytest.mark.long
-def test_cleanup_spares_other_installations(installed: Path, tmp_path: Path) -> None:
+def test_cleanup_spares_other_installations(installed: Path) -> None:
     """It stops a hung master, a waiting master and orphans, but not the checkout's run."""
     command = str(installed / "bin" / "daadkvs")
-    pipe = tmp_path / "pipe"
-    os.mkfifo(pipe)
     other = started([sys.executable, str(ROOT / "master.py")])
     hung, orphaned = started([command]), started([command])
-    waiting = subprocess.Popen([command, str(pipe)])
     try:
         left = run_directory(orphaned.pid)
         assert left is not None
@@ -267,10 +265,11 @@ def test_cleanup_spares_other_installations(installed: Path, tmp_path: Path) -> 
         orphaned.kill()
         orphaned.wait()
         os.kill(hung.pid, signal.SIGSTOP)
-        done = subprocess.run([command, "cleanup"], capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
-        assert (done.returncode, done.stderr) == (0, "")
-        assert {hung.pid, waiting.pid} == {int(pid) for pid in re.findall(r"ended master (\d+)", done.stdout)}
-        assert hung.wait(LIMIT_SECONDS) == waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
+        with starting_master([command]) as waiting:
+            done = subprocess.run([command, "cleanup"], capture_output=True, text=True, timeout=LIMIT_SECONDS)
+            assert (done.returncode, done.stderr) == (0, "")
+            assert {hung.pid, waiting.pid} == {int(pid) for pid in re.findall(r"ended master (\d+)", done.stdout)}
+            assert hung.wait(LIMIT_SECONDS) == waiting.wait(LIMIT_SECONDS) == -signal.SIGKILL
         wait_until(lambda: not processes(left) and not left.exists(), "the end of the orphans")
         assert other.poll() is None
         again = subprocess.run([command, "cleanup"], capture_output=True, text=True, check=False)
@@ -278,7 +277,7 @@ def test_cleanup_spares_other_installations(installed: Path, tmp_path: Path) -> 
         wrong = subprocess.run([command, "cleanup", "--all"], capture_output=True, text=True, check=False)
         assert wrong.returncode == 2 and wrong.stderr.endswith("error: unrecognized arguments: --all\n")
     finally:
-        for process in (other, hung, orphaned, waiting):
+        for process in (other, hung, orphaned):
             if process.poll() is None:
                 process.kill()
             process.wait()

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from support.background import running
 from support.grades import UNSHARE, require_namespaces
 
 from rpc import process_table
@@ -66,11 +67,10 @@ def test_threads_are_not_children(tmp_path: Path) -> None:
 
 
 def test_start_time() -> None:
-    with subprocess.Popen(["sleep", "1000"]) as process:
+    with running(["sleep", "1000"]) as process:
         start_time = process_table.started(process.pid)
         assert start_time and start_time.split() == [start_time]
         assert process_table.started(process.pid) == start_time != process_table.started(1)
-        process.kill()
     assert process_table.started(process.pid) is None
 
 
@@ -88,9 +88,10 @@ def test_kill_checks_identity(parent: subprocess.Popen[str]) -> None:
 
 
 def test_zombie_counts_as_gone() -> None:
-    with subprocess.Popen(["sleep", "1000"]) as process:
+    with running(["sleep", "1000"]) as process:
         for _ in range(2):
             assert process_table.kill(process.pid, LIMIT_SECONDS, lambda pid: True)
+        assert process.poll() == -signal.SIGKILL
 
 
 MAIN_THREAD_EXITS = """\
@@ -133,15 +134,13 @@ def test_unlisted_thread_counts_as_running(tmp_path: Path) -> None:
 
 def test_activity() -> None:
     with (
-        subprocess.Popen([sys.executable, "-c", "while True: pass"]) as busy,
-        subprocess.Popen(["sleep", "1000"]) as waiting,
+        running([sys.executable, "-c", "while True: pass"]) as busy,
+        running(["sleep", "1000"]) as waiting,
     ):
         wait_until(lambda: process_table.activity(busy.pid)[0] >= 1, "a second of processor time")
         assert process_table.activity(busy.pid)[1]
         used, is_runnable = process_table.activity(waiting.pid)
         assert used < 1 and not is_runnable
-        for process in (busy, waiting):
-            process.kill()
     assert process_table.activity(busy.pid) == (0, False)
 
 

@@ -1,0 +1,29 @@
+"""Start processes that never exit by themselves."""
+
+import os
+import subprocess
+import tempfile
+from contextlib import contextmanager
+
+from tools.dev.driver import run_directory
+
+
+@contextmanager
+def running(command, **options):
+    """Start a process, and kill it afterwards. `with Popen` would wait for it forever if an assertion failed."""
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextmanager
+def starting_master(command, **options):
+    """Start a master, and hold it before it has a run directory or children: it reads its hosts from an empty pipe."""
+    with tempfile.TemporaryDirectory() as folder:
+        pipe = os.path.join(folder, "hosts")
+        os.mkfifo(pipe)
+        with running([*command, "--hosts", pipe], **options) as master, open(pipe, "wb"):  # waits for the reader
+            assert run_directory(master.pid) is None
+            yield master
