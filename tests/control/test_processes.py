@@ -11,6 +11,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -218,14 +219,19 @@ def test_cleanup_finds_runs_in_tmpdir(elsewhere: Path, options: list[str]) -> No
         (directory,) = folder.iterdir()
         pids = processes(directory)
         assert len(pids) == 7
-        for name in ("spawner", *pids):
-            os.kill(pids[name], signal.SIGSTOP)
-        process.kill()
-        process.wait()
-        done = subprocess.run([checkout / "scripts" / "cleanup.sh", *options], check=True, capture_output=True)
-        assert done.stdout.endswith(b"removed %s\n" % bytes(directory))
-        wait_until(lambda: all(map(is_gone, pids.values())), f"the end of {pids}")
-        assert not directory.exists()
+        try:
+            for name in ("spawner", *pids):
+                os.kill(pids[name], signal.SIGSTOP)
+            process.kill()
+            process.wait()
+            done = subprocess.run([checkout / "scripts" / "cleanup.sh", *options], check=True, capture_output=True)
+            assert done.stdout.endswith(b"removed %s\n" % bytes(directory))
+            wait_until(lambda: all(map(is_gone, pids.values())), f"the end of {pids}")
+            assert not directory.exists()
+        finally:
+            for pid in processes(directory).values():
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
 
 
 # -- masters side by side ----------------------------------------------------------------------------------
