@@ -34,6 +34,9 @@ PROGRAMS = ("unshare", "nsenter", "setpriv", "ip", "mount", "hostname", "env")
 NETWORK = "10.77.0"
 """The prefix of all addresses. The network is private to the lab, so it can't clash with a real one."""
 
+_LAB_NAMESPACES = ("--pid", "--mount", "--net")
+_HOST_NAMESPACES = (*_LAB_NAMESPACES, "--uts", "--ipc")
+
 _KEEP_OPEN = "echo ready; exec env --ignore-signal=CHLD"
 """The end of an init script. Ignoring SIGCHLD makes the kernel reap orphans."""
 
@@ -59,7 +62,7 @@ mount --bind /dev/shm /mnt/shared
 printf %s "$hosts" > /mnt/hosts
 mount --bind /mnt/hosts /etc/hosts
 rm /mnt/hosts
-mount --move /mnt /tmp
+mount --no-mtab --move /mnt /tmp  # only root can update /run/mount/utab
 mount -t tmpfs -o mode=1777 tmpfs /dev/shm
 mount -o remount,bind,ro /
 ip link set lo up
@@ -109,6 +112,15 @@ def _pid_namespace(pid: int) -> str | None:
         return None
 
 
+def _enter(pid: int, *namespaces: str) -> tuple[str, ...]:
+    """Return a command prefix that enters these namespaces of a process in a lab.
+
+    `nsenter --all` would need root, because it also enters the namespaces that the lab shares with the machine.
+    """
+    user = () if os.geteuid() == 0 else ("--user", "--preserve-credentials")
+    return ("nsenter", "--target", str(pid), *user, *namespaces)
+
+
 def only_child(pid: int) -> int:
     """Return the pid of a process's only child, such as the command after a `LabHost.prefix`."""
     (child,) = process_table.children(pid)
@@ -124,8 +136,8 @@ class Lab:
         self._programs: list[subprocess.Popen[bytes]] = []
         self._started: list[subprocess.Popen[bytes]] = []
         try:
-            self._init = only_child(self._start_init([*user, "--mount", "--net"], _LAB_INIT).pid)
-            self._inside = ("nsenter", "--target", str(self._init), "--all")
+            self._init = only_child(self._start_init([*user, *_LAB_NAMESPACES], _LAB_INIT).pid)
+            self._inside = _enter(self._init, *_LAB_NAMESPACES)
             addresses = {name: f"{NETWORK}.{number}" for number, name in enumerate(names, 1)}
             hosts_file = "127.0.0.1 localhost\n" + "".join(f"{at} {name}\n" for name, at in addresses.items())
             self.hosts = {name: self._add(name, address, hosts_file) for name, address in addresses.items()}
@@ -134,11 +146,11 @@ class Lab:
             raise
 
     def _start_init(
-        self, namespaces: list[str], script: str, *words: str, inside: Iterable[str] = ()
+        self, namespaces: Iterable[str], script: str, *words: str, inside: Iterable[str] = ()
     ) -> subprocess.Popen[bytes]:
         """Start an init process in new namespaces, wait until it is ready, and return its launcher."""
         program = subprocess.Popen(
-            [*inside, "unshare", *namespaces, "--pid", "--fork", "--kill-child", "--mount-proc",
+            [*inside, "unshare", *namespaces, "--fork", "--kill-child", "--mount-proc",
              "sh", "-euc", script, "sh", *words],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
         )  # fmt: skip
@@ -152,9 +164,7 @@ class Lab:
 
     def _add(self, name: str, address: str, hosts_file: str) -> LabHost:
         kept = [str(path) for path in _installed() if path.is_relative_to("/tmp")]
-        program = self._start_init(
-            ["--mount", "--net", "--uts", "--ipc"], _HOST_INIT, name, hosts_file, *kept, inside=self._inside
-        )
+        program = self._start_init(_HOST_NAMESPACES, _HOST_INIT, name, hosts_file, *kept, inside=self._inside)
         host = LabHost(self, name, address, only_child(only_child(program.pid)))
         self.wire(f"link add {name} type veth peer name eth0 netns {host.init}", f"link set {name} up")
         host.reconnect()
@@ -164,9 +174,7 @@ class Lab:
 
     def wire(self, *commands: str) -> None:
         """Run ip(8) commands in the bridge's namespace. Pids in them are as seen from outside."""
-        enter = ["nsenter", "--target", str(self._init), "--net"]
-        if os.geteuid() != 0:
-            enter += ["--user", "--preserve-credentials"]
+        enter = _enter(self._init, "--net")
         subprocess.run([*enter, "ip", "-batch", "-"], input="\n".join(commands).encode(), check=True)
 
     def reap_on_close(self, program: subprocess.Popen[bytes]) -> None:
@@ -218,7 +226,7 @@ class LabHost:
         self.init = init
         """The outside pid of the host's init process."""
         self.prefix = (
-            *_DIE_WITH_PARENT, "nsenter", "--target", str(init), "--all",
+            *_DIE_WITH_PARENT, *_enter(init, *_HOST_NAMESPACES),
             *_DIE_WITH_PARENT, "env", "--chdir=/tmp", "HOME=/tmp/home",
         )  # fmt: skip
         """A command prefix that runs a program on this host, in /tmp. The program is a child of nsenter, dies with it,
