@@ -14,6 +14,8 @@ Pitfalls that this module avoids:
   and rpc/connection.py always reads at least that much, so none are left behind.
 - Session tickets would make a socket readable without any data, so none are sent.
 - A connection closed by the peer shows only as `POLLRDHUP`, not as `POLLHUP` like a Unix socket.
+- With OpenSSL 3.4 or later, a failed `send` or `recv` can leave its error in a per-thread queue. The next call that has
+  to wait, on any connection, would raise it, so we clear the queue (https://github.com/python/cpython/issues/148594).
 """
 
 from __future__ import annotations
@@ -70,12 +72,22 @@ class _TlsSocket(ssl.SSLSocket):
             return super().recv(min(buflen, RECORD_BYTES), flags)  # a larger buffer would be wasted
         except ssl.SSLWantReadError:
             raise BlockingIOError from None
+        except OSError:
+            self._clear_error_queue()
+            raise
 
     def send(self, data: bytes | memoryview, flags: int = 0) -> int:  # type: ignore[override]
         try:
             return super().send(data, flags)
         except ssl.SSLWantWriteError:
             raise BlockingIOError from None
+        except OSError:
+            self._clear_error_queue()
+            raise
+
+    def _clear_error_queue(self) -> None:
+        """Empty this thread's OpenSSL error queue. `ssl` has no call for that, but does it for each new TLS object."""
+        self.context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), self.server_side)
 
     def shutdown(self, how: int) -> None:
         """Shut the connection down, even while another thread is waiting on it."""

@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
@@ -128,6 +129,29 @@ def test_abort_from_another_thread() -> None:
             call.wait()
         assert not isinstance(raised.value, transport.UnresponsiveError)
         caller.close()
+
+
+@pytest.mark.parametrize("waiting", ["send", "recv"])
+@pytest.mark.parametrize("failing", ["send", "recv", "handshake"])
+def test_failure_spares_other_connections(host: EchoServer, failing: str, waiting: str) -> None:
+    """This can fail only with OpenSSL 3.4 or later, as under .ci/current-python."""
+    with tls.listen(f"{PREFIX}:0") as mute, ThreadPoolExecutor(1) as pool:
+        admitted = pool.submit(mute.admit)
+        with tls.connect(mute.address, LIMIT_SECONDS) as healthy, admitted.result():
+            healthy.setblocking(False)
+            fail_connection(host, failing)
+            with pytest.raises(BlockingIOError):
+                for _ in range(1000):  # until the buffers are full
+                    healthy.send(bytes(1 << 20)) if waiting == "send" else healthy.recv(1)
+
+
+def fail_connection(host: EchoServer, operation: str) -> None:
+    """Try an operation on a connection that has been shut down, as those to a lost host are."""
+    context = tls._require_contexts().connecting
+    with context.wrap_socket(connect_plain(host), do_handshake_on_connect=operation != "handshake") as sock:
+        sock.shutdown(socket.SHUT_RDWR)
+        with suppress(OSError):
+            {"send": lambda: sock.send(b"x"), "recv": sock.recv, "handshake": sock.do_handshake}[operation]()
 
 
 def test_unresponsive_and_unreachable() -> None:

@@ -56,13 +56,21 @@ DEFAULT_TESTS = {
         "agent_reaps_orphans",
         "host_disconnected",
         "host_lost_during_batch",
+        "large_request_after_loss",
+        "large_answer_after_loss",
         "store_on_missing_host",
         "no_route_for_put",
         "no_route_for_batch",
         "no_route_for_stabilize",
         "whole_run_paused",
     ),
-    "dask": ("master_killed_during_start", "worker_killed", "agent_frozen"),
+    "dask": (
+        "master_killed_during_start",
+        "worker_killed",
+        "agent_frozen",
+        "large_request_after_loss",
+        "large_answer_after_loss",
+    ),
 }
 """The tests that run without --hosts, by backend. Each runs with its first parameters only."""
 
@@ -71,6 +79,9 @@ with_dask = pytest.mark.parametrize("fresh_cluster", ["dask"], indirect=True)
 
 UNREPLICATED_PUT = "breakConnection 0 1\nbreakConnection 1 2\nput 11 b only-there"
 """A put that only server 1 has."""
+
+LARGE = "x" * (16 << 20)
+"""More than a connection's buffers hold, so a message with this value has to wait."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -343,6 +354,30 @@ def test_agent_killed(fresh_cluster: LabCluster) -> None:
         await_end(master, host)
         check_others_survive(master)
         check_beta_comes_back(master)
+
+
+def lose_beta(master: LabMasterProcess) -> None:
+    """Kill the agent on beta, and let the master notice that without opening a new connection."""
+    host = beta(master.cluster)
+    host.signal(agent(master, host), signal.SIGKILL)
+    await_end(master, host)
+    assert deaths(master.do("get 11 a\nprintStore 1").errors) == ["client 11", "server 1"]
+
+
+def test_large_request_after_loss(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster, "--timeout", "60") as master:
+        lose_beta(master)
+        assert master.do(f"put 10 b {LARGE}\nget 10 a\nget 12 a") == (b"a:1\na:1\n", [])
+
+
+def test_large_answer_after_loss(fresh_cluster: LabCluster) -> None:
+    with start_master(fresh_cluster, "--timeout", "60") as master:
+        assert master.do(f"put 10 b {LARGE}") == (b"", [])
+        lose_beta(master)
+        for _ in range(3):  # the master waits only if it catches up with the sender within a TLS record
+            output = master.do("printStore 0\nget 10 b\nget 12 a")
+            assert output.errors == []
+            assert output.stdout.replace(LARGE.encode(), b"LARGE") == b"a:1\nb:LARGE\nb:LARGE\na:1\n"
 
 
 def test_sigterm_during_agent_restart(fresh_cluster: LabCluster) -> None:
