@@ -16,7 +16,6 @@ from pathlib import Path
 import pytest
 
 from support import unauthenticated
-from support.ssl_errors import has_stale_ssl_errors
 from support.unauthenticated import Attempt
 from tools.dev.lab import LabHost, why_no_lab
 from tools.dev.lab_cluster import LabCluster
@@ -45,13 +44,7 @@ def needs_lab() -> None:
 @pytest.fixture(scope="session")
 def needs_dask_lab(needs_lab: None) -> None:
     """Skip the test if a lab with Dask is unavailable."""
-    _need_dask()
-
-
-def _need_dask() -> None:
     _need("distributed", "cryptography")
-    if has_stale_ssl_errors():
-        pytest.skip("Dask drops TLS connections with this Python and OpenSSL; see Requirements in docs/cluster.md")
 
 
 def _need(*packages: str) -> None:
@@ -60,11 +53,10 @@ def _need(*packages: str) -> None:
 
 
 def _cluster(backend: str) -> AbstractContextManager[LabCluster]:
+    _need("cryptography", *(["distributed"] if backend == "dask" else []))
     if backend == "dask":
-        _need_dask()
         return dask_lab(WORKERS, ["outsider"])
 
-    _need("cryptography")
     if reason := why_no_ssh():
         pytest.skip(f"ssh is unavailable: {reason}")
     return ssh_lab(WORKERS, ["outsider"])

@@ -22,6 +22,19 @@ PORT = 8786
 START_SECONDS = 90.0
 """How long Dask may take to start on a busy machine."""
 
+OPENSSL_CONFIG = """\
+openssl_conf = init
+[init]
+ssl_conf = ssl
+[ssl]
+system_default = tls
+[tls]
+Options = IgnoreUnexpectedEOF
+"""
+"""Keeps the scheduler from dropping healthy workers, as in the recipes of docs/cluster.md."""
+
+_OPENSSL_FILE = "/tmp/tls/openssl.cnf"
+
 _LOG = "/tmp/dask.log"
 
 _DASK = re.compile(r"\bdask (scheduler|worker|nanny)\b|multiprocessing\.(spawn|resource_tracker|forkserver)")
@@ -49,6 +62,7 @@ class LabDaskCluster(LabCluster):
         self.authority = CertificateAuthority("Dask")
         self.head = lab[head]
         self._files = {host.name: self._certify(host) for host in self.hosts}
+        self.head.path(_OPENSSL_FILE).write_text(OPENSSL_CONFIG)
         self._programs: dict[str, subprocess.Popen[bytes]] = {}
         self.address = f"tls://{self.head.address}:{PORT}"
         files = self._files[driver]
@@ -88,8 +102,9 @@ class LabDaskCluster(LabCluster):
 
     def _start(self, host: LabHost, kind: str, *argv: str) -> None:
         authority, certificate, key = self._files[host.name]
+        environment = ("env", f"OPENSSL_CONF={_OPENSSL_FILE}") if kind == "scheduler" else ()
         self._programs[host.name] = host.start(
-            sys.executable, "-P", "-m", "dask", kind, *argv, "--dashboard-address", "127.0.0.1:0",
+            *environment, sys.executable, "-P", "-m", "dask", kind, *argv, "--dashboard-address", "127.0.0.1:0",
             "--tls-ca-file", authority, "--tls-cert", certificate, "--tls-key", key,
             log=_LOG,
         )  # fmt: skip

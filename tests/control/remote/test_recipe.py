@@ -13,7 +13,6 @@ import pytest
 
 from tools.dev.driver import ROOT, run, wait_until
 from tools.dev.lab import Lab, LabHost
-from tools.dev.lab_dask import write_credentials
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("needs_dask_lab")]
 
@@ -28,16 +27,41 @@ scp() { target=${!#}; mkdir -p /tmp/${target%:*} && cp "${@:1:$#-1}" /tmp/${targ
 """
 """Stand-ins that keep each host's home in a folder on the driver, because these hosts run no sshd."""
 
+CLOSE_ABRUPTLY = """
+import socket, ssl, sys
+
+context = ssl.create_default_context(cafile="ca.pem")
+context.check_hostname = False
+context.options |= ssl.OP_IGNORE_UNEXPECTED_EOF
+context.load_cert_chain("me.pem", "me.key")
+with context.wrap_socket(socket.create_connection(tuple(sys.argv[1].split(":")), 60)) as sock:
+    sock.recv(1)
+    socket.socket.shutdown(sock, socket.SHUT_WR)
+    while sock.recv(1 << 16):
+        pass
+"""
+
+
+def assert_ignores_unexpected_eof(host: LabHost, certificate: str, scheduler: str) -> None:
+    """Otherwise the scheduler sends an alert. If that write fails, its error later hits a healthy connection."""
+    host.do("env", "-C", f"/tmp/home/daadkvs-tls/{certificate}", sys.executable, "-c", CLOSE_ABRUPTLY, scheduler)
+
+
+def section(title: str) -> str:
+    text = (ROOT / "docs" / "cluster.md").read_text()
+    (found,) = re.findall(rf"^### {title}.*?(?=^##)", text, re.MULTILINE | re.DOTALL)
+    return found
+
 
 def steps() -> list[tuple[str, str]]:
     """Extract the recipe's steps as (host, commands)."""
-    text = (ROOT / "docs" / "cluster.md").read_text()
-    (section,) = re.findall(r"^### Manual setup.*?(?=^##)", text, re.MULTILINE | re.DOTALL)
-    return re.findall(r"\bOn ([^.]*):\n\n```sh\n(.*?)```", section, re.DOTALL)
+    return re.findall(r"\bOn ([^.]*):\n\n```sh\n(.*?)```", section("Manual setup"), re.DOTALL)
 
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
+    if shutil.which("openssl") is None:
+        pytest.skip("no openssl")
     with Lab(NAMES) as lab:
         yield lab
 
@@ -54,8 +78,6 @@ def start_dask(host: LabHost, commands: str, until: str) -> None:
 
 def follow_the_recipe(lab: Lab) -> tuple[str, ...]:
     """Start the cluster, and return the command that runs the tour on it."""
-    if shutil.which("openssl") is None:
-        pytest.skip("no openssl")
     driver = lab["driver"]
     certificates, copies, scheduler, workers, master = steps()
 
@@ -85,26 +107,26 @@ def test_manual_setup(lab: Lab) -> None:
     printed = lab["driver"].do(*follow_the_recipe(lab))
     assert printed.encode() == run((ROOT / "examples" / "tour.txt").read_bytes()).stdout
     assert printed
+    assert_ignores_unexpected_eof(lab["driver"], "driver", "head:8786")
 
 
 @pytest.mark.skipif(find_spec("dask_jobqueue") is None, reason="needs tests/requirements-slurm.txt")
-def test_slurm_recipe_exposes_no_dashboard(lab: Lab) -> None:
-    """Slurm itself is replaced by an `sbatch` that runs each job on the spot."""
-    from control.remote.certificates import CertificateAuthority
-
+def test_slurm_recipe(lab: Lab) -> None:
+    """Slurm itself is replaced by an `sbatch` that runs each job on the spot. No dashboard may be exposed."""
     head = lab["head"]
     head.do("ip", "route", "add", "default", "dev", "eth0")  # Dask finds its own address by the default route
-    write_credentials(CertificateAuthority().issue("all"), "/tmp/home/daadkvs-tls/all", head)
+    head.do(*in_shell(steps()[0][1].replace(" ".join(NAMES), "all")))
     head.path("/tmp/sbatch").write_text('#!/bin/sh\nbash -c "$(cat "$1")" >> /tmp/log 2>&1 &\necho $!\n')
     head.path("/tmp/sbatch").chmod(0o700)
-    (recipe,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "cluster.md").read_text(), re.DOTALL)
+    python, recipe = re.findall(r"```\w+\n(.*?)```", section("Slurm"), re.DOTALL)
     program = recipe.replace("/home/me", "/tmp/home") + "import signal; signal.pause()\n"
     head.path("/tmp/recipe.py").write_text(program)
-    start_dask(head, f"PATH=/tmp:$PATH {sys.executable} -u recipe.py", "tls://")
+    start_dask(head, f"PATH=/tmp:$PATH {python.strip()} -u recipe.py", "tls://")
     wait_until(lambda: head.path("/tmp/log").read_text().count("Registered to:") == 3, "the workers", 120, 0.2)
     log = head.path("/tmp/log").read_text()
     tls_ports = {int(port) for port in re.findall(r"tls://[\d.]+:(\d+)", log)}
     assert {listener.port for listener in head.listening()} <= tls_ports
+    assert_ignores_unexpected_eof(head, "all", re.search(r"Registered to: +tls://(\S+)", log)[1])
 
 
 def test_worker_restarts_after_outage(lab: Lab, request: pytest.FixtureRequest) -> None:
