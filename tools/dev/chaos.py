@@ -6,7 +6,7 @@ import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -228,10 +228,10 @@ class Round:
                 lines.append(self._line("put"))
         return lines
 
-    def _put(self, key: bytes, size: int) -> bytes:
+    def _put(self, key: bytes, size: int, clients: Sequence[int] = CLIENTS) -> bytes:
         value = (b"v%d" % (self.checker.last + 1)).ljust(size, b".")
         self.checker.put(key, value)
-        return b"put %d %s %s" % (self.random.choice(CLIENTS), key, value)
+        return b"put %d %s %s" % (self.random.choice(clients), key, value)
 
     def _line(self, kind: str) -> bytes:
         choose = self.random.choice

@@ -80,8 +80,9 @@ class ChaosChecker:
     """Tracks puts and sessions, and raises ViolationError for an impossible answer or an unprovoked death."""
 
     def __init__(self, faults: InjectedFaults | None) -> None:
-        """Accept the deaths that *faults* explain, or any death if it is None."""
+        """Accept the deaths that *faults* explain, or if it is None, any death that `healthy` allows."""
         self._faults = faults
+        self.healthy: set[str] = set()  # processes that may time out, but must not die otherwise
         self.last = 0  # the number of the latest put
         self.puts: dict[bytes, tuple[bytes, int]] = {}  # value -> its key, and the number of its put
         self.acknowledged: dict[bytes, int] = {}  # key -> the last put that was certainly stored
@@ -112,7 +113,7 @@ class ChaosChecker:
         for error in errors:
             notice = NOTICES.fullmatch(error)
             if notice is not None:
-                if self._faults and not self._faults.explain(f"{notice[1]} {notice[2]}", bool(notice["timeout"])):
+                if not self._may_die(f"{notice[1]} {notice[2]}", bool(notice["timeout"])):
                     raise ViolationError(f"{line[:100]!r}: {error}, but no injected fault explains that")
                 if notice[1] == "client":
                     self.forget(int(notice[2]))
@@ -124,6 +125,11 @@ class ChaosChecker:
                 raise ViolationError(f"{line!r}: {error}")
             failure = match
         return failure
+
+    def _may_die(self, name: str, is_timeout: bool) -> bool:
+        if self._faults:
+            return self._faults.explain(name, is_timeout)
+        return is_timeout or name not in self.healthy
 
     def forget(self, client: int) -> None:
         """Forget a client that has died: the next one with its id begins a new session."""

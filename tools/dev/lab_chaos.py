@@ -10,9 +10,9 @@ from itertools import count
 from random import Random
 
 from checking.history.verdict import check
-from tools.dev.chaos import Round
+from tools.dev.chaos import CLIENTS, KEYS, SERVERS, Round
 from tools.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
-from tools.dev.driver import MasterProcess
+from tools.dev.driver import MasterProcess, wait_until
 from tools.dev.lab import LabHost
 from tools.dev.lab_cluster import LabMasterProcess
 from tools.dev.lab_dask import LabDaskCluster
@@ -25,6 +25,9 @@ OUTAGE_SECONDS = (0.1, 0.4, HOST_TIMEOUT_SECONDS + 2.0)
 
 HOST_EVENTS = {True: 0.08, False: 0.03}
 """Whether the epoch is calm -> the fraction of faults that affect a whole host."""
+
+LARGE_BYTES = 8 << 20
+"""More than a socket's send buffer holds, so a message of this size has to wait."""
 
 RUNS = count(1)
 
@@ -82,7 +85,7 @@ class ClusterNemesis(Nemesis):
 
 
 class ClusterRound(Round):
-    """A chaos round on several hosts, which also checks the last master's history.
+    """A chaos round on several hosts, which ends with the loss of a host and checks the last master's history.
 
     It always uses --data-dir, because temporary stores are removed with their agent.
     """
@@ -110,11 +113,33 @@ class ClusterRound(Round):
     def _run_master(self, epochs: int) -> int:
         left = super()._run_master(epochs)
         if left == 0:
+            self._lose_host()
+            self._recover()
             verdict = check(self._cluster.driver.path("/tmp/home/history"))
             self.checker.counts[f"histories that are {verdict.verdict}"] += 1
             if verdict.verdict == "invalid":
                 raise ViolationError(f"the history is invalid: {verdict.why}")
         return left
+
+    def _lose_host(self) -> None:
+        """Kill one agent, and then send a large message in each direction. No process on another host may die.
+
+        An epoch can't check that: its faults overlap, and each join clears what a failed TLS connection left behind.
+        """
+        where = self._master.where()
+        agent = self.random.choice(sorted(name for name in where if name.startswith("agent")))
+        lost, pid = where[agent]
+        healthy = {name for name, (host, _) in where.items() if host is not lost}
+        clients = [client for client in CLIENTS if f"client {client}" in healthy]
+        client, key = self.random.choice(clients or CLIENTS), self.random.choice(KEYS)
+        self._do(b"".join(b"createConnection %d %d\n" % (client, server) for server in SERVERS))
+        self.log.append(f"{time.monotonic():.4f} kill {agent}")
+        lost.signal(pid, signal.SIGKILL)
+        wait_until(lambda: not self._master.on(lost), f"the end of the run's processes on {lost.name}")
+        self.checker.healthy = healthy
+        for size in (LARGE_BYTES, 1):  # the second put spares the recovery from replicating the first
+            self._do(self._put(key, size, [client]) + b"\nget %d %s\n" % (client, key))
+        self.checker.healthy = set()
 
     def _heal(self) -> None:
         """Wait until every host has a worker and all host timeouts have expired."""

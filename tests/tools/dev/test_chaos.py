@@ -8,7 +8,7 @@ from math import inf
 import pytest
 
 from tools.dev.chaos import Round, run_rounds
-from tools.dev.chaos_checker import Freeze, InjectedFaults, ViolationError
+from tools.dev.chaos_checker import ChaosChecker, Freeze, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess, Output
 
 pytestmark = pytest.mark.long
@@ -146,6 +146,15 @@ def test_each_fault_explains_only_its_own_kind_of_death() -> None:
     faults.freezes += [Freeze("server 1", 0.0, 1.6), Freeze("server 2", 0.0, 0.05)]
     assert [faults.explain(f"server {server}", is_timeout=True) for server in range(3)] == [False, True, False]
     assert [faults.explain(f"server {server}", is_timeout=False) for server in (1, 0, 0)] == [False, True, False]
+
+
+def test_healthy_process_may_only_time_out() -> None:
+    checker = ChaosChecker(None)
+    checker.healthy = {"server 0"}
+    for notice in ("server 1 died", "server 0 made no progress for 1 s, and was killed"):
+        checker.outcome(b"stabilize", [f"stabilize: {notice}"], [])
+    with pytest.raises(ViolationError):
+        checker.outcome(b"stabilize", ["stabilize: server 0 died"], [])
 
 
 def test_uncertain_put_may_win_or_be_lost(recorded: Recorded) -> None:
