@@ -192,14 +192,16 @@ class Scan:
         The file is read before it is mapped, because touching an unreadable mapped page would kill the process.
         """
         try:
-            for offset in range(start, size, LOAD_BYTES):
-                os.pread(fd, LOAD_BYTES, offset)
-                self._progress.advance(LOAD_BYTES)
+            offset = start
+            # A read that runs into a bad block is short. Only the next one, which starts there, fails.
+            while offset < size and (count := len(os.pread(fd, LOAD_BYTES, offset))):
+                offset += count
+                self._progress.advance(count)
             return mmap.mmap(fd, 0, access=mmap.ACCESS_READ)
         except OSError:
             pass
         data = bytearray(size)
-        for offset in range(start, size, BLOCK_BYTES):
+        for offset in range(start - start % BLOCK_BYTES, size, BLOCK_BYTES):
             try:
                 block = os.pread(fd, BLOCK_BYTES, offset)
                 data[offset : offset + len(block)] = block
@@ -251,7 +253,7 @@ class Scan:
 
     def _next_header(self, offset: int, size: int) -> int | None:
         while offset < size:
-            found = self._data.find(MAGIC, offset, offset + LOAD_BYTES)
+            found = self._data.find(MAGIC, offset, min(offset + LOAD_BYTES, size))  # the rest may be unreadable
             if found >= 0 and self._length_at(found, size) is not None:
                 return found
             following = found + 1 if found >= 0 else offset + LOAD_BYTES - len(MAGIC) + 1

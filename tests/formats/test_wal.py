@@ -7,6 +7,9 @@ import fcntl
 import os
 import random
 import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from support.incarnations import (
@@ -24,6 +27,7 @@ from support.incarnations import (
 import storage
 from control.data_directory import DataDirectory
 from formats.messages import Write
+from formats.wal import BLOCK_BYTES, Scan, pack_record
 
 # -- torn tails --------------------------------------------------------------------------------------------
 
@@ -171,27 +175,41 @@ def test_flipped_byte_in_earlier_log(eager: None, folders: Folders) -> None:
         shutil.rmtree(folder)
 
 
+@contextmanager
+def bad_block(start: int) -> Iterator[None]:
+    """Fail as Linux does: a read that runs into the block is short, and only one that starts in it raises EIO."""
+
+    def read(fd: int, length: int, offset: int) -> bytes:
+        if start <= offset < start + BLOCK_BYTES:
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+        return real_read(fd, min(length, start - offset) if offset < start else length, offset)
+
+    real_read = os.pread
+    with pytest.MonkeyPatch.context() as broken:
+        broken.setattr(os, "pread", read)
+        yield
+
+
 def test_unreadable_block(eager: None, folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(storage, "SLACK_BYTES", 1 << 20)
     replica, written = folders.start(), []
     for number in range(40):
         written += replica.put((b"key%02d" % number, b"v" * 500))
     intact, folder = folders.recovered(replica.folder), folders.copy(replica.folder)
-    bad = range(8192, 12288)
-
-    def read(fd: int, length: int, offset: int) -> bytes:
-        if offset < bad.stop and min(offset + length, os.fstat(fd).st_size) > bad.start:
-            raise OSError(errno.EIO, os.strerror(errno.EIO))
-        return real_read(fd, length, offset)
-
-    real_read = os.pread
-    with monkeypatch.context() as broken:
-        broken.setattr(os, "pread", read)
+    with bad_block(8192):
         recovered = Incarnation(folder, 2)
     assert recovered.corruptions[0] == f"{folder}/log.0: offset 8192: can't be read: Input/output error"
     assert 25 < len(recovered.store()) < 35
     assert (folder / "log.0.damaged-2").exists()
     assert_heals(recovered, intact, written)
+
+
+def test_scan_of_a_tail_loses_only_the_bad_block(tmp_path: Path) -> None:
+    path, offsets = tmp_path / "log.0", range(0, 16384, 128)
+    path.write_bytes(b"".join(pack_record(offset, b"D", b"v" * 111) for offset in offsets))
+    with bad_block(8192):
+        scan = Scan(path, 0, part=slice(1280, None))
+    assert [record.offset for record in scan.records] == [*range(1280, 8192, 128), *range(12288, 16384, 128)]
 
 
 def test_two_corrupt_records(folders: Folders) -> None:

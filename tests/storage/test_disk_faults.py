@@ -63,6 +63,16 @@ class Disks:
         """Mount a small tmpfs."""
         self.mount(path, "-t", "tmpfs", "-o", options, "none")
 
+    def partly_unreadable(self, folder: Path, image: Path, readable_bytes: int) -> None:
+        """Replace a folder with a copy on ext4, and truncate the device under it.
+
+        The image is built from the finished files, so its layout is fixed and none of it is in the page cache.
+        """
+        layout = ("-O", "^has_journal", "-N", "64", "-b", "1024")
+        subprocess.run(["mkfs.ext4", "-q", *layout, "-d", folder, image, "8M"], check=True)
+        self.mount(folder, "-o", "loop,errors=continue", str(image))
+        os.truncate(image, readable_bytes)
+
     def unmount(self, path: Path) -> None:
         """Unmount *path* if it is mounted, even if it is busy."""
         if os.path.ismount(path) and not works("umount", str(path)):
@@ -326,27 +336,34 @@ def test_failing_fsync(disks: Disks, tmp_path: Path, fsync: str) -> None:
 
 
 @needs_loop
-def test_unreadable_blocks(disks: Disks, tmp_path: Path) -> None:
-    """The backing device is truncated. The readable part of the log is kept.
-
-    The image is built from the finished log, so its layout is fixed and none of it is in the page cache.
-    """
+@pytest.mark.parametrize("puts", [200, 300], ids=["within the last read", "over several reads"])
+def test_unreadable_blocks(disks: Disks, tmp_path: Path, puts: int) -> None:
+    """The readable part of the log is kept."""
     image, folder = tmp_path / "image", tmp_path / "data" / "server-0"
     with MasterProcess(*NO_GOSSIP, "--data-dir", str(folder.parent)) as master:
         master.do("joinServer 0\njoinClient 5 0")
-        expected, errors = put_all(master, 5, large("a", 300))
+        expected, errors = put_all(master, 5, large("a", puts))
         assert errors == []
         master.do("killServer 0")
-        layout = ("-O", "^has_journal", "-N", "64", "-b", "1024")
-        subprocess.run(["mkfs.ext4", "-q", *layout, "-d", folder, image, "8M"], check=True)
-        disks.mount(folder, "-o", "loop,errors=continue", str(image))
-        os.truncate(image, 2 << 20)  # under the mounted file system
+        disks.partly_unreadable(folder, image, 3 << 19)
         warnings = master.do("joinServer 0").errors
         assert any(f"{folder}/log.0: offset " in warning and "Input/output error" in warning for warning in warnings)
         left = store(master, 0)
-        assert 50 < len(left) < 300
+        assert 50 < len(left) < puts
         assert left.items() <= expected.items()
         assert (folder / "log.0").exists() is False
+
+
+@needs_loop
+def test_search_for_a_header_stays_in_the_scanned_part(disks: Disks, tmp_path: Path) -> None:
+    """The rest of the file hasn't been read, so touching it could raise SIGBUS."""
+    log = tmp_path / "store" / "log.0"
+    log.parent.mkdir()
+    log.write_bytes(b"x" * (1 << 20))
+    disks.partly_unreadable(log.parent, tmp_path / "image", 1 << 19)
+    scan = f"from formats.wal import Path, Scan; print(*Scan(Path({str(log)!r}), part=slice(4096)).corruptions)"
+    printed = subprocess.check_output([sys.executable, "-c", scan], cwd=ROOT, text=True)
+    assert printed == f"{log}: offset 0: no valid record header\n"
 
 
 # -- permissions -------------------------------------------------------------------------------------------
