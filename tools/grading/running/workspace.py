@@ -198,6 +198,7 @@ class Workspace:
     def _program(self, job: Job, **extra: str) -> Program:
         cwd = self._copy.path / job.cwd
         variables = self._inherited | {"HOME": str(self._scratch), "TMPDIR": str(self._tmpdir)} | extra
+        variables["PYTHON_COLORS"] = "0"  # Tracebacks are parsed, and FORCE_COLOR would colour them even on a pipe.
         if "PWD" in variables:
             variables["PWD"] = str(cwd)
         config = self._config
