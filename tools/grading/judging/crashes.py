@@ -32,7 +32,7 @@ _FAILURE = re.compile(
 _IN_TWO_LINES = re.compile(r"thread '.*panicked at |terminate called ")
 _PORT_IN_USE = re.compile(r"[Aa]ddress (already )?in use|EADDRINUSE")
 
-_FRAME = re.compile(r'(\s+File "(?!.*/lib/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
+_FRAME = re.compile(r'(\s+File "(?!.*/lib(?:64)?/python)[^"]*", line \d+|(?!node:)\S+\.[cm]?js:\d+$)')
 _STACK_LINE = re.compile(
     r"\s+(at (?!java|jdk|.*\bnode:).*:\d+.*|(?!\S*/src/(runtime|internal|sync)/)\S+\.go:\d+|--> \S+)"
 )
@@ -50,7 +50,7 @@ _END_OF_INPUT = re.compile(
 )
 
 _ENVIRONMENT = re.compile(
-    r"No module named|Cannot find module|UnsupportedClassVersionError|Could not find or load main class|"
+    r"No module named|Cannot find (module|package)|UnsupportedClassVersionError|Could not find or load main class|"
     r"(:|command) not found|error while loading shared libraries|Permission denied|EACCES|Read-only file system|"
     r"Value too large|No space left|Address already in use|EADDRINUSE|Network is unreachable|"
     r"Cannot assign requested address|UnknownHostException|gaierror"

@@ -1,4 +1,4 @@
-"""Recognizes the errors that come from a difference between the sandbox and a shell."""
+"""Recognizes the errors that come from a difference between the sandbox and the author's shell."""
 
 from __future__ import annotations
 
@@ -15,11 +15,18 @@ _LINK_HINT = (
     "there. Keep the program's data in its own folder or in $TMPDIR."
 )
 
-_SOCKET_PATH = re.compile(rb"(?i)(AF_UNIX|socket|domain) path (is )?too long")
+_SOCKET_PATH = re.compile(rb"(?i)(AF_UNIX|socket|domain) path (is )?too long|(listen|connect) EINVAL[a-z: ]* /.{100}")
 _SOCKET_PATH_HINT = "The program runs in a copy with a longer path. Put Unix sockets in $TMPDIR, or use relative paths."
 
 _SNAP = re.compile(rb"snap-confine|snap-update-ns|not a snap cgroup")
 _SNAP_HINT = "Snap packages work only in `daadkvs test --no-namespaces`."
+
+_FORKSERVER = re.compile(rb'/multiprocessing/(popen_)?forkserver\.py", line \d+, in (main|_launch)\b')
+"""A failure to start a process. The traceback of a bug in a running child has no such frame."""
+_FORKSERVER_HINT = (
+    "A process failed to start: since Python 3.14, multiprocessing doesn't fork by default. If the program relies on "
+    'fork, use an older Python, or call multiprocessing.set_start_method("fork") first.'
+)
 
 _DENIED = re.compile(rb"(?i)permission denied|EACCES|failed to map segment")
 
@@ -33,6 +40,8 @@ def sandbox_hint(result: RunResult, folder: Path, has_links: bool) -> str:
         return _SNAP_HINT
     if _SOCKET_PATH.search(output):
         return _SOCKET_PATH_HINT
+    if _FORKSERVER.search(output):
+        return _FORKSERVER_HINT
     return _LINK_HINT if has_links and _LINK.search(output) else ""
 
 

@@ -60,6 +60,13 @@ terminate called after throwing an instance of 'std::out_of_range'
   what():  vector::_M_range_check: __n (which is 3) >= this->size() (which is 0)
 """
 
+FEDORA = """\
+Traceback (most recent call last):
+  File "master.py", line 4, in <module>
+  File "/usr/lib64/python3.14/queue.py", line 160, in put
+queue.Full
+"""
+
 SAMPLES = {
     "Java": (
         JAVA,
@@ -75,6 +82,7 @@ SAMPLES = {
         ["thread 'main' panicked at src/main.rs:1:88:", "index out of bounds: the len is 0 but the index is 1"],
     ),
     "Node.js": (NODE, ["Error: Cannot find module './store'", "at Object.<anonymous> (master.js:1:1)"]),
+    "Python on Fedora": (FEDORA, ["queue.Full", 'File "master.py", line 4']),
     "C++": (CPP, [line.strip() for line in CPP.splitlines()]),
     "a compiler": (
         "gcc -c master.c\nmaster.c:3:12: error: 'x' undeclared\n  return x;\nmake: *** [master.o] Error 1\n",
