@@ -156,7 +156,7 @@ def _report_startup_error(kind: "type[BaseException]", error: BaseException, tra
         _fail(_OUT_OF_MEMORY)
     if isinstance(error, ImportError) and is_about_dependency(error):
         _fail(culprit(error))
-    owner = getattr(getattr(error, "obj", None), "__name__", None)
+    owner = str(getattr(getattr(error, "obj", None), "__name__", "")).partition(".")[0]
     if isinstance(error, AttributeError) and owner in PACKAGES:  # `import package` worked, but it is another version
         _fail(culprit(ImportError(str(error), name=owner)))
     sys.__excepthook__(kind, error, traceback)

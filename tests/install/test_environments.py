@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import rpyc
 from support.checkouts import SCRIPT, bare_python, errors, make, needs_venv
 from support.interpreters import both_pythons, small_environment
 from support.product import SCRIPTS
@@ -153,6 +154,17 @@ def test_venv_wins_over_user_packages(checkout: Path, tmp_path: Path) -> None:
     (message,) = done.stderr.decode().splitlines()
     found = re.match(r"error: the package (\w+) in (.*) is incompatible: ", message)
     assert found and found[2] == f"{site}/{found[1]}/__init__.py"
+
+
+def test_name_missing_from_a_submodule(checkout: Path) -> None:
+    """A fork of rpyc may install itself under the same name."""
+    package = shutil.copytree(Path(rpyc.__file__).parent, checkout / "rpyc")
+    with open(package / "core" / "consts.py", "a") as constants:
+        constants.write("\ndel HANDLE_CALLATTR\n")
+    done = subprocess.run([sys.executable, checkout / "master.py"], input=SCRIPT, capture_output=True, check=False)
+    assert (done.stdout, done.returncode) == (b"", 2)
+    (message,) = done.stderr.decode().splitlines()
+    assert message.startswith(f"error: the package rpyc in {package}/__init__.py is incompatible: ")
 
 
 def run_with_version(package: str, version: object, program: str, *options: str) -> subprocess.CompletedProcess[bytes]:
