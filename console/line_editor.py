@@ -360,10 +360,12 @@ class _FileHistory(InMemoryHistory):
         try:
             if self._path is not None:
                 self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-                flags = os.O_WRONLY | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC | mode
+                flags = os.O_RDWR | os.O_CREAT | os.O_NONBLOCK | os.O_CLOEXEC | mode
                 fd = os.open(self._path, flags, 0o600)
                 try:
-                    os.write(fd, data)
+                    size = os.fstat(fd).st_size
+                    is_torn = size and os.pread(fd, 1, size - 1) != b"\n"  # by a full disk or a power loss
+                    os.write(fd, b"\n" + data if is_torn else data)
                 finally:
                     os.close(fd)
         except OSError:

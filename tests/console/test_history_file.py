@@ -1,4 +1,4 @@
-"""The prompt's history file, as other editors save it."""
+"""The prompt's history file, as other editors save it or a full disk leaves it."""
 
 from __future__ import annotations
 
@@ -24,3 +24,12 @@ def test_history_file_with_bom_and_crlf(tmp_path: Path) -> None:
         assert [line for line in terminal.lines if "error" in line] == ["error: unknown command: nonsense"] * 2
         assert terminal.process.poll() is None
         assert terminal.end("exit\r") == 1
+
+
+def test_history_file_without_last_newline(tmp_path: Path) -> None:
+    history = tmp_path / "daadkvs" / "history"
+    history.parent.mkdir()
+    history.write_text("status\nput 5 colour re")
+    with Terminal(tmp_path, environment={"XDG_STATE_HOME": str(tmp_path)}) as terminal:
+        terminal.do("stabilize")
+    assert history.read_text() == "status\nput 5 colour re\nstabilize\nexit\n"
