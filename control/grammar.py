@@ -244,6 +244,8 @@ def _similar(word: str, names: tuple[str, ...]) -> tuple[str, ...]:
     word = word.lower()
     if word in by_lowercase:
         return (by_lowercase[word],)
+    if word == "set" and "reset" in names:  # other stores' name for put; reset would discard the cluster
+        return ("put",)
     containing = [name for lowercase, name in by_lowercase.items() if word in lowercase] if len(word) > 2 else []
     if containing:
         return tuple(containing) if len(containing) <= 3 else ()

@@ -75,6 +75,10 @@ def test_another_verb_is_not_a_typo(word: str) -> None:
     assert grammar.unknown(word.encode(), COMMAND_NAMES) == f"unknown command: {word}"
 
 
+def test_set_suggests_put_and_not_reset() -> None:
+    assert grammar.unknown(b"SET", grammar.ALL_COMMANDS) == "unknown command: SET; did you mean put?"
+
+
 def test_interactive_commands_not_suggested() -> None:
     assert grammar.unknown(b"statsu", grammar.ALL_COMMANDS) == "unknown command: statsu; did you mean status?"
     assert error_of(b"statsu") == "unknown command: statsu"
