@@ -14,6 +14,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Callable
 from pathlib import Path
 
@@ -186,7 +187,13 @@ NO_MEMORY = re.compile(
     rf"|client \d is not running; uncertain: .*|uncertain: the server was lost before it answered; .*)"
 )
 
+needs_gil = pytest.mark.skipif(
+    bool(sysconfig.get_config_var("Py_GIL_DISABLED")),
+    reason="not applicable: a free-threaded Python reserves far more address space",
+)
 
+
+@needs_gil
 @pytest.mark.parametrize("mebibytes", [32, 40, 72, 100, 140, 160, 200, 300])
 def test_memory_limit(mebibytes: int) -> None:
     if shutil.which("prlimit") is None:
@@ -196,6 +203,7 @@ def test_memory_limit(mebibytes: int) -> None:
     assert result.status in ((1, 2) if result.errors else (0,))
 
 
+@needs_gil
 @pytest.mark.parametrize("spare_mebibytes", range(3, 16))
 def test_memory_runs_out_during_imports(spare_mebibytes: int) -> None:
     """A shared library that can't be mapped raises ImportError, but its package is not to blame."""
