@@ -33,6 +33,9 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # a test upgrades from the first release
+      - uses: mamba-org/setup-micromamba@v2 # .ci/current-python installs its Python with it
+        with:
+          init-shell: none
       - run: git config --global --add safe.directory '*'
       - run: PYTHON=python3.11 DAADKVS_OTHER_PYTHON=/usr/bin/python3 .ci/run
   macos:
