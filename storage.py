@@ -56,6 +56,7 @@ which delays no append that could otherwise have been acknowledged.
 Recovery
 --------
 Recovery reads the newest snapshot, and then all logs from that generation on. An empty folder gives an empty replica.
+If the log ends in a batch that the master has discarded (control/discarded_batches.py), that is cut off first.
 
 Two things are normal after a crash:
 
@@ -86,7 +87,7 @@ import errno
 import itertools
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Executor, Future
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -203,9 +204,11 @@ class Storage:
 
     # -- recovery ------------------------------------------------------------------------------------------
 
-    def recover(self) -> Recovery:
-        """Read and verify the files. Raises StorageError."""
+    def recover(self, discarded_batches: Collection[int] = ()) -> Recovery:
+        """Cut a discarded batch from the end of the log, and then read and verify the files. Raises StorageError."""
         with _as_storage_error(self._folder):
+            if discarded_batches:
+                _cut_final_batch(self._folder, discarded_batches, self._persistent, self._progress)
             return self._recover()
 
     def _recover(self) -> Recovery:
@@ -643,19 +646,26 @@ def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
         try:
             if not lock.acquire():
                 raise StorageError(f"{folder}: in use by another process")
-            # An empty log follows the batch's if the server died while `Storage.discard_batch` was replacing that.
-            scans = (Scan(path, 0) for _, path in sorted(list_files(folder).logs.items(), reverse=True))
-            last = next((scan for scan in scans if len(scan.records) > 1 or scan.corruptions), None)
-            if last is not None and (offset := last.final_batch_offset(batch)) is not None:
-                os.truncate(last.path, offset)
-                if persistent:
-                    sync_path(last.path)
+            _cut_final_batch(folder, [batch], persistent)
         finally:
             lock.release()
 
 
+def _cut_final_batch(
+    folder: Path, batches: Collection[int], persistent: bool, progress: Progress | None = None
+) -> None:
+    """Cut the last record of a locked folder's log if it is one of *batches*. Raises OSError, StorageError."""
+    # An empty log follows the batch's if the server died while `Storage.discard_batch` was replacing that.
+    scans = (Scan(path, 0, progress) for _, path in sorted(list_files(folder).logs.items(), reverse=True))
+    last = next((scan for scan in scans if len(scan.records) > 1 or scan.corruptions), None)
+    if last is not None and (offset := last.final_batch_offset(batches)) is not None:
+        os.truncate(last.path, offset)
+    if persistent:  # even without a cut: an earlier process may have died between its cut and its sync
+        sync_logs(folder)
+
+
 def sync_logs(folder: Path) -> None:
-    """Finish syncing the logs of a server with fsync "interval" that is dead or about to stop. Raises StorageError."""
+    """Sync the logs of a server that appends nothing meanwhile, for example a dead one. Raises StorageError."""
     with _as_storage_error(folder), suppress(FileNotFoundError):
         for _, path in sorted(list_files(folder).logs.items(), reverse=True):  # compaction may delete the older ones
             sync_path(path)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from contextlib import suppress
 
 import msgpack
 
 from control import trace_events
 from control.concurrent_calls import CallResults, await_answers, send
+from control.discarded_batches import DiscardedBatches
 from control.hybrid_clock import HybridClock
 from control.membership import Membership, State
 from control.script_reader import ScriptStep
@@ -29,13 +30,13 @@ class Batches:
         members: Membership,
         supervisor: Supervisor,
         clock: HybridClock,
-        warn: Callable[[str], None],
+        discarded: DiscardedBatches,
     ) -> None:
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
         self._clock = clock
-        self._warn = warn
+        self._discarded = discarded
         self._calls: BatchCalls
         self._unfinished: tuple[set[int], int] | None = None  # that batch's servers and its id
 
@@ -74,12 +75,14 @@ class Batches:
         try:
             first = self._clock.next(batch.size)
             batch_id = self._clock.next()
+            while batch_id in self._discarded.earlier_ids:
+                batch_id = self._clock.next()
         except StorageError:
             return False
         if tracing.on:
             trace_events.record_batch(steps)
             tracing.event("issued", timestamps=list(range(first, first + batch.size)))
-        self._calls = BatchCalls(self._settings, self._members, self._supervisor, self._warn)
+        self._calls = BatchCalls(self._settings, self._members, self._supervisor, self._discarded)
         self._unfinished = {route.server for route in routes.values()}, batch_id
         batch.start(self._calls, batch_id, first, routes)
         return True
@@ -105,13 +108,13 @@ class BatchCalls:
     """
 
     def __init__(
-        self, settings: Settings, members: Membership, supervisor: Supervisor, warn: Callable[[str], None]
+        self, settings: Settings, members: Membership, supervisor: Supervisor, discarded: DiscardedBatches
     ) -> None:
-        """Prepare for one batch. *warn* is called if the batch can't be removed from a dead server's log."""
+        """Prepare for one batch. It is added to *discarded* if it can't be removed from a dead server's log."""
         self._settings = settings
         self._members = members
         self._supervisor = supervisor
-        self._warn = warn
+        self._discarded = discarded
         self._pending: dict[int, transport.Pending | transport.CallError] = {}
         self._results: CallResults | None = None
         self._is_committed = False
@@ -158,10 +161,8 @@ class BatchCalls:
         try:
             assert server.host is not None
             server.host.cut_batch(server_id, batch_id, self._settings.data_directory is not None)
-        except transport.CallError:
-            server.pending_rollback = batch_id  # its host is lost too, so truncate when the server is restarted
-        except StorageError as error:
-            self._warn(f"{error}; server {server_id} may keep the last puts of its clients")
+        except (transport.CallError, StorageError):
+            self._discarded.add(server_id, batch_id)
 
     def abandon(self, server_ids: Collection[int], batch_id: int) -> None:
         """Remove an undecided batch from persisted stores, because the run is stopping. This kills its servers.

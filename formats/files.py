@@ -122,15 +122,19 @@ def make_folder(path: Path, sync: bool) -> None:
             sync_folder(folder.parent)
 
 
+def trusted_owners(path: Path) -> tuple[int, ...]:
+    """Return the users who may own *path*: root, this user, and the owner of its parent. Raises OSError."""
+    return 0, os.geteuid(), path.parent.stat().st_uid
+
+
 def check_owner(folder: Path) -> None:
-    """Raise OSError unless a directory belongs to this user, to root, or to the owner of its parent.
+    """Raise OSError unless a directory belongs to one of its `trusted_owners`.
 
     If it is a symlink, the link must belong to this user or root.
     """
-    trusted = (0, os.geteuid(), folder.parent.stat().st_uid)
     if folder.is_symlink():
         link_target(folder)
-    if folder.stat().st_uid not in trusted:
+    if folder.stat().st_uid not in trusted_owners(folder):
         raise PermissionError(errno.EPERM, "a folder owned by another user", str(folder))
 
 

@@ -38,7 +38,7 @@ import os
 import struct
 import threading
 import zlib
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
@@ -346,12 +346,12 @@ class Scan:
                 return index, *_TIMESTAMP.unpack(self._body(record))
         return None
 
-    def final_batch_offset(self, batch: int) -> int | None:
-        """Return the offset of a batch's record, or None if it is missing or any record, even corrupt, follows it."""
+    def final_batch_offset(self, batches: Collection[int]) -> int | None:
+        """Return the offset of the last record if it is one of these batches, and no corrupt record follows it."""
         if not self.records:
             return None
         last = self.records[-1]
-        is_final = last.kind == RecordKind.BATCH and last.end == self.end and self._batch_number(last) == batch
+        is_final = last.kind == RecordKind.BATCH and last.end == self.end and self._batch_number(last) in batches
         return last.offset if is_final else None
 
 

@@ -209,7 +209,7 @@ class Calls(Protocol):
         """Kill a server that a client has reported as failed (see `MemberAnswer.server_loss`)."""
 
     def truncate(self, server: int, batch_id: int, /) -> None:
-        """Remove the batch's record, if there is one, from the end of a dead server's log."""
+        """Remove the batch's record, if there is one, from a dead server's log: now, or else at its next start."""
 
     def undo(self, client: int, /) -> None:
         """Make a client forget its sub-batch before it runs any other command (see `SubBatch.undo`)."""

@@ -26,6 +26,8 @@ class ServerOptions(NamedTuple):
     """The default delay, jitter and loss of links (`protocol.shaping.Shape`)."""
     seed: int = 0
     """The random seed for delays and losses."""
+    discarded_batches: tuple[int, ...] = ()
+    """The ids of batches that must not be recovered."""
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> ServerOptions:

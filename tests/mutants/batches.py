@@ -205,4 +205,21 @@ MUTANTS = [
             'assert output.errors[0] == "get: " + timed_out(frozen, waited)',
         ),
     ),
+    Mutant(
+        "recovery keeps a recorded batch",
+        "server.py",
+        "storage.recover(options.discarded_batches)",
+        "storage.recover()",
+        fails("control/test_discard_records.py::test_record_waits_for_its_server", "assert store(data) == OLD"),
+    ),
+    Mutant(
+        "a stale record cuts a committed batch",
+        "formats/wal.py",
+        " and self._batch_number(last) in batches",
+        "",
+        fails(
+            "control/test_discard_records.py::TestRuns::test_record_outlives_the_cut[stale]",
+            "assert store(data) == expected",
+        ),
+    ),
 ]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -15,7 +16,7 @@ from formats.delta import pack_delta
 from formats.messages import Operation
 from formats.wal import StorageError
 from model import Model
-from storage import cut_batch
+from storage import Storage, cut_batch
 from vector_clock import Replica
 
 BATCH = 7
@@ -72,8 +73,8 @@ def test_failed_discard_can_be_finished_after_the_kill(folders: Folders) -> None
     assert recovered_store(replica.folder) == {b"k": b"kept"}
 
 
-@pytest.mark.parametrize("is_dead", [False, True], ids=["running", "dead"])
-def test_discard_survives_power_loss_with_fsync_never(folders: Folders, is_dead: bool) -> None:
+@pytest.mark.parametrize("cut_by", ["server", "master", "recovery", "interrupted recovery"])
+def test_discard_survives_power_loss_with_fsync_never(folders: Folders, cut_by: str) -> None:
     root = folders.new()
     root.mkdir()
     with PowerLossDisk(root) as disk:
@@ -81,11 +82,16 @@ def test_discard_survives_power_loss_with_fsync_never(folders: Folders, is_dead:
         replica = Incarnation(root / "server-0", 2, "never", persistent=True)
         prepare(replica)
         replica.storage.sync()  # as the kernel may at any time
-        if not is_dead:
+        if cut_by == "server":
             replica.storage.discard_batch(replica.model)
         replica.close()
-        if is_dead:
+        if cut_by == "master":
             cut_batch(replica.folder, BATCH, persistent=True)
+        if cut_by == "interrupted recovery":
+            cut_batch(replica.folder, BATCH, persistent=False)  # without its sync
+        if cut_by.endswith("recovery"):
+            with closing(Storage(replica.folder, 3, persistent=True)) as storage:
+                storage.recover([BATCH - 1, BATCH])
     for _ in disk.cuts():
         pass
     for rng in (None, Random(1), Random(2)):
