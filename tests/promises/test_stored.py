@@ -241,3 +241,11 @@ def test_stored_siblings_are_recovered(tmp_path: Path, commit: str) -> None:
         run.stabilize()
         for key, values in (("cart", "bread apples"), ("colour", "blue red"), ("shape", "square round")):
             assert siblings(run, key, 5) == 5 * [values]
+
+
+@pytest.mark.parametrize(("has_record", "store"), [(True, b"k:acknowledged\n"), (False, b"k:failed\n")])
+def test_recorded_batch_stays_discarded(tmp_path: Path, has_record: bool, store: bytes) -> None:
+    """The directory is of 0.7.10, and was left by `fail_a_batch` in tests/control/test_discard_records.py."""
+    ignore = None if has_record else shutil.ignore_patterns("discarded-*")
+    data = shutil.copytree(HERE / "stored" / "0546e5c" / "discarded", tmp_path / "data", ignore=ignore)
+    assert printed(data, b"joinServer 0\njoinServer 1\nstabilize\nprintStore 0\n") == store
