@@ -35,6 +35,15 @@ def compute(directory: Path, server_id: int) -> str:
         return ""
 
 
+def is_shared(directory: Path, server_id: int, renewed: str) -> bool:
+    """Check whether this machine sees the token of a fingerprint that another has just *renewed*.
+
+    The inode number is ignored, because a mount such as sshfs has its own.
+    """
+    token, _, _ = renewed.partition(" ")
+    return _read(directory / f"token-{server_id}") == token
+
+
 def save(directory: Path, server_id: int, fingerprint: str) -> None:
     """Save a fingerprint on the driver."""
     _write(directory / f"fingerprint-{server_id}", fingerprint)

@@ -36,10 +36,11 @@ class Placement:
     ) -> None:
         """Start an agent on each host. Raises EngineError, OSError, StorageError.
 
-        This forks, so call it before starting any thread. *warn* reports problems at the end of the run.
+        This forks, so call it before starting any thread. *warn* reports problems that the run survives.
         """
         self._engine = engine
         self._data = data
+        self._warn = warn
         try:
             self._rules = PlacementRules.read(engine.places) if engine.places else PlacementRules()
         except ValueError as error:
@@ -71,7 +72,7 @@ class Placement:
     def host_for_server(self, server_id: int) -> Host:
         if server_id not in self._store_hosts:
             host = self._choose(server_id)
-            self._check_no_local_store(server_id, host)
+            self._check_local_store(server_id, host)
         else:
             try:
                 host = self._previous_host(server_id)
@@ -137,12 +138,20 @@ class Placement:
         candidates = [self._pool.get(placed)] if placed else self._round_robin()
         return next((host for host in candidates if host and host.fingerprint(server_id) == expected), None)
 
-    def _check_no_local_store(self, server_id: int, host: RemoteHost) -> None:
-        """Refuse to start a server empty on *host* while its store is on the master's machine."""
-        if self._data is not None:
-            folder = folder_of(self._data.path, server_id)
-            if holds_store(folder) and not host.has_store(server_id):
-                raise CommandError(f"its store is {folder} on this machine, but not on host {host.name}")
+    def _check_local_store(self, server_id: int, host: RemoteHost) -> None:
+        """Refuse to start a server empty on *host* while its store is on the master's machine.
+
+        If the host has another store, only warn: that may be a leftover, or a copy that the user has put there.
+        """
+        if self._data is None or not holds_store(folder := folder_of(self._data.path, server_id)):
+            return
+        if not host.has_store(server_id):
+            raise CommandError(f"its store is {folder} on this machine, but not on host {host.name}")
+        if not fingerprint.is_shared(self._data.path, server_id, host.renew_fingerprint(server_id)):
+            self._warn(
+                f"server {server_id} has two stores; from now on it uses {host.folder(server_id)} on host {host.name}, "
+                f"and ignores {folder} on this machine"
+            )
 
     # -- new processes -------------------------------------------------------------------------------------
 

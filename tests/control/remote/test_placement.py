@@ -84,6 +84,19 @@ class TestDataDirectoryOnHosts:
             file.unlink()
         assert run_job(fresh_cluster, "beta", SHARED, READ).status == 1
 
+    def test_leftover_on_host_hides_local_store(self, fresh_cluster: SshCluster) -> None:
+        assert run_job(fresh_cluster, "alpha", "/tmp/data", READ) == (b"", "", 0)
+        shutil.rmtree(fresh_cluster.driver.path("/tmp/data"))
+        assert run(WRITE, "--data-dir=/tmp/data", prefix=fresh_cluster.prefix).status == 0
+        result = run_job(fresh_cluster, "alpha", "/tmp/data", READ)
+        assert (result.stdout, result.status) == (b"", 0)
+        (warning,) = result.errors
+        assert "/tmp/data/server-0 on host alpha" in warning and "/tmp/data/server-0 on this machine" in warning
+
+    def test_local_store_on_shared_disk(self, fresh_cluster: SshCluster) -> None:
+        assert run(WRITE, f"--data-dir={SHARED}", prefix=fresh_cluster.prefix).status == 0
+        assert run_job(fresh_cluster, "alpha", SHARED, READ) == SUCCESS
+
     def test_relative_path_is_explained(self, fresh_cluster: SshCluster) -> None:
         fresh_cluster.workers[0].path("/tmp/project").touch()
         result = run_job(fresh_cluster, "alpha", "project/data", READ)
