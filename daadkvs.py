@@ -270,8 +270,11 @@ class Run:
         self._startup_messages = messages  # warnings, which belong to the first answer
 
     def close(self) -> None:
-        """Stop all processes and remove the temporary files. A command in flight is aborted."""
-        self._master.close()
+        """Stop all processes and remove the temporary files. A command in flight is aborted.
+
+        The master's last warnings are added to `events`.
+        """
+        self._collect(self._master.close())
         self._finalizer()
 
     def __enter__(self) -> Self:
@@ -677,7 +680,7 @@ class _Request(NamedTuple):
     """How many `messages` are valid. An interrupted update may have left more."""
     writes: list[int]
     reads: list[bytes]
-    """Chunks from stdout. Only the last one can contain a newline."""
+    """Chunks from stdout. Until the run is closed, only the last one can contain a newline."""
 
     def after_write(self) -> _Request:
         """Return the state with the logged write applied."""
@@ -690,6 +693,14 @@ class _Request(NamedTuple):
         self.messages[self.committed :] = received
         replies = sum(not _is_event(message) for message in received)
         return self._replace(missing=self.missing - replies, committed=len(self.messages), reads=[rest] if rest else [])
+
+    def unclaimed_events(self) -> list[dict[str, Any]]:
+        """Return the events that no caller has got. The master has exited, possibly in the middle of a line."""
+        events = [*filter(_is_event, self.messages[: self.committed])] if self.missing else []
+        for line in re.findall(rb'\{"type": "(?:died|warning)".*', b"".join(self.reads)):
+            with suppress(ValueError):
+                events.append(json.loads(line))
+        return events
 
 
 class _MasterConnection:
@@ -798,38 +809,54 @@ class _MasterConnection:
                 print(line.decode("utf-8", "replace"), file=sys.stderr)
         return bool(data)
 
-    def _drain_stderr(self, seconds: float) -> bool:
-        """Relay stderr until all processes of the run have closed it. Return False if it is silent for *seconds*."""
+    def _drain(self, seconds: float, with_stdout: bool = False) -> bool:
+        """Relay stderr until all processes of the run have closed it. Return False if it is silent for *seconds*.
+
+        *with_stdout* also logs what arrives there, so that a full pipe can't keep the master from exiting.
+        """
         poller = select.poll()
         poller.register(self._stderr, select.POLLIN)
-        while poller.poll(seconds * 1000):
-            if not self._relay_stderr():
+        if with_stdout:
+            poller.register(self._stdout, select.POLLIN)
+        while ready := dict(poller.poll(seconds * 1000)):
+            if self._stdout.fileno() in ready:
+                self._pending.reads.append(chunk := os.read(self._stdout.fileno(), _READ_BYTES))
+                if not chunk:
+                    poller.unregister(self._stdout)
+            elif not self._relay_stderr():
                 return True
         return False
 
     def _explain_exit(self) -> str:
         if self._exit_reason is None:
             status = self.process.wait()
-            self._drain_stderr(0)
+            self._drain(0)
             self._exit_reason = _failure_reason("the master", status, self._last_error)
         return self._exit_reason
 
-    def close(self) -> None:
-        """Stop the master and wait for it to exit. A request in flight is aborted."""
+    def close(self) -> list[dict[str, Any]]:
+        """Stop the master, wait for it to exit, and return its last events. A request in flight is aborted."""
         if self._owner_pid != os.getpid():
-            return
+            return []
         self._closed = True
-        if self._lock.locked() or self._pending.missing:
+        has_reader = self._lock.locked()
+        if has_reader or self._pending.missing:
             self.process.terminate()
         else:
             self._stdin.close()
         with suppress(ValueError, OSError):  # another thread may have closed the pipes
-            if not self._drain_stderr(END_SECONDS):  # `Popen.wait(timeout)` would sleep
+            if not self._drain(END_SECONDS, with_stdout=not has_reader):  # `Popen.wait(timeout)` would sleep
                 self.process.kill()  # its children exit on their own within 2 s
         self.process.wait()
-        if self._requesting_thread != threading.get_ident():
-            with self._lock:  # a waiting thread now reads end of file and releases the lock
-                self.close_pipes()
+        if self._requesting_thread == threading.get_ident():  # a signal handler; the request still needs the pipes
+            return []
+        with self._lock:  # a waiting thread now reads end of file and releases the lock
+            if has_reader:  # it may have got its replies first, and stopped reading
+                with suppress(ValueError, OSError):
+                    self._drain(0, with_stdout=True)
+            self.close_pipes()
+            last, self._pending = self._pending, self._pending._replace(missing=0, reads=[])
+        return last.unclaimed_events()
 
     def close_pipes(self) -> None:
         """Close this process's ends of the pipes."""

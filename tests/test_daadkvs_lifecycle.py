@@ -6,6 +6,7 @@ import gc
 import os
 import random
 import resource
+import shutil
 import signal
 import subprocess
 import sys
@@ -365,3 +366,36 @@ def test_forked_child_is_refused(daadkvs_run: Run) -> None:
         os._exit(1)
     assert os.waitpid(child, 0)[1] == 0
     assert daadkvs_run.get(5, "colour").value == "red"
+
+
+@pytest.mark.parametrize("servers", [1, pytest.param(100, marks=pytest.mark.long, id="more than a pipe holds")])
+def test_close_keeps_the_last_warnings(tmp_path: Path, servers: int) -> None:
+    data = tmp_path.joinpath(*3 * ["d" * 200])
+    with Run(data_dir=data, gossip_interval=0, trace=False) as run:
+        for server in range(servers):
+            run.join_server(server)
+            shutil.rmtree(data / f"server-{server}")
+    run.close()
+    assert [(event.type, event.text.endswith("its store is lost")) for event in run.events] == servers * [
+        ("warning", True)
+    ]
+
+
+def test_close_keeps_the_warnings_of_start_up(tmp_path: Path) -> None:
+    (tmp_path / "clock").write_text("garbage")
+    with Run(data_dir=tmp_path) as run:
+        pass
+    (event,) = run.events
+    assert "not a valid timestamp" in event.text
+
+
+@pytest.mark.long
+def test_close_during_a_command_keeps_the_last_warnings(tmp_path: Path) -> None:
+    with ThreadPoolExecutor() as threads, Run("--timeout=600", data_dir=tmp_path, gossip_interval=0) as run:
+        freeze_server(populate(run))
+        shutil.rmtree(tmp_path / "server-1")
+        waiting = threads.submit(run.get, 5, "colour")
+        wait_until(lambda: run.history()[-1].get("f") == "get", "the start of the get")
+    assert isinstance(waiting.exception(), DaadkvsError)
+    (event,) = run.events
+    assert event.text.endswith("its store is lost")
