@@ -50,8 +50,8 @@ MUTANTS = [
     Mutant(
         "cutting a batch leaves it in the log",
         "storage.py",
-        "                os.truncate(last.path, offset)",
-        "                pass",
+        "os.truncate(last.path, offset)",
+        "pass",
         violates("which nobody has written"),
     ),
     Mutant(
