@@ -101,6 +101,29 @@ main(Custom())"""
 
 
 @pytest.mark.long
+def test_pauses_are_neither_a_hang_nor_slowness(tmp_path: Path) -> None:
+    program(tmp_path, "import sys\nprint(*Plain().run(sys.stdin.read().splitlines()), sep='\\n')")
+    output = search(tmp_path, "suite/one.txt", "--per-line=0.6", "--timeout=2", "--shrink-time=0", status=0)
+    assert "took more than" not in output
+
+
+@pytest.mark.long
+def test_hurried_run_is_repeated(tmp_path: Path) -> None:
+    """The program logs for longer than the timeout, and is right only if the next line waits for that."""
+    code = """
+import os, select
+while b"put" not in (received := os.read(0, 1000)):
+    pass
+end = time.monotonic() + 3.5
+while time.monotonic() < end:
+    print("replicating")
+    time.sleep(0.01)
+print("a:ERR_KEY" if b"get" in received or select.select([0], [], [], 0)[0] else "a:b")"""
+    options = ["--per-line=1", "--timeout=2", "--shrink-time=0", "--jobs=1", "--pattern=(?P<key>a):(?P<value>.*)"]
+    assert "took more than 2 s" in search(program(tmp_path, code), "suite/one.txt", *options, status=0)
+
+
+@pytest.mark.long
 def test_strict(tmp_path: Path) -> None:
     program(tmp_path, "main(UnsortedStores())", SCRIPT + "put 5 c d\nprintStore 0\n")
     search(tmp_path, "suite/one.txt", status=0)

@@ -215,6 +215,20 @@ def test_timeouts_are_scaled(tests: Path, tmp_path: Path, options: list[str], li
     assert {case["settings"]["timeout"] for case in prepared["cases"]} == {limit}
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("pause", "limit", "warning"), [(5, 20, "reduced to 20%"), (15, 60, "per_line alone take 540 s")]
+)
+def test_timeouts_leave_time_for_pauses(tmp_path: Path, pause: int, limit: int, warning: str) -> None:
+    """Each run has 60 s for four pauses, its spare time and its timeout."""
+    tests = hand_in(tmp_path / "tests", {"one.txt": f"#: timeout = 100\n#: runs = 9\n#: per_line = {pause}\n{SCRIPT}"})
+    done = grade(tests, "-o", tmp_path / "autograder.zip", script="autograder.py")
+    assert done.returncode == 0 and warning in done.stderr
+    with zipfile.ZipFile(tmp_path / "autograder.zip") as packed:
+        (case,) = json.loads(packed.read("prepared.json"))["cases"]
+    assert case["settings"]["timeout"] == limit
+
+
 def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:
     hand_in(tests, {"tests.toml": "[defaults]\nbuild = 'make'\nbuild_timeout = 600\n"})
     done = grade(tests, "-o", tmp_path / "autograder.zip", script="autograder.py")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from formats.text import printable
@@ -11,7 +10,7 @@ from tools.grading.intake.submissions import Submission
 from tools.grading.judging.case import Case
 from tools.grading.judging.guarantees import Kind, RunViolation
 from tools.grading.judging.marking import Mark, check_guarantees, compare_output
-from tools.grading.results.scoring import make_job
+from tools.grading.results.scoring import input_of
 from tools.grading.running.grader_failures import GraderError, failure_of_run
 from tools.grading.running.sandbox import Limits, RunResult
 from tools.grading.running.workers import Workers
@@ -64,30 +63,33 @@ class TrialRunner:
         self._hangs = False
 
     def run(self, cases: Sequence[Case]) -> list[Trial]:
-        """Run cases in parallel. Until a hang is confirmed, repeat a run that times out alone and with more time."""
-        trials = self._run([_with_timeout(case, max(case.settings.timeout, 2 * self._slowest)) for case in cases])
+        """Run cases in parallel. Until a hang is confirmed, repeat a run that lacked time alone and with more."""
+        timeouts = [max(case.settings.timeout, 2 * self._slowest) for case in cases]
+        trials = self._run(cases, timeouts)
         for index, trial in enumerate(trials):
-            if trial.violation(Kind.HANG) and not self._hangs:
-                (retry,) = self._run([_with_timeout(trial.case, _TIMEOUT_FACTOR * trial.case.settings.timeout)])
+            limit = trial.case.settings.timeout
+            was_hurried = not trial.mark.correct and trial.run.out_of_spare
+            if (trial.violation(Kind.HANG) or was_hurried) and not self._hangs:
+                (retry,) = self._run([trial.case], [timeouts[index]], _TIMEOUT_FACTOR)
                 self._hangs = retry.violation(Kind.HANG) is not None
-                if not self._hangs and retry.run.seconds > cases[index].settings.timeout:
-                    self.exceeded_timeout = cases[index].settings.timeout
-                trials[index] = retry._replace(case=trial.case)
+                if not self._hangs and (retry.run.charged_seconds > limit or (was_hurried and retry.mark.correct)):
+                    self.exceeded_timeout = limit
+                trials[index] = retry
         return trials
 
     def run_briefly(self, cases: Sequence[Case]) -> list[Trial]:
         """Run cases with a timeout based on the program's usual speed. A hang in the result is unconfirmed."""
-        return self._run([_with_timeout(case, 0.5 + 2 * self._slowest) for case in cases])
+        return self._run(cases, [0.5 + 2 * self._slowest] * len(cases))
 
-    def _run(self, cases: Sequence[Case]) -> list[Trial]:
-        jobs = (make_job(index, self._program, case, Limits()) for index, case in enumerate(cases))
+    def _run(self, cases: Sequence[Case], timeouts: Sequence[float], factor: int = 1) -> list[Trial]:
+        """Run cases with these *timeouts*. *factor* multiplies both them and the spare time of the input."""
+        jobs = (
+            self._program.job(index, given._replace(spare=factor * given.spare), Limits(factor * timeouts[index]))
+            for index, given in enumerate(map(input_of, cases))
+        )
         runs = {job.token: run for job, run in self._workers.run(jobs)}
         if failure := next(filter(None, map(failure_of_run, runs.values())), ""):
             raise GraderError(failure)
         self._slowest = max([self._slowest, *(run.seconds for run in runs.values() if run.ending == "ended")])
         self.left_processes |= any(run.left for run in runs.values())
         return [evaluate(case.with_pattern(self.pattern), runs[index]) for index, case in enumerate(cases)]
-
-
-def _with_timeout(case: Case, seconds: float) -> Case:
-    return replace(case, settings=replace(case.settings, timeout=seconds))

@@ -17,6 +17,7 @@ from typing import Any
 from tools.grading.gradescope.autograder import PREPARED
 from tools.grading.judging.case import Case
 from tools.grading.judging.settings import SubmissionSettings
+from tools.grading.results.scoring import input_of
 from tools.grading.running.sandbox import Limits
 from tools.grading.running.workers import ROOT
 
@@ -47,9 +48,20 @@ def time_for_tests(total: float, rules: Iterable[SubmissionSettings]) -> float:
     return _TIME_BUDGET * total - max((rule.build_timeout for rule in rules if rule.build), default=0.0)
 
 
+def total_pauses(cases: Sequence[Case]) -> float:
+    """Return the seconds that `per_line` adds to the tests, however fast a program is."""
+    return sum(case.settings.per_line * len(case.script) * case.settings.runs for case in cases)
+
+
 def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float]:
-    """Scale the timeouts down until they add up to at most *seconds*. Return the cases and the scale factor."""
+    """Scale the timeouts down until all runs take at most *seconds*. Return the cases and the scale factor.
+
+    If the pauses alone take that long, no timeout is short enough, so only the timeouts themselves are fitted.
+    """
     total = sum(case.settings.timeout * case.settings.runs for case in cases)
+    if (pauses := total_pauses(cases)) < seconds:
+        seconds -= pauses
+        total += sum(input_of(case).spare * case.settings.runs for case in cases)  # It shrinks with the timeout.
     if total <= seconds:
         return list(cases), 1.0
     factor = seconds / total

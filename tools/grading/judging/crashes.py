@@ -96,7 +96,7 @@ def notes_of_ending(result: RunResult, crash: str, answers_missing: bool = True)
     """Describe anything unusual about the end of a run. *crash* is the result of `crash_of`."""
     notes = [crash] if crash else []
     if result.ending == "time":
-        notes.append(f"It timed out after {result.seconds:.0f} s and was killed.")
+        notes.append(f"It timed out after {result.charged_seconds:.0f} s and was killed.")
         if answers_missing and result.may_buffer and not result.stdout.endswith(b"\n"):  # or else it does flush
             notes.append("Any output that was still buffered is lost: flush stdout after each answer.")
     elif result.ending == "failed":

@@ -100,10 +100,11 @@ def total_points(cases: Sequence[Case]) -> float:
     return round(sum(case.settings.points for case in cases), 4)
 
 
-def make_job(token: object, submission: Submission, case: Case, limits: Limits) -> Job:
-    """Describe one run of a submission on a case, with the case's timeout."""
-    stdin = Input(case.script, case.settings.per_line or None, case.awaited)
-    return submission.job(token, stdin, limits._replace(seconds=case.settings.timeout))
+def input_of(case: Case) -> Input:
+    """Return a case's input. Its spare time is the timeout, so a run that ends within that is never hurried."""
+    if not case.settings.per_line:
+        return Input(case.script)
+    return Input(case.script, case.settings.per_line, case.awaited, spare=case.settings.timeout)
 
 
 class _Token(NamedTuple):
@@ -159,7 +160,8 @@ class Grader:
                 continue
             for number, case in enumerate(self._cases):
                 with concerning(submission.name):
-                    job = make_job(_Token(index, number), submission, case, self._limits)
+                    limits = self._limits._replace(seconds=case.settings.timeout)
+                    job = submission.job(_Token(index, number), input_of(case), limits)
                 yield from [job] * case.settings.runs
 
     def _mark(self, number: int, run: RunResult, pattern: str) -> Mark:
