@@ -23,6 +23,8 @@ _SNAP_HINT = "Snap packages work only in `daadkvs test --no-namespaces`."
 
 _FORKSERVER = re.compile(rb'/multiprocessing/(popen_)?forkserver\.py", line \d+, in (main|_launch)\b')
 """A failure to start a process. The traceback of a bug in a running child has no such frame."""
+_PARENT_GONE = re.compile(rb'/multiprocessing/synchronize\.py", line \d+, in __setstate__\b')
+"""A FileNotFoundError in a starting child, whose queue or lock has gone with its parent."""
 _FORKSERVER_HINT = (
     "A process failed to start: since Python 3.14, multiprocessing doesn't fork by default. If the program relies on "
     'fork, use an older Python, or call multiprocessing.set_start_method("fork") first.'
@@ -40,7 +42,7 @@ def sandbox_hint(result: RunResult, folder: Path, has_links: bool) -> str:
         return _SNAP_HINT
     if _SOCKET_PATH.search(output):
         return _SOCKET_PATH_HINT
-    if _FORKSERVER.search(output):
+    if len(_FORKSERVER.findall(output)) > len(_PARENT_GONE.findall(output)):  # Tracebacks may be interleaved.
         return _FORKSERVER_HINT
     return _LINK_HINT if has_links and _LINK.search(output) else ""
 

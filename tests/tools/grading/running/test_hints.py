@@ -19,6 +19,20 @@ if {condition}:
     process.start()
     process.join()
 """
+EXITS_EARLY = """\
+import multiprocessing, os, time
+if __name__ == "__main__":
+    multiprocessing.set_start_method("forkserver")
+    multiprocessing.set_forkserver_preload([])
+    queue = multiprocessing.Queue()
+    for _ in range(3):
+        multiprocessing.Process(target=print, args=[queue], name="child").start()
+    del queue
+    os.mkdir(__file__ + ".released")
+while multiprocessing.current_process().name == "child" and not os.path.exists(__file__ + ".released"):
+    time.sleep(0.01)
+"""
+"""The children start only after the parent has released its queue, as it does when it exits."""
 IS_MAIN = '__name__ == "__main__"'
 LONG_PATH = f"/tmp/{'x' * 110}.sock"
 
@@ -44,6 +58,16 @@ def test_program_that_relies_on_fork(socket_folder, monkeypatch, condition, argu
     stderr = subprocess.run([sys.executable, program], capture_output=True, timeout=LIMIT_SECONDS).stderr
     assert (b"KeyError: 'a bug'" in stderr) != needs_fork
     assert ("Python 3.14" in cause_of(stderr, socket_folder)) == needs_fork
+
+
+@pytest.mark.long
+def test_exit_while_children_start(socket_folder, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(socket_folder))
+    program = socket_folder / "master.py"
+    program.write_text(EXITS_EARLY)
+    stderr = subprocess.run([sys.executable, "-u", program], capture_output=True, timeout=LIMIT_SECONDS).stderr
+    assert stderr.count(b"FileNotFoundError") >= 3
+    assert cause_of(stderr, socket_folder) == ""
 
 
 @pytest.mark.parametrize(
