@@ -60,9 +60,6 @@ NO_PYTHON = "it has no Python 3.11 or later"
 SSH_FAILED = 255
 """The exit status for ssh's own errors. Any other is the remote command's."""
 
-DROPPED = "the connection was closed, probably by sshd before the login (see its MaxStartups and PerSourcePenalties)"
-"""OpenSSH 10 prints nothing about this at our log level."""
-
 LAUNCHER = (
     "for python; do "
     'case $python in "~/"*) python=$HOME${python#?};; esac; '
@@ -144,7 +141,7 @@ class SshHosts:
             if greeting is None:
                 raise EngineError("its agent did not start in time")
             stderr.seek(0)
-            raise self._login_error(route, process.returncode, stderr.read().decode("utf-8", "replace"))
+            raise self._login_error(host.name, route, process.returncode, stderr.read().decode("utf-8", "replace"))
 
     def _spawn(self, name: str, connect_timeout: float, stderr: IO[bytes]) -> subprocess.Popen[bytes]:
         command = shlex.join(["exec", "sh", "-c", LAUNCHER, "sh", *self._interpreters()])
@@ -167,12 +164,13 @@ class SshHosts:
             return [self._python]
         return [*PYTHONS, sys.executable, os.path.realpath(sys.executable)]  # they differ in a virtual environment
 
-    def _login_error(self, route: _Route, status: int, stderr: str) -> EngineError:
+    def _login_error(self, name: str, route: _Route, status: int, stderr: str) -> EngineError:
         """Pick the cause of a failed login out of ssh's error output."""
         lines = [line.strip() for line in stderr.splitlines() if line.strip()]
         lines = [line for line in lines if not line.startswith("** ")]  # warnings about a jump host's key exchange
-        if not lines:
-            return EngineError(DROPPED if status == SSH_FAILED else "ssh exited")
+        if not lines:  # at our log level, ssh is silent about many causes
+            closed = f"the connection was closed; `ssh -v {shlex.quote(name)}` shows more"
+            return EngineError(closed if status == SSH_FAILED else "ssh exited")
         while len(lines) > 1 and lines[-1].startswith(("kex_exchange_identification", "Connection closed by UNKNOWN")):
             lines.pop()  # these only say that the proxy failed
         reason = printable(lines[-1], 500)

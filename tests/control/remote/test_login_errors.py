@@ -9,13 +9,14 @@ from control.remote.backend import HostInfo
 from control.remote.ssh_hosts import SshHosts
 
 WARNING = "** WARNING: connection is not using a post-quantum key exchange algorithm."
+CLOSED = "^the connection was closed; `ssh -v alpha` shows more$"
 
 
 @pytest.mark.parametrize(
     ("stderr", "status", "cause"),
     [
-        pytest.param("", 255, "MaxStartups", id="dropped"),
-        pytest.param(WARNING, 255, "MaxStartups", id="dropped behind a jump host"),
+        pytest.param("", 255, CLOSED, id="dropped"),
+        pytest.param(WARNING, 255, CLOSED, id="dropped behind a jump host"),
         pytest.param(f"{WARNING}\nHost key verification failed.", 255, "^Host key", id="another error"),
         pytest.param("", 1, "^ssh exited$", id="the login shell exits"),
     ],
