@@ -361,6 +361,22 @@ def test_report(tmp_path: Path) -> None:
         assert error == "error: report: /nope/page.html: No such file or directory"
 
 
+def test_report_lists_each_error_with_its_own_line(tmp_path: Path) -> None:
+    typed = ["joinServer 0", "joinClient 5 0", "put 5 k v", "put 5", "gte 5 k", "get 5 k", "why x", "killServer 9"]
+    with Terminal(tmp_path, "--trace", str(tmp_path / "trace")) as terminal:
+        for line in typed:
+            terminal.do(line)
+    lines = build_timeline(read_run(tmp_path / "trace")).lines
+    assert [(line.text, line.error.partition(":")[0]) for line in lines[2:]] == [
+        ("put 5 k v", ""),
+        ("", "put"),
+        ("", "unknown command"),
+        ("get 5 k", ""),
+        ("", "why"),
+        ("killServer 9", "killServer"),
+    ]
+
+
 def test_report_opens_browser(tmp_path: Path) -> None:
     """No --trace is needed. The browser is a script that records its argument and keeps running."""
     browser, opened = tmp_path / "browser", tmp_path / "opened"

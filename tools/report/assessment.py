@@ -145,6 +145,8 @@ def _with_comments(lines: list[ScriptLine], raw: list[bytes], ran: dict[int, Scr
     following = deque(lines)
     paragraph: ScriptLine | None = None
     for number, text in enumerate(map(stripped, raw), 1):
+        while following and not following[0].where:  # a problem that belongs to no line
+            merged.append(following.popleft())
         if text.startswith(DIRECTION.encode()):
             continue
         words = stripped(text.lstrip(b"#"))

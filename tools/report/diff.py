@@ -73,7 +73,7 @@ def _same_result(one: RunTimeline, other: RunTimeline, left: int | None, right: 
 def _describe(one: RunTimeline, other: RunTimeline, left: int | None, right: int | None) -> str:
     if left is None or right is None:
         only, line = ("A", one.lines[left]) if left is not None else ("B", other.lines[right or 0])
-        return f"{_where(line)} ran only in {only}: {line.text}"
+        return f"{_where(line)} ran only in {only}: {line.text or line.error}"
     in_a, in_b = one.lines[left], other.lines[right]
     if in_a.command != in_b.command:
         texts = in_a.text, in_b.text

@@ -409,7 +409,9 @@ def list_script(timeline: RunTimeline) -> list[ScriptLine]:
                 continue
         elif (problem := event.problem) is not None:
             where, error = problem.where, ": ".join(filter(None, (problem.command_name, problem.reason)))
-            known = positions.get(where) if where else len(lines) - 1 if lines else None
+            known = positions.get(where)
+            if not where and lines and (last := lines[-1].command) and last.name == problem.command_name:
+                known = len(lines) - 1  # at the prompt, a problem names only the command that was running
             if known is not None:
                 lines[known].error = "; ".join(filter(None, (lines[known].error, error)))
                 continue

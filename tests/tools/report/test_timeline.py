@@ -8,6 +8,10 @@ import pytest
 from support.scripts import SESSIONS
 from support.timelines import CONFLICTS, operation_at, traced
 
+from rpc.tracing import read_run
+from tools.dev.driver import run
+from tools.report.assessment import assess_script
+from tools.report.builder import build_timeline
 from tools.report.timeline import RunTimeline
 
 
@@ -119,3 +123,21 @@ def test_writes_of_one_replica_are_ordered(tmp_path: Path) -> None:
     timeline, _, _ = traced(CONFLICTS + "put 12 colour black\n", tmp_path)
     (black,) = (write for write in timeline.writes if write.value == "black")
     assert [other.value for other in timeline.concurrent_with(black)] == ["green"]
+
+
+@pytest.mark.long
+def test_listing_of_warnings(tmp_path: Path) -> None:
+    """A warning of start-up has its own entry and shifts no comment. One about a key stays with its command."""
+    script = tmp_path / "script"
+    script.write_text("joinServer 0\n# a client\njoinClient 5 0\nput 5 k\u200b v\n", "utf-8")
+    (tmp_path / "clock").write_text("garbage")
+    run(script.read_bytes(), f"--data-dir={tmp_path}", f"--trace={tmp_path / 'trace'}")
+    timeline = build_timeline(read_run(tmp_path / "trace"))
+    assess_script(timeline, script)
+    assert [(line.text.partition(" ")[0], bool(line.error)) for line in timeline.lines] == [
+        ("", True),
+        ("joinServer", False),
+        ("#", False),
+        ("joinClient", False),
+        ("put", True),
+    ]
