@@ -34,6 +34,7 @@ from console.foreground import is_in_foreground
 from formats.output_paths import OutputError
 from formats.text import printable
 from scripts.shared import at_least, between, make_parser, run_main
+from tools.grading.bug_search.replay import with_header
 from tools.grading.bug_search.report import check_folder, describe, save
 from tools.grading.bug_search.runner import TrialRunner
 from tools.grading.bug_search.search import BugSearch, CannotRunError
@@ -106,7 +107,7 @@ def _run(options: argparse.Namespace) -> int:
         for line in output:
             print(line, file=sys.stderr)
         return status
-    saved = _print_findings(options, search)
+    saved = _print_findings(options, setup, search)
     _print_summary(options, search, interrupted)
     if runner.exceeded_timeout:
         print(f"note: a script took more than {runner.exceeded_timeout:g} s; check your course's time limit for tests")
@@ -218,14 +219,17 @@ def _parser(prog: str | None) -> argparse.ArgumentParser:
 
 def _read_setup(options: argparse.Namespace) -> _Setup:
     """Read the scripts, and combine tests.toml with the options. Raises SuiteError and SettingError."""
-    file = read_settings(options.tests or Path())
+    folder = options.tests or Path()
+    file = read_settings(folder)
     overrides = _given(options, "pattern", "per_line", "timeout", "durable", "client_cache", "allow_err_key")
     overrides |= _STRICT if options.strict else {"check": "guarantees"}
     settings = file.defaults.changed(overrides)
 
     def read(path: Path) -> Case:
         outputs = [output for output in [path.parent / f"{path.stem}.out"] if output.is_file()]
-        return read_case(path, outputs, file, overrides)
+        # A saved failure may be named like a test, whose table would override its header.
+        is_saved = os.path.realpath(path.parent) == os.path.realpath(options.output) != os.path.realpath(folder)
+        return read_case(path, outputs, replace(file, tests={}) if is_saved else file, overrides)
 
     if options.replay:
         cases = [replace(read(path), name=str(path)) for path in options.replay]
@@ -293,12 +297,13 @@ def _search(options: argparse.Namespace, setup: _Setup, runner: TrialRunner) -> 
     return search, False
 
 
-def _print_findings(options: argparse.Namespace, search: BugSearch) -> bool:
+def _print_findings(options: argparse.Namespace, setup: _Setup, search: BugSearch) -> bool:
     """Print the findings and, unless this is a replay, save them. Return False if saving failed."""
     can_save = True
     for finding in search.findings.values():
         location = f" in {printable(finding.trial.case.name, 500)}" if options.replay else ""
         if can_save and not options.replay:
+            finding = with_header(finding, setup.cases, setup.settings)
             try:
                 location = f", saved as {save(finding, options.output)}"
             except OSError as error:

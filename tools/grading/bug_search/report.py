@@ -61,6 +61,7 @@ def _script(finding: Finding) -> Iterator[str]:
     answers = {} if violation.kind is Kind.FORMAT else check_run(case, run).answers
     finished = run.ending == "ended" and not finding.trial.violation(Kind.CRASH)
     width = max((len(printable(line, _MAX_WIDTH)) for line in case.script), default=0)
+    yield from (f" {number:3}  {printable(line, _MAX_WIDTH)}" for number, line in enumerate(finding.header, 1))
     for number, line in zip(case.numbers, case.script, strict=True):
         answer = "  ".join(map(printable, answers.get(number, ())))
         if number == violation.unanswered:
@@ -105,7 +106,7 @@ def save(finding: Finding, folder: Path) -> Path:
     kind, (case, run, mark) = finding.violation.kind, finding.trial
     folder.mkdir(parents=True, exist_ok=True)
     path = _script_path(folder, kind)
-    path.write_bytes(b"".join(line + b"\n" for line in case.script))
+    path.write_bytes(b"".join(line + b"\n" for line in (*finding.header, *case.script)))
     if case.expected_output is None:
         path.with_suffix(".out").unlink(missing_ok=True)  # left by an earlier search
     else:

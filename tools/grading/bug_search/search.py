@@ -68,6 +68,8 @@ class Finding(NamedTuple):
     repetitions: int = 0
     out_of_time: bool = False
     """Whether the time for shrinking ran out, so that a shorter script may exist."""
+    header: tuple[bytes, ...] = ()
+    """The lines with settings that precede the script in its file."""
 
     @property
     def is_flaky(self) -> bool:

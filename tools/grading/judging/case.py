@@ -75,9 +75,9 @@ class Case:
         """Everything that may follow the key in an answer: the values of all puts, and the errors."""
         return frozenset([*ERRORS, *(command.value for command in self.commands.values() if command.name == "put")])
 
-    def renumbered(self) -> Case:
-        """Return a copy whose line numbers count only the lines that a program receives."""
-        new = {old: number for number, old in enumerate(self.numbers, 1)}
+    def renumbered(self, first: int = 1) -> Case:
+        """Return a copy whose line numbers start at *first*, and count only the lines that a program receives."""
+        new = {old: number for number, old in enumerate(self.numbers, first)}
         commands = {new[line]: command for line, command in self.commands.items()}
         questions = tuple(replace(question, line=new[question.line]) for question in self.questions)
         return replace(self, numbers=tuple(new.values()), commands=commands, questions=questions, reasons={})

@@ -1,0 +1,66 @@
+"""The replay of a saved failure judges as the search did."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+
+import pytest
+from support import forking
+from support.grades import hand_in
+
+from tools.dev.driver import LIMIT_SECONDS, ROOT
+
+pytestmark = pytest.mark.long
+
+FORGETFUL = """\
+import sys
+store = {}
+for name, *words in map(str.split, sys.stdin):
+    if name == "put":
+        store[words[1]] = words[2]
+    if name == "killServer":
+        store.clear()
+    for key in {"get": words[1:], "printStore": store}.get(name, ()):
+        print(key + ":" + store.get(key, "ERR_KEY"))
+"""
+REVIVAL = "joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0\njoinServer 0\nprintStore 0\n"
+DURABLE, ERRORS, COMMENTS = "#: durable = true\n", "#: errors = true\n", "#: comments = true\n"
+OTHERS = '#: timeout = 30.0\n#: pattern = "(?P<key>\\\\w+):(?P<value>.*)"\n#: per_line = 0.001\n'
+
+
+def failing_run(folder: Path, *options: str | Path) -> str:
+    argv = [sys.executable, ROOT / "scripts" / "test.py", "--tests=suite", "--scripts=0", "--shrink-time=0", *options]
+    done = forking.run(argv, cwd=folder, capture_output=True, text=True, timeout=LIMIT_SECONDS, check=False)
+    assert (done.returncode, done.stderr) == (1, ""), done.stdout
+    return done.stdout
+
+
+@pytest.mark.parametrize(
+    ("start", "settings", "options", "header"),
+    [
+        pytest.param(DURABLE + ERRORS + "#: points = 2\n", "", ["--shrink-time=600"], DURABLE, id="header"),
+        pytest.param("", "[tests.one]\ndurable = true", [], DURABLE, id="table"),
+        pytest.param(DURABLE, "[tests.durability]\ndurable = false", [], DURABLE, id="table of a namesake"),
+        pytest.param(OTHERS + DURABLE, "", [], OTHERS + DURABLE, id="several"),
+        pytest.param(DURABLE + ERRORS + "nonsense\n", "", [], DURABLE + ERRORS, id="errors"),
+        pytest.param(DURABLE + COMMENTS, "", [], DURABLE + COMMENTS, id="comments"),
+        pytest.param("", "[defaults]\ndurable = true", [], "", id="default"),
+        pytest.param(DURABLE, "", ["--durable"], "", id="option"),
+    ],
+)
+def test_saved_failure_has_its_settings(tmp_path: Path, start: str, settings: str, options: list, header: str) -> None:
+    hand_in(
+        tmp_path / "suite", {"one.txt": start + REVIVAL, "durability.txt": "joinServer 0\n", "tests.toml": settings}
+    )
+    hand_in(tmp_path, {"master.py": FORGETFUL}, executable=False)
+    report = failing_run(tmp_path, *options)
+    saved = tmp_path / "failures" / "durability.txt"
+    lines = saved.read_text().splitlines()
+    assert [line for line in lines if line.startswith("#:")] == header.splitlines()
+    (marked,) = re.findall(r"^> +(\d+)  printStore 0", report, re.MULTILINE)
+    assert lines[int(marked) - 1] == "printStore 0"
+    explanation = report.splitlines()[1]
+    assert f"line {marked}" in explanation and explanation in saved.with_suffix(".html").read_text()
+    assert failing_run(tmp_path, *options, saved).splitlines()[1] == explanation

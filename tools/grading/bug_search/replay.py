@@ -1,0 +1,45 @@
+"""Giving a finding the header that its saved script needs, so that a replay judges it as the search did."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from tools.grading.bug_search.runner import evaluate
+from tools.grading.bug_search.search import Finding
+from tools.grading.judging.case import Case
+from tools.grading.judging.settings import CaseSettings
+
+_ALWAYS_NEEDED = ("timeout", "pattern", "per_line", "durable", "client_cache", "allow_err_key")
+"""The settings that can change the verdict on any script. `test` chooses `check` and `order` itself."""
+
+
+def with_header(finding: Finding, tests: Sequence[Case], defaults: CaseSettings) -> Finding:
+    """Add the settings that differ from a replay's *defaults*, and number the lines as in the saved file."""
+    case, run, _ = finding.trial
+    header = _header(case, tests, defaults)
+    if not header:
+        return finding
+    script = tuple(re.sub(rb"^(\s*)#:", rb"\1# :", line) for line in case.script)  # `comments` keeps the old header
+    trial = evaluate(replace(case.renumbered(first=len(header) + 1), script=script), run)
+    violation = trial.violation(finding.violation.kind)
+    assert violation is not None
+    return finding._replace(violation=violation, trial=trial, header=header)
+
+
+def _header(case: Case, tests: Sequence[Case], defaults: CaseSettings) -> tuple[bytes, ...]:
+    names = [*_ALWAYS_NEEDED]
+    if len(case.script) > len(case.commands):
+        names += ["comments", "errors"]
+    if case.expected_output is not None:
+        names.append("conflicts")
+    values = {name: getattr(case.settings, name) for name in names}
+    # A pattern that the search has adopted would reject the program once its format is fixed.
+    values["pattern"] = next((test.settings for test in tests if test.name == case.name), defaults).pattern
+    return tuple(
+        f"#: {name} = {json.dumps(value, ensure_ascii=False)}".encode()
+        for name, value in values.items()
+        if value != getattr(defaults, name)
+    )
