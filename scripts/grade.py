@@ -156,7 +156,8 @@ def _run(options: argparse.Namespace) -> int:
     _print_closing_notes(options, suite, sheet, workers.notes)
     if problems or page_errors:
         return 2
-    return int(any(100 * result.score < options.fail_under * points for result in results))
+    threshold = round(options.fail_under * points / 100, 8)  # without the error of floating point
+    return int(any(result.score < threshold for result in results))
 
 
 def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:

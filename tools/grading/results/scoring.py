@@ -40,8 +40,9 @@ class CaseResult:
 
     @property
     def score(self) -> float:
-        """The points earned."""
-        return round(self.share * self.case.settings.points, 4)
+        """The points earned. Full points aren't rounded, so that they add up to the total."""
+        points = self.case.settings.points
+        return points if self.share == 1 else round(self.share * points, 4)
 
     @property
     def passed(self) -> bool:
