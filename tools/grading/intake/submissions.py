@@ -31,7 +31,7 @@ from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_n
 from tools.grading.intake.platforms import Account
 from tools.grading.judging.crashes import failure_lines
 from tools.grading.judging.settings import SubmissionSettings
-from tools.grading.running import folders
+from tools.grading.running import cmake, folders
 from tools.grading.running.grader_failures import concerning, diagnose, failure_of_run, shortage
 from tools.grading.running.hints import noexec_problem
 from tools.grading.running.sandbox import Input, Limits, RunResult
@@ -174,7 +174,7 @@ def prepare(
     builds = [
         _build_job(submission, index, limits)
         for index, submission in enumerate(prepared)
-        if submission.rules.build and not submission.problem
+        if not submission.problem and _needs_build(submission)
     ]
     for job, result in workers.run(builds):
         prepared[job.token] = _attempt(_record_build, prepared[job.token], result)
@@ -314,6 +314,12 @@ def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
     is_incomplete = not all(glob(name, root_dir=locator.root) for name in rules.files)
     needs_program = bool(_files_to_run(_split(rules.master))) if rules.master else only_zips
     return Fault.SUBMISSION if rules.build or is_corrupt_zip or is_incomplete or needs_program else Fault.REVIEW
+
+
+def _needs_build(submission: Submission) -> bool:
+    """In `test`, a CMake project gets at least an empty build, which relocates it. Its command may run make."""
+    assert submission.folder
+    return bool(submission.rules.build or (submission.as_is and cmake.find_caches(submission.folder / submission.cwd)))
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:

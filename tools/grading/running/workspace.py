@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from rpc.process_table import HAS_PROC
-from tools.grading.running import folders
+from tools.grading.running import cmake, folders
 from tools.grading.running.hints import sandbox_hint
 from tools.grading.running.ports import SharedPorts
 from tools.grading.running.sandbox import EntryPoint, Input, Limits, Program, RunResult, failed_start, run
@@ -213,6 +213,8 @@ class Workspace:
         program = self._program(job, HOME=self._inherited.get("HOME", str(self._scratch)))
         self._copy.discard()
         job.folder.rename(self._copy.path)
+        if self._config.inherit and job.origin:
+            cmake.relocate(self._copy.path / job.cwd, job.origin)
         if self._owner:
             folders.change_owner(self._copy.path, *self._owner)
         result = run(program._replace(own_pids=self._has_namespaces), job.given)
