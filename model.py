@@ -412,8 +412,13 @@ class DotIndex:
         """Remove writes that are in the index, and then add some that are not."""
         for write in removed:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE
-            if (block := self._blocks.get(name)) and block.pop(write.counter, None) and not block:
-                del self._blocks[name], self._in_order[bisect_left(self._in_order, name)]
+            block = self._blocks.get(name)
+            if block is None:
+                continue
+            block.pop(write.counter, None)
+            if not block:
+                del self._blocks[name]
+                del self._in_order[bisect_left(self._in_order, name)]
         for write in added:
             name = write.server, write.incarnation, write.counter // BLOCK_SIZE
             if (block := self._blocks.get(name)) is None:

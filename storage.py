@@ -237,9 +237,7 @@ class Storage:
         else:
             log_size = scans[-1].end if scans else 0
             self._plan = _StartPlan(log_size, {scan.path: scan.end for scan in scans[:-1]}, files.obsolete, [])
-        self._generations.number, self._generations.lineage = files.last, lineage
-        self._generations.has_old_format = any(scan.has_old_format for scan in scans)
-        self._generations.underestimate = scans[0].underestimate if scans else 0
+        self._generations.restore(files.last, lineage, scans)
         return Recovery((delta for scan in scans for delta in scan.deltas()), corruptions)
 
     def _scan_logs(self, files: StoreFiles) -> tuple[list[Scan], list[str]]:
@@ -412,6 +410,13 @@ class Generations:
     def _live_bytes(self, source: SnapshotSource) -> int:
         """Return the expected size of a snapshot."""
         return source.live_bytes + self.underestimate
+
+    def restore(self, number: int, lineage: int, scans: list[Scan]) -> None:
+        """Continue from the generation *number* that recovery has found. *scans* begins with its snapshot, if any."""
+        self.number = number
+        self.lineage = lineage
+        self.has_old_format = any(scan.has_old_format for scan in scans)
+        self.underestimate = scans[0].underestimate if scans else 0
 
     def resume(self, size: int, sealed: dict[Path, int], removes_files: bool) -> None:
         """Continue the newest log at offset *size*, after the *sealed* files. Raises StorageError, OSError.

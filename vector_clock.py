@@ -423,7 +423,12 @@ class Ranges:
         """Add the counters from *start* up to, but excluding, *stop*."""
         first, last = bisect_left(self.bounds, start), bisect_right(self.bounds, stop)
         # An odd position lies within an existing range, whose bound then serves instead of the new one.
-        self.bounds[first:last] = [start] * (first % 2 == 0) + [stop] * (last % 2 == 0)
+        new_bounds = []
+        if first % 2 == 0:
+            new_bounds.append(start)
+        if last % 2 == 0:
+            new_bounds.append(stop)
+        self.bounds[first:last] = new_bounds
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Ranges) and self.bounds == other.bounds

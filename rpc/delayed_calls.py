@@ -38,10 +38,10 @@ def call(
     connect: Callable[[], transport.Remote],
     channels: LinkChannels,
     send: Send,
-    retransmit: bool,
     callee: str,
     name: str,
     *args: Any,
+    retransmit: bool,
 ) -> Generator[float, None, Any]:
     """Call the method *name* over a shaped link: yield resume times, and return the answer.
 

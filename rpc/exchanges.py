@@ -67,7 +67,8 @@ class ConnectionPool:
                 return self._remote(neighbour, link)
 
             callee = f"server {neighbour}"
-            return (yield from delayed_calls.call(connect, link.channels, self._send, retransmit, callee, name, *args))
+            steps = delayed_calls.call(connect, link.channels, self._send, callee, name, *args, retransmit=retransmit)
+            return (yield from steps)
         except transport.CallError:
             cached = self._remotes.get(neighbour)
             if cached is not None and cached[0] is link:
