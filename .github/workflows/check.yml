@@ -33,7 +33,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # a test upgrades from the first release
-      - uses: mamba-org/setup-micromamba@v2 # .ci/current-python installs its Python with it
+      - uses: mamba-org/setup-micromamba@v3 # .ci/current-python installs its Python with it
         with:
           init-shell: none
       - run: git config --global --add safe.directory '*'
