@@ -231,7 +231,7 @@ credit = "answers"      # each correct answer counts; or "script": all or nothin
 visibility = "visible"  # or "hidden", "after_due_date", "after_published"
 order = "sorted"        # of printStore's lines; or "free"
 conflicts = "last put"  # wins among concurrent puts; or "any, but everywhere the same"
-# build = "make"        # builds a submission, once
+# build = "make -B"     # builds a submission, once
 # master = "./master"   # starts it
 
 # A setting below overrides both the script's header and the defaults. Remove its # to use it.
