@@ -183,7 +183,7 @@ def input_files(arguments: Arguments) -> Iterator[str | Path | int | None]:
     yield from (arguments.tls_ca, arguments.tls_cert, arguments.tls_key, arguments.place)
     yield arguments.hosts and os.path.expanduser(arguments.hosts)
     if arguments.data_dir:
-        for pattern in ("lock", "clock", "hosts", "fingerprint-*", "discarded-*", "server-*/*"):
+        for pattern in ("lock", "clock", "hosts", "fingerprint-*", "discarded-[0-9]*-[0-9]*", "server-*/*"):
             yield from arguments.data_dir.glob(pattern)
 
 
