@@ -114,7 +114,7 @@ def test_hurried_run_is_repeated(tmp_path: Path) -> None:
 import os, select
 while b"put" not in (received := os.read(0, 1000)):
     pass
-end = time.monotonic() + 3.5
+end = time.monotonic() + 5
 while time.monotonic() < end:
     print("replicating")
     time.sleep(0.01)
