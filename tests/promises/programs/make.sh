@@ -18,7 +18,7 @@ python3 "$DAADKVS/master.py" one.txt
 "$DAADKVS/master" --gossip-interval 0 one.txt two.txt
 "$DAADKVS/master" --gossip-interval 0 one.txt - < two.txt
 "$DAADKVS/master" --show one.txt
-"$DAADKVS/master" --version | tr 0-9 N
+"$DAADKVS/master" --version | tr -s 0-9 N
 "$DAADKVS/master" --help | head -n 1 | cut -c 1-7
 
 "$DAADKVS/scripts/cleanup.sh"

@@ -32,7 +32,7 @@ def ask(line: str) -> str:
     return answer().removeprefix(f"{line}\n")
 
 
-print(re.sub(r"\d", "N", answer().splitlines()[0]))
+print(re.sub(r"\d+", "N", answer().splitlines()[0]))
 for line in (
     "joinServer 0",
     "joinServer 1",
