@@ -310,6 +310,7 @@ def test_commands_in_manual(tmp_path: Path) -> None:
     shutil.copy(ROOT / "examples" / "2-sessions.txt", tmp_path / "lessons")
     for peer in ("right.py", "rereads.py"):
         hand_in(tmp_path / "handed-in", peer)
+    (tmp_path / "handed-in" / "ann.zip").write_bytes(zipped({"master.py": (PEERS / "right.py").read_text()}))
     variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
     for command in commands:
         done = subprocess.run(
@@ -327,6 +328,7 @@ def test_commands_in_manual(tmp_path: Path) -> None:
             if not path.name.startswith(("01-", "02-")):  # two tests of the assignment are enough
                 path.unlink()
     assert (tmp_path / "autograder.zip").exists()
+    assert os.listdir(tmp_path / "ann-pages") == ["ann.html"]
     assert (tmp_path / "upload.csv").read_text().endswith("Jo,104,10.00\n")
     assert "rereads.py,0.8571,0.8571," in (tmp_path / "marks.csv").read_text()
     assert "0.8571 of 1 points" in (tmp_path / "pages" / "rereads.py.html").read_text()
