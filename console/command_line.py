@@ -14,7 +14,12 @@ from console.streams import OutputClosedError, report_closed_output, say, write_
 from control import grammar
 from control.examples import script_path
 from control.settings import ENGINE, Arguments
-from formats.limits import SHORTEST_HOST_TIMEOUT_SECONDS, SHORTEST_TIMEOUT_SECONDS, STABILIZE_TIMEOUT_SECONDS
+from formats.limits import (
+    SAFE_HOST_TIMEOUT_SECONDS,
+    SHORTEST_HOST_TIMEOUT_SECONDS,
+    SHORTEST_TIMEOUT_SECONDS,
+    STABILIZE_TIMEOUT_SECONDS,
+)
 from protocol.shaping import Shape, loss_of, time_of
 
 Value = TypeVar("Value")
@@ -349,6 +354,6 @@ def _add_engine_options(parser: argparse.ArgumentParser) -> None:
         "--host-timeout",
         metavar="SECONDS",
         type=seconds,
-        help="consider a host and its processes dead after it has been unreachable for this long "
-        f"(default: {Arguments.host_timeout:g})",
+        help="consider a host and its processes dead after it has been unreachable for this long, "
+        f"but at least {SAFE_HOST_TIMEOUT_SECONDS:g} s (default: {Arguments.host_timeout:g})",
     )

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from formats.limits import HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
+from formats.limits import HOST_TIMEOUT_SECONDS, SAFE_HOST_TIMEOUT_SECONDS, TIMEOUT_SECONDS
 from formats.output_paths import OutputError, check_outputs
 from protocol.batch import ANSWER_BYTES
 from protocol.gossip_timer import INTERVAL_SECONDS
@@ -127,7 +127,7 @@ def _make_engine(arguments: Arguments) -> Engine | None:
         certificate=certificate,
         key=key,
         places=arguments.place and absolute(arguments.place),
-        host_timeout=arguments.host_timeout,
+        host_timeout=max(arguments.host_timeout, SAFE_HOST_TIMEOUT_SECONDS),
         python=arguments.host_python,
     )
 

@@ -40,7 +40,14 @@ HOST_TIMEOUT_SECONDS = 5.0
 """The default --host-timeout: how long another machine may be unreachable before it is considered lost."""
 
 SHORTEST_HOST_TIMEOUT_SECONDS = 1.0
-"""The smallest --host-timeout, because TCP keepalive probes are sent once a second."""
+"""The smallest --host-timeout that is accepted."""
+
+SAFE_HOST_TIMEOUT_SECONDS = 3.0
+"""A shorter --host-timeout is raised to this, so that one lost packet can't cost a host.
+
+TCP sends a keepalive probe after one idle second and repeats it after another, and the answer gets a third. Even on a
+perfect network, Linux may drop a probe that an acknowledgement has overtaken.
+"""
 
 END_TIMEOUT_SECONDS = 1.0
 """How long clients, servers and watchdogs get to exit at the end of a run before they are killed."""

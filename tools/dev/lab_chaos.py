@@ -10,6 +10,7 @@ from itertools import count
 from random import Random
 
 from checking.history.verdict import check
+from formats.limits import SAFE_HOST_TIMEOUT_SECONDS
 from tools.dev.chaos import CLIENTS, KEYS, SERVERS, Round
 from tools.dev.chaos_checker import ChaosChecker, InjectedFaults, ViolationError
 from tools.dev.driver import MasterProcess, wait_until
@@ -18,9 +19,7 @@ from tools.dev.lab_cluster import LabMasterProcess
 from tools.dev.lab_dask import LabDaskCluster
 from tools.dev.nemesis import Nemesis, wake
 
-HOST_TIMEOUT_SECONDS = 1.0
-
-OUTAGE_SECONDS = (0.1, 0.4, HOST_TIMEOUT_SECONDS + 2.0)
+OUTAGE_SECONDS = (0.1, 0.4, SAFE_HOST_TIMEOUT_SECONDS + 2.0)
 """The durations of network outages. Only the last is long enough to lose a host."""
 
 HOST_EVENTS = {True: 0.08, False: 0.03}
@@ -81,7 +80,7 @@ class ClusterNemesis(Nemesis):
         for when, host in [cut for cut in self._cut if cut[0] <= now]:
             self._cut.remove((when, host))
             host.reconnect()
-            self.stable_at = time.monotonic() + 2 * HOST_TIMEOUT_SECONDS
+            self.stable_at = time.monotonic() + 2 * SAFE_HOST_TIMEOUT_SECONDS
 
 
 class ClusterRound(Round):
@@ -96,7 +95,7 @@ class ClusterRound(Round):
         self.checker = ChaosChecker(None)  # timeouts between hosts also count outages and a busy machine
         self._cluster = cluster
         self._nemeses: list[ClusterNemesis] = []
-        self._options += ["--host-timeout", str(HOST_TIMEOUT_SECONDS)]
+        self._options += ["--host-timeout", str(SAFE_HOST_TIMEOUT_SECONDS)]
         self._master: LabMasterProcess
 
     def _make_folder(self, stack: ExitStack) -> str:

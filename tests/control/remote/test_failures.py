@@ -55,6 +55,7 @@ DEFAULT_TESTS = {
         "crash_on_stalled_host",
         "agent_reaps_orphans",
         "host_disconnected",
+        "lost_probe_is_repeated",
         "host_lost_during_batch",
         "large_request_after_loss",
         "large_answer_after_loss",
@@ -508,7 +509,7 @@ def test_process_killed_or_frozen(fresh_cluster: LabCluster, victim: str, signum
 def test_host_disconnected(fresh_cluster: LabCluster) -> None:
     """The master considers the host's processes dead, and they exit by themselves."""
     host = beta(fresh_cluster)
-    with start_master(fresh_cluster) as master:
+    with start_master(fresh_cluster, "--timeout", "60") as master:
         assert master.do(UNREPLICATED_PUT) == (b"", [])
         host.cut()
         first = master.do("get 11 a")
@@ -528,7 +529,7 @@ def test_host_disconnected(fresh_cluster: LabCluster) -> None:
 
 def test_client_start_on_disconnected_host(fresh_cluster: LabCluster) -> None:
 
-    with LabMasterProcess(fresh_cluster, "--host-timeout", "1", "--timeout", "3") as master:
+    with LabMasterProcess(fresh_cluster, "--host-timeout", "1") as master:
         master.do("stabilize")
         beta(fresh_cluster).cut()
         output = master.do("joinServer 0\njoinClient 7 0\njoinClient 8 0\njoinClient 9 0\nput 7 a b")
@@ -546,6 +547,27 @@ def test_idle_host_disconnected(fresh_cluster: LabCluster) -> None:
         host.cut()
         await_end(master, host)
         check_others_survive(master)
+
+
+def keepalive_probes(host: LabHost) -> int:
+    """Count the TCP keepalive probes that a host has sent."""
+    names, counts = Path(f"/proc/{host.init}/net/netstat").read_text().splitlines()[:2]
+    return int(counts.split()[names.split().index("TCPKeepAlive")])
+
+
+@by_ssh
+@pytest.mark.parametrize("seconds", [1, 2])
+def test_lost_probe_is_repeated(fresh_cluster: LabCluster, seconds: int) -> None:
+    """Even a healthy network drops a packet now and then, so one unanswered probe must not cost a host."""
+    host = beta(fresh_cluster)
+    with LabMasterProcess(fresh_cluster, "--host-timeout", str(seconds)) as master:
+        assert master.do("stabilize") == (b"", [])
+        at_start = keepalive_probes(host)
+        wait_until(lambda: keepalive_probes(host) > at_start, "a probe on the agent's idle connection")
+        answered = keepalive_probes(host)
+        host.cut()
+        await_end(master, host)
+        assert keepalive_probes(host) - answered >= 2
 
 
 def test_connections_to_lost_host_close(fresh_cluster: LabCluster) -> None:
@@ -637,7 +659,7 @@ def test_cleanup_with_lost_host(fresh_cluster: LabCluster) -> None:
         done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LIMIT_SECONDS)
         assert master.process.wait(LIMIT_SECONDS) == -signal.SIGKILL
         assert " master " in done.stdout
-        assert re.fullmatch(r"error: host beta can't be reached; .* 1 s .*\n", done.stderr)
+        assert re.fullmatch(r"error: host beta can't be reached; .* 3 s .*\n", done.stderr)
         assert done.returncode == 1
         master.await_cleanup()
 
