@@ -27,7 +27,7 @@ from formats.output_paths import OutputError, check_outputs
 from formats.text import printable, read_file
 from scripts.shared import at_least, make_parser, minutes, run_main, show_progress
 from scripts.stopping import deferred_signals
-from tools.grading.gradescope.pack import fit_timeouts, pack, time_for_tests, total_pauses
+from tools.grading.gradescope.pack import fit_timeouts, longest_time, pack, time_for_tests, total_pauses
 from tools.grading.judging.suite import SuiteError, read_suite
 from tools.grading.results.explain import explain
 from tools.grading.results.scoring import total_points
@@ -59,10 +59,13 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
     seconds = time_for_tests(options.total_time, map(suite.rules_of, ("", *suite.exceptions)))
     if seconds <= 0:
         parser.exit(2, "error: no time is left for tests: build_timeout is as long as --total-time\n")
-    cases, factor = fit_timeouts(suite.cases, seconds)
+    cases, factor, share = fit_timeouts(suite.cases, seconds)
     if (pauses := total_pauses(cases)) >= seconds:
         warning = f"the pauses of per_line alone take {pauses:.0f} s of the {seconds:.0f} s for tests"
         _report("warning", [f"{warning}, so even a correct program may lose points; raise --total-time"])
+    elif factor < share:
+        warning = f"timeouts were reduced to {factor:.0%}, but a run may last {share:.0%} of its original timeout"
+        _report("warning", [f"{warning}, so all tests take at most {longest_time(cases):.0f} s"])
     elif factor < 1:
         warning = f"timeouts were reduced to {factor:.0%}, so that all tests take at most {seconds:.0f} s"
         _report("warning", [warning])

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -55,12 +56,14 @@ def tests(tmp_path: Path) -> Path:
     return hand_in(tmp_path / "tests", {"one.txt": SCRIPT})
 
 
-def start(tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT) -> subprocess.Popen[bytes]:
+def start(
+    tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT, warning: str = ""
+) -> subprocess.Popen[bytes]:
     """Pack the autograder, install it in Gradescope's folder layout, and start it."""
     wrapper = like_docker(tests.parent) if in_docker else []
     root, archive = tests.parent / "autograder", tests.parent / "autograder.zip"
     done = grade(tests, "-o", archive, *options, script="autograder.py")
-    assert (done.returncode, done.stderr) == (0, "")
+    assert done.returncode == 0 and re.fullmatch(warning, done.stderr), done.stderr
     (root / "source").mkdir(parents=True)
     (root / "results").mkdir()
     with zipfile.ZipFile(archive) as packed:
@@ -217,7 +220,11 @@ def test_timeouts_are_scaled(tests: Path, tmp_path: Path, options: list[str], li
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("pause", "limit", "warning"), [(5, 20, "reduced to 20%"), (15, 60, "per_line alone take 540 s")]
+    ("pause", "limit", "warning"),
+    [
+        (5, 20, "to 20%, but a run may last 60% of its original timeout, so all tests take at most 540 s"),
+        (15, 60, "per_line alone take 540 s"),
+    ],
 )
 def test_timeouts_leave_time_for_pauses(tmp_path: Path, pause: int, limit: int, warning: str) -> None:
     """Each run has 60 s for four pauses, its spare time and its timeout."""
@@ -226,7 +233,25 @@ def test_timeouts_leave_time_for_pauses(tmp_path: Path, pause: int, limit: int, 
     assert done.returncode == 0 and warning in done.stderr
     with zipfile.ZipFile(tmp_path / "autograder.zip") as packed:
         (case,) = json.loads(packed.read("prepared.json"))["cases"]
-    assert case["settings"]["timeout"] == limit
+    assert (case["settings"]["timeout"], case["min_seconds"]) == (limit, 60)
+
+
+@pytest.mark.long
+def test_each_run_gets_its_share(tmp_path: Path) -> None:
+    """The last test's pauses cut the timeouts to a fraction of a second. They end when the program exits."""
+    scripts = {
+        "1-paced.txt": f"#: per_line = 0.01\n{SCRIPT}",
+        "2-at-once.txt": SCRIPT,
+        "3-hangs.txt": f"#: timeout = 2\n#: per_line = 0.3\n{SCRIPT}stabilize\n",
+        "4-long-pauses.txt": f"#: per_line = 107.5\njoinServer 9\n{SCRIPT}",
+    }
+    program = f'{SHELL}read line\n[ "$line" = "joinServer 9" ] && exit\ngrep -q stabilize && sleep 500\nsleep 1\n'
+    tests, ann = hand_in(tmp_path / "tests", scripts), hand_in(tmp_path / "ann", {"master": program})
+    with start(tests, ann, warning=r"warning: timeouts were reduced to 2%.*\n") as autograder:
+        assert autograder.wait(LIMIT_SECONDS) == 0
+    results = read_results(tests)["tests"]
+    assert [test["status"] for test in results] == ["passed", "passed", "failed", "passed"]
+    assert int(re.search(r"timed out after (\d+) s", results[2]["output"])[1]) >= 2
 
 
 def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:

@@ -53,23 +53,40 @@ def total_pauses(cases: Sequence[Case]) -> float:
     return sum(case.settings.per_line * len(case.script) * case.settings.runs for case in cases)
 
 
-def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float]:
-    """Scale the timeouts down until all runs take at most *seconds*. Return the cases and the scale factor.
+def fit_timeouts(cases: Sequence[Case], seconds: float) -> tuple[list[Case], float, float]:
+    """Fit all runs into *seconds*. Return the cases, and the scale factors of their timeouts and `min_seconds`.
+
+    The timeouts leave room for the longest waits of `per_line`, which few programs need. So that the others don't
+    lose that time, each run also keeps its share of *seconds*.
 
     If the pauses alone take that long, no timeout is short enough, so only the timeouts themselves are fitted.
     """
     total = sum(case.settings.timeout * case.settings.runs for case in cases)
+    share = seconds / max(total, seconds)
     if (pauses := total_pauses(cases)) < seconds:
         seconds -= pauses
         total += sum(input_of(case).spare * case.settings.runs for case in cases)  # It shrinks with the timeout.
     if total <= seconds:
-        return list(cases), 1.0
+        return list(cases), 1.0, 1.0
     factor = seconds / total
     scaled = [
-        replace(case, settings=replace(case.settings, timeout=round(case.settings.timeout * factor, 3)))
+        replace(
+            case,
+            settings=replace(case.settings, timeout=round(case.settings.timeout * factor, 3)),
+            min_seconds=round(case.settings.timeout * share, 3),
+        )
         for case in cases
     ]
-    return scaled, factor
+    return scaled, factor, share
+
+
+def longest_time(cases: Sequence[Case]) -> float:
+    """Return the seconds that the tests take on an idle machine if every run uses all its waits and then hangs."""
+    total = 0.0
+    for case in cases:
+        waits = case.settings.per_line * len(case.script) + input_of(case).spare
+        total += max(case.settings.timeout + waits, case.min_seconds) * case.settings.runs
+    return total
 
 
 def pack(

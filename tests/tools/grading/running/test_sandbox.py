@@ -148,14 +148,15 @@ print("a:b")
 
 
 @pytest.mark.long
-def test_overtime_on_busy_machine() -> None:
+@pytest.mark.parametrize("limits", [{"seconds": 2}, {"seconds": 0.01, "min_seconds": 2}], ids=["timeout", "minimum"])
+def test_overtime_on_busy_machine(limits: dict[str, float]) -> None:
     """The program is runnable for 4 s, of which it gets at most a fifth beside four others. More load only helps."""
     allowed = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {min(allowed)})  # All children inherit it.
     others = [subprocess.Popen([sys.executable, "-c", "while True: pass"], start_new_session=True) for _ in range(4)]
     try:
         results = [
-            run_python(code, Limits(seconds=2, overtime=overtime))
+            run_python(code, Limits(**limits, overtime=overtime))
             for code, overtime in (("while True: pass", 0), (WORKS_AND_SLEEPS, 1_000))
         ]
         hanging = run_python("import time; time.sleep(100)", Limits(seconds=0.5, overtime=1_000))
