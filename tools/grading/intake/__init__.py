@@ -5,4 +5,5 @@ roster, owners                   read a class list, and decide whose each submis
 submissions                      copies and builds a submission
 archives, locator                unpack it and find its program
 interpreters                     chooses its Python and packages
+cmake_builds, launchers          plan the build of a CMake project in `test`
 """

@@ -19,6 +19,7 @@ from typing import TypeVar
 
 from formats.text import listed, printable
 from tools.grading.intake.archives import is_zip
+from tools.grading.intake.cmake_builds import implicit_build, keep_fetched_sources
 from tools.grading.intake.interpreters import (
     base_python,
     execution_problem,
@@ -27,6 +28,7 @@ from tools.grading.intake.interpreters import (
     own_packages,
     shell_command,
 )
+from tools.grading.intake.launchers import code_of
 from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_name
 from tools.grading.intake.platforms import Account
 from tools.grading.judging.crashes import failure_lines
@@ -49,6 +51,11 @@ _MISSING_TOOL = re.compile(
 _ACCESS_CHECK = 'case $1 in /*) test -r "$1" || test -x "$1" ;; *) command -v "$1" ;; esac'
 
 _BUILD_LOG_CHARACTERS = 20_000
+
+_CMAKE_ADVICE = (
+    "A copy of a CMake project may be compiled from scratch: build by hand and name only the binary in --master, "
+    "or raise build_timeout in tests.toml"
+)
 
 _SPARE_PATH_BYTES = 2
 """By how much a path in a worker's copy can be longer than in the prepared one, if its process id has seven digits."""
@@ -100,6 +107,10 @@ class Submission:
     """Folders with the Python packages that it borrows from Daadkvs."""
     warm: bool = False
     """Whether it is our own master, which the workers preload."""
+    relocated: bool = False
+    """Whether it is a CMake project in `test`. That gets at least an empty build, which relocates it."""
+    implicit_build: str = ""
+    """The build of such a project if the rules have none."""
 
     notes: tuple[str, ...] = ()
     """Sentences about what was adjusted to make it run."""
@@ -114,6 +125,11 @@ class Submission:
     """Why it can't be started, or "" if it can."""
     fault: Fault = Fault.SUBMISSION
     """The kind of `problem`."""
+
+    @property
+    def build(self) -> str:
+        """The command that builds it, if any."""
+        return self.rules.build or self.implicit_build
 
     def job(self, token: object, given: Input, limits: Limits) -> Job:
         """Return a job that runs this submission once."""
@@ -174,7 +190,7 @@ def prepare(
     builds = [
         _build_job(submission, index, limits)
         for index, submission in enumerate(prepared)
-        if not submission.problem and _needs_build(submission)
+        if not submission.problem and (submission.build or submission.relocated)
     ]
     for job, result in workers.run(builds):
         prepared[job.token] = _attempt(_record_build, prepared[job.token], result)
@@ -256,7 +272,8 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
         root = folder / "copy"
         root.mkdir()
         if submission.as_is:
-            return _copy_with_neighbours(submission, origin.resolve(), root, scratch)
+            origin = origin.resolve()
+            return _plan_cmake(_copy_with_neighbours(submission, origin, root, scratch), origin)
         _copy(origin, root, scratch)
         return _locate(submission, root)
 
@@ -316,10 +333,16 @@ def _fault_of(locator: Locator, rules: SubmissionSettings) -> Fault:
     return Fault.SUBMISSION if rules.build or is_corrupt_zip or is_incomplete or needs_program else Fault.REVIEW
 
 
-def _needs_build(submission: Submission) -> bool:
-    """In `test`, a CMake project gets at least an empty build, which relocates it. Its command may run make."""
+def _plan_cmake(submission: Submission, origin: Path) -> Submission:
+    """Prepare the build of a project in which CMake has been run by hand."""
     assert submission.folder
-    return bool(submission.rules.build or (submission.as_is and cmake.find_caches(submission.folder / submission.cwd)))
+    cwd, rules = submission.folder / submission.cwd, submission.rules
+    if not cmake.find_caches(cwd):
+        return submission
+    master = rules.master or next(filter(None, (actual_name(cwd, name) for name in PROGRAMS)), "")
+    code = "\n".join(code_of(command, cwd) for command in (rules.build, master))
+    keep_fetched_sources(cwd, origin, code)
+    return replace(submission, relocated=True, implicit_build=implicit_build(cwd, origin, code))
 
 
 def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
@@ -327,7 +350,7 @@ def _build_job(submission: Submission, index: int, limits: Limits) -> Job:
     rules = submission.rules
     memory = max(limits.memory, 4 << 30)
     limits = limits._replace(seconds=rules.build_timeout, memory=memory, output=256 << 20, disk=16 << 30)
-    command = ("/bin/sh", "-c", f"exec 2>&1\n{rules.build}")
+    command = ("/bin/sh", "-c", f"exec 2>&1\n{submission.build}")
     return submission.job(index, Input(()), limits)._replace(command=command, builds=True)
 
 
@@ -337,12 +360,13 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     if failure := failure_of_run(result):
         folders.remove(folder)
         return submission.ungraded(failure)
-    build = submission.rules.build
+    build = submission.build
     log = result.stdout.decode("utf-8", "replace")
     if (omitted := len(log) - _BUILD_LOG_CHARACTERS) > 0:
         log = f"… ({omitted:,} earlier characters)\n{log[omitted:]}"
     submission = replace(submission, built=log)
-    if result.ending == "ended" and result.status == 0:
+    is_tolerated = not submission.rules.build and result.ending not in ("failed", "lost", "time")  # The runs show it.
+    if is_tolerated or (result.ending == "ended" and result.status == 0):
         if folders.has_too_long_path(folder, _SPARE_PATH_BYTES):
             return replace(submission, problem=f"its build ({build}) nested folders so deeply that a path is too long")
         return submission
@@ -362,7 +386,8 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     ending = endings.get(result.ending, f"exceeded the limit on {result.ending}")
     details = "; ".join(failure_lines(result.stdout))
     problem = f"its build ({build}) {ending}{details and ': '}{details}"
-    return replace(submission, problem=f"{problem}. {result.hint.removesuffix('.')}" if result.hint else problem)
+    hint = _CMAKE_ADVICE if submission.relocated and result.ending == "time" else result.hint.removesuffix(".")
+    return replace(submission, problem=f"{problem}. {hint}" if hint else problem)
 
 
 def _choose_command(submission: Submission, python: str | None) -> Submission:
