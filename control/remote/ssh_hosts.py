@@ -44,13 +44,15 @@ START_SECONDS = 25.0
 EXIT_SECONDS = 2.0
 """How long ssh may outlive its agent."""
 
+MIN_ALIVE_SECONDS = 5
+"""The shortest ServerAliveInterval. An orphaned ssh exits after four intervals, which must exceed the host timeout."""
+
 SSH = (
     "ssh", "-T", "-x", "-a",
     "-o", "BatchMode=yes",
     "-o", "LogLevel=ERROR",
     "-o", "ControlMaster=no",  # use an existing control master, but don't leave a new one behind
     "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",  # these are meant for interactive sessions
-    "-o", "ServerAliveInterval=5",  # so that an orphaned ssh exits; the master notices a lost host sooner
 )  # fmt: skip
 
 PYTHONS = ("python3", "python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
@@ -145,11 +147,13 @@ class SshHosts:
 
     def _spawn(self, name: str, connect_timeout: float, stderr: IO[bytes]) -> subprocess.Popen[bytes]:
         command = shlex.join(["exec", "sh", "-c", LAUNCHER, "sh", *self._interpreters()])
+        interval = max(MIN_ALIVE_SECONDS, math.ceil(self._host_timeout))
+        timeouts = ["-o", f"ServerAliveInterval={interval}", "-o", f"ConnectTimeout={math.ceil(connect_timeout)}"]
         with self._lock:
             if self._is_closed:
                 raise EngineError("the run has ended")
             process = self._processes[name] = subprocess.Popen(
-                [*SSH, "-o", f"ConnectTimeout={math.ceil(connect_timeout)}", "--", name, command],
+                [*SSH, *timeouts, "--", name, command],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=stderr,
