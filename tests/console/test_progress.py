@@ -269,3 +269,23 @@ def test_no_indicator_on_dumb_terminal(tmp_path: Path) -> None:
         assert len(terminal.do("get 5 k")) == 2
         assert b"waiting" not in terminal.raw
         assert b"\x1b" not in terminal.raw
+
+
+@pytest.mark.long
+def test_listing_ends_indicator(tmp_path: Path) -> None:
+    """The terminal stalls in a listing that exceeds its buffer. The next command of the script waits for a server."""
+    puts = "".join(f"put 5 key{number} {'v' * 90}\n" for number in range(1500))
+    assert run(f"joinServer 0\njoinClient 5 0\n{puts}", f"--data-dir={tmp_path}/data").status == 0
+    (tmp_path / "script").write_text("printStore 0\nprintStore 1\n")
+    with Terminal(tmp_path, f"--data-dir={tmp_path}/data", "--timeout=86400") as terminal:
+        for line in ("joinServer 0", "joinServer 1"):
+            assert terminal.do(line) == []
+        pid = freeze(terminal, "server 1")
+        terminal.type(f"run {tmp_path}/script\r")
+        terminal.until(lambda: b"key0:" in terminal.raw, "the listing")
+        terminal.until_it_waits(2 * progress.WAIT_DELAY_SECONDS)
+        terminal.until(lambda: b"waiting for server 1" in terminal.raw, "the indicator")
+        listing = terminal.raw[terminal.raw.index(b"key0:") : terminal.raw.index(b"key999:")]
+        os.kill(pid, signal.SIGCONT)
+        terminal.until_prompt()
+    assert listing.count(b"waiting") == 0
