@@ -733,6 +733,8 @@ class _MasterConnection:
         self._partial_line = self._last_error = b""  # of stderr
         self._closed = False
         self._lock = threading.Lock()  # held during a request, and while closing the pipes
+        self._drain_lock = threading.RLock()  # reentrant, because a signal handler may call `close` too
+        self._is_drained = False
         self._requesting_thread: int | None = None
         self._pending = _Request(memoryview(b""), missing=0, messages=[], committed=0, writes=[], reads=[])
         _connections.add(self)
@@ -844,16 +846,17 @@ class _MasterConnection:
             self.process.terminate()
         else:
             self._stdin.close()
-        with suppress(ValueError, OSError):  # another thread may have closed the pipes
-            if not self._drain(END_SECONDS, with_stdout=not has_reader):  # `Popen.wait(timeout)` would sleep
+        # Only one thread drains. A second could read a descriptor that the first has closed, and a new run has reused.
+        with self._drain_lock, suppress(ValueError, OSError):  # a signal handler may have closed the pipes
+            if not self._is_drained and not self._drain(END_SECONDS, with_stdout=not has_reader):
                 self.process.kill()  # its children exit on their own within 2 s
-        self.process.wait()
+            self._is_drained = True
+        self.process.wait()  # with a timeout, it would sleep
         if self._requesting_thread == threading.get_ident():  # a signal handler; the request still needs the pipes
             return []
         with self._lock:  # a waiting thread now reads end of file and releases the lock
-            if has_reader:  # it may have got its replies first, and stopped reading
-                with suppress(ValueError, OSError):
-                    self._drain(0, with_stdout=True)
+            with suppress(ValueError, OSError):
+                self._drain(0, with_stdout=True)  # that thread may have got its replies first, and stopped reading
             self.close_pipes()
             last, self._pending = self._pending, self._pending._replace(missing=0, reads=[])
         return last.unclaimed_events()

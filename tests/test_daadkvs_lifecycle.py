@@ -255,19 +255,23 @@ def test_close_during_command() -> None:
 
 @pytest.mark.long
 def test_concurrent_close(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One thread finishes and closes the pipes just before the other reads from them."""
+    """One thread is delayed just before a read. If the other closed the pipe, a new run could reuse its number."""
     run = populate(Run(gossip_interval=0))
     directory = directory_of(run)
-    read = os.read
+    read, others = os.read, []
 
     def read_late(fd: int, size: int) -> bytes:
         monkeypatch.undo()
-        with ThreadPoolExecutor(1) as pool:
-            pool.submit(run.close).result(LIMIT_SECONDS)
+        others.append(pool.submit(run.close))
+        with suppress(TimeoutError):  # It should wait for this thread.
+            others[0].result(1)
+        assert os.path.exists(f"/dev/fd/{fd}")
         return read(fd, size)
 
     monkeypatch.setattr(os, "read", read_late)
-    run.close()
+    with ThreadPoolExecutor(1) as pool:
+        run.close()
+        others[0].result(LIMIT_SECONDS)
     assert os.read is read, "nothing was read"
     wait_for_cleanup(directory)
 
