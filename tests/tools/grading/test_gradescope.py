@@ -211,11 +211,12 @@ def test_overrides_are_listed(tests: Path, tmp_path: Path) -> None:
 def test_timeouts_are_scaled(tests: Path, tmp_path: Path, options: list[str], limit: float) -> None:
     hand_in(tests, {"two.txt": SCRIPT, "tests.toml": "[defaults]\ntimeout = 100\nruns = 9\n"})
     done = grade(tests, "-o", tmp_path / "autograder.zip", *options, script="autograder.py")
-    assert done.returncode == 0
-    assert done.stderr.startswith("warning: timeouts were reduced to 30%" if limit == 30 else "")
+    warning = "warning: timeouts were reduced to 30%, so that all tests take at most 540 s\n"
+    assert (done.returncode, done.stderr) == (0, warning if limit == 30 else "")
     with zipfile.ZipFile(tmp_path / "autograder.zip") as packed:
         prepared = json.loads(packed.read("prepared.json"))
     assert {case["settings"]["timeout"] for case in prepared["cases"]} == {limit}
+    assert max(case["min_seconds"] for case in prepared["cases"]) <= limit, "without per_line, the share adds no time"
 
 
 @pytest.mark.long
@@ -252,6 +253,17 @@ def test_each_run_gets_its_share(tmp_path: Path) -> None:
     results = read_results(tests)["tests"]
     assert [test["status"] for test in results] == ["passed", "passed", "failed", "passed"]
     assert int(re.search(r"timed out after (\d+) s", results[2]["output"])[1]) >= 2
+
+
+@pytest.mark.long
+def test_share_does_not_extend_build(tests: Path, tmp_path: Path) -> None:
+    """The build would succeed within the run's share of 500 s."""
+    settings = "[defaults]\ntimeout = 500\nper_line = 0.01\nbuild = 'sleep 20'\nbuild_timeout = 0.2\n"
+    hand_in(tests, {"tests.toml": settings})
+    ann = hand_in(tmp_path / "ann", {"master": SHELL})
+    with start(tests, ann, warning=r"warning: .* a run may last 100% .*\n") as autograder:
+        assert autograder.wait(LIMIT_SECONDS) == 0
+    assert "build (sleep 20) timed out" in read_results(tests)["output"]
 
 
 def test_build_leaves_no_time(tests: Path, tmp_path: Path) -> None:
