@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from typing import TextIO
 
 from prompt_toolkit.application import get_app
+from prompt_toolkit.input.posix_utils import PosixStdinReader
 from prompt_toolkit.input.vt100 import Vt100Input
 from prompt_toolkit.key_binding.key_processor import KeyPress
 from prompt_toolkit.keys import Keys
@@ -35,7 +36,6 @@ class KeyInput(Vt100Input):
         self._waiting: deque[KeyPress] = deque()
         self._pastes: list[KeyPress] = []  # those that `take_key` has passed over
         self._taken: KeyPress
-        self._has_read_for_question = False  # since the last line
         self._is_in_sequence = False
 
     @contextmanager
@@ -59,7 +59,7 @@ class KeyInput(Vt100Input):
                     schedule()
 
         self._waiting.extendleft(reversed(self._pastes))
-        self._pastes, self._has_read_for_question = [], False
+        self._pastes = []
         with super().attach(schedule):
             if self._waiting:
                 schedule()
@@ -95,15 +95,15 @@ class KeyInput(Vt100Input):
         self._waiting.appendleft(self._taken)
 
     def discard_read_ahead(self) -> None:
-        """Discard the keys that `take_key` has read ahead, as the terminal discards its own at Ctrl-C."""
-        if self._has_read_for_question:
-            self._waiting.clear()
-            self._pastes = []
+        """Discard all input that was read ahead, even half a key or paste, as the terminal does at Ctrl-C."""
+        self._waiting.clear()
+        self._pastes, self._is_in_sequence = [], False
+        self.vt100_parser.reset()
+        self.stdin_reader = PosixStdinReader(self.fileno())  # The old one may hold half a UTF-8 character.
 
     def _fill(self) -> bool:
         """Read from the terminal until a key is waiting. Return False if none has been typed."""
         while not self._waiting and pending_bytes():
-            self._has_read_for_question = True
             self._waiting += self._without_unknown_sequences(self._read_terminal())
         if not self._waiting:
             self._waiting += self.flush_keys()

@@ -120,7 +120,7 @@ class LineEditor:
         self.input.canonical_bytes = pending_bytes()
 
     def discard_paste(self) -> None:
-        """Discard the unterminated last line of a paste, and the keys that a question has left."""
+        """Discard the unterminated last line of a paste, and the keys that were read ahead."""
         self._unfinished = ""
         self.input.discard_read_ahead()
 
@@ -152,6 +152,7 @@ class LineEditor:
                 if signum in deferred and signum != signal.SIGINT and callable(handler):
                     handler(signum, None)
             if deferred:
+                self.discard_paste()
                 raise KeyboardInterrupt
 
     def _abort(self) -> None:

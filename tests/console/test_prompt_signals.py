@@ -104,6 +104,55 @@ def test_ctrl_c_discards_paste(tmp_path: Path) -> None:
         assert terminal.do("killServer 0") == []
 
 
+@pytest.mark.parametrize(
+    "ahead",
+    [
+        pytest.param(b"killServer 0\r", id="line"),
+        pytest.param(b"\x1b[200~killServer 0\r", id="half a paste"),
+        pytest.param(b"\x1b[99:", id="half a sequence", marks=pytest.mark.long),
+        pytest.param("é".encode()[:1], id="half a character", marks=pytest.mark.long),
+    ],
+)
+def test_ctrl_c_discards_what_was_read_ahead(tmp_path: Path, ahead: bytes) -> None:
+    with Terminal(tmp_path, "--timeout=86400") as terminal:
+        start_cluster(terminal)
+        assert terminal.do("shapeConnection 5 0 60s") == []
+        terminal.type(b"get 5 k\r" + ahead)
+        terminal.until_shown("Ctrl-C gives up")
+        terminal.end(f"{CTRL_C}printStore 0\rexit\r")
+        assert "k:some value" in terminal.lines
+
+
+@pytest.mark.long
+def test_interrupt_in_the_editor_discards_half_a_paste(tmp_path: Path) -> None:
+    """Ctrl-C is still a signal while the editor starts and ends."""
+    with Terminal(tmp_path) as terminal:
+        terminal.until_prompt()
+        terminal.type("typed\x1b[200~pasted")
+        terminal.until_shown("typed")
+        terminal.send_signal(signal.SIGINT)
+        terminal.until_prompt(2)
+        assert terminal.do("stabilize") == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("send", [str, paste], ids=["typed", "pasted"])
+def test_ctrl_c_during_reset_discards_lines(tmp_path: Path, send) -> None:
+    """The reset blocks when it opens its history, a pipe that nobody reads by then."""
+    os.mkfifo(history := tmp_path / "history")
+    with Terminal(tmp_path, f"--history={history}") as terminal:
+        with history.open("rb"):
+            terminal.until_prompt()
+        directory = terminal.find_run()
+        terminal.type(send("reset\rjoinServer 0\r"))
+        wait_until(lambda: not directory.exists(), "the reset to begin")
+        terminal.send_signal(signal.SIGINT)
+        with history.open("rb"):
+            terminal.until_shown("has been reset")
+            terminal.end("exit\r")
+        assert PROMPT + "joinServer 0" not in terminal.lines
+
+
 @pytest.mark.long
 @both_terminals
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGHUP], ids=str)
