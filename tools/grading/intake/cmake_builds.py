@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from glob import glob
 from pathlib import Path
 
 from tools.grading.intake.launchers import WORD
@@ -23,6 +24,8 @@ _ENTRY = re.compile(r"^([\w.+-]+):\w+=(.*)", re.MULTILINE)
 _DEFINITION = re.compile(r"""(?<![\w-])-D ?([\w.+-]+)(?::\w+)?=["']?([^\s"';&|)]*)""")
 _NEEDS_FETCH = re.compile(r"cmake(?!\W+--build)[^;&|\n]*--preset|\brm\b[^;&|\n]*_deps")
 """A command that configures with a preset, whose options we can't see, or that removes the dependencies."""
+_OVERRIDES_BASE_DIR = re.compile(rb"(?m)^[ \t]*(?i:set)\s*\(\s*FETCHCONTENT_BASE_DIR\s(?![^)]*\sCACHE\s)")
+"""A normal variable, which hides the cache entry. The folder that the cache names is then never created."""
 
 _MAKE_INPUTS = re.compile(r"^set\(CMAKE_MAKEFILE_DEPENDS\n(.*?)^ *\)", re.MULTILINE | re.DOTALL)
 _NINJA_INPUTS = re.compile(r": RERUN_CMAKE .*?\| (.*)")
@@ -54,7 +57,7 @@ def keep_fetched_sources(copy: Path, origin: Path, code: str) -> None:
     for folder, cache in _own_caches(copy, origin).items():
         file = copy / folder / "CMakeCache.txt"
         has_same_options = all(cache.get(name) == value for name, value in _DEFINITION.findall(code))
-        if has_same_options and _is_configured(copy / folder) and os.access(file, os.W_OK):
+        if has_same_options and _is_configured(copy / folder, cache) and os.access(file, os.W_OK):
             file.write_bytes(re.sub(rb"(?m)^(FETCHCONTENT_FULLY_DISCONNECTED:BOOL)=.*", rb"\1=ON", file.read_bytes()))
 
 
@@ -68,8 +71,8 @@ def _own_caches(copy: Path, origin: Path) -> dict[Path, dict[str, str]]:
     return caches
 
 
-def _is_configured(folder: Path) -> bool:
-    """Check, as make and Ninja do, that no file that CMake read has changed since it generated the build."""
+def _is_configured(folder: Path, cache: dict[str, str]) -> bool:
+    """Check that the dependencies still exist and, as make and Ninja do, that no file that CMake read has changed."""
     try:
         if (generated := folder / "CMakeFiles/Makefile.cmake").exists():
             listing = "".join(_MAKE_INPUTS.findall(os.fsdecode(generated.read_bytes())))
@@ -79,6 +82,10 @@ def _is_configured(folder: Path) -> bool:
             generated = multi_config if multi_config.exists() else folder / "build.ninja"
             listing = "".join(_NINJA_INPUTS.findall(os.fsdecode(generated.read_bytes())))
             inputs = [re.sub(r"\$(.)", r"\1", name) for name in re.findall(r"(?:\$.|\S)+", listing)]
+        if (base := cache.get("FETCHCONTENT_BASE_DIR")) and not glob("*", root_dir=base):
+            texts = ((folder / name).read_bytes() for name in inputs if (folder / name).is_file())
+            if not any(map(_OVERRIDES_BASE_DIR.search, texts)):
+                return False
         times = [(folder / name).stat().st_mtime_ns for name in inputs]
         return bool(times) and max(times) <= generated.stat().st_mtime_ns
     except OSError:  # An input is gone, or this is another generator.

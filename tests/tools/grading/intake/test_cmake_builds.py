@@ -63,3 +63,25 @@ def test_commands_that_fetch(tmp_path, command, disconnected):
     }
     keep_fetched_sources(hand_in(tmp_path, files), Path("/kvs"), code_of(command, tmp_path))
     assert (tmp_path / "CMakeCache.txt").read_text().endswith(disconnected)
+
+
+@pytest.mark.parametrize(
+    ("folder", "lists", "disconnected"),
+    [
+        pytest.param("_deps/a-src", "", "ON", id="present"),
+        pytest.param("_deps", "", "OFF", id="empty"),
+        pytest.param("src", "# set(FETCHCONTENT_BASE_DIR libs)", "OFF", id="missing"),
+        pytest.param("src", 'set(FETCHCONTENT_BASE_DIR _deps\n  CACHE PATH "")', "OFF", id="set in the cache"),
+        pytest.param("libs/a-src", "project(kvs)\n  SET (FETCHCONTENT_BASE_DIR libs)", "ON", id="cache overridden"),
+    ],
+)
+def test_deleted_dependencies_are_fetched(tmp_path, folder, lists, disconnected):
+    (tmp_path / folder).mkdir(parents=True)
+    entries = f"FETCHCONTENT_BASE_DIR:PATH={tmp_path}/_deps\nFETCHCONTENT_FULLY_DISCONNECTED:BOOL=OFF"
+    files = {
+        "CMakeLists.txt": lists,
+        "CMakeCache.txt": cache("/kvs") + entries,
+        "build.ninja": f"build build.ninja: RERUN_CMAKE | {folder} CMakeLists.txt\n",
+    }
+    keep_fetched_sources(hand_in(tmp_path, files), Path("/kvs"), "ninja")
+    assert (tmp_path / "CMakeCache.txt").read_text().endswith(disconnected)
