@@ -751,6 +751,10 @@ class _MasterConnection:
                 try:
                     if not self._closed:
                         return self._exchange(data, replies)
+                except json.JSONDecodeError:  # `close` can cut off a reply, and the last warnings then follow it
+                    if not self._closed:
+                        raise
+                    self._pending.reads.append(self._stdout.read())  # a full pipe would keep the master from exiting
                 finally:
                     self._requesting_thread = None
         raise DaadkvsError("the run has ended")

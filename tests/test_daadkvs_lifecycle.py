@@ -385,6 +385,35 @@ def test_close_keeps_the_last_warnings(tmp_path: Path, servers: int) -> None:
     ]
 
 
+@pytest.mark.parametrize("servers", [1, pytest.param(200, marks=pytest.mark.long, id="more than a pipe holds")])
+def test_close_in_the_middle_of_a_reply(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, servers: int) -> None:
+    """The reply doesn't fit in the pipe, and isn't read until the master has been told to stop."""
+    data = tmp_path.joinpath(*3 * ["d" * 200])
+    kill, signalled, closing = os.kill, threading.Event(), []
+
+    def kill_and_notify(pid: int, signum: int) -> None:
+        kill(pid, signum)
+        signalled.set()
+
+    def close_and_read(fd: int, size: int) -> bytes:
+        closing.append(pool.submit(run.close))
+        assert signalled.wait(LIMIT_SECONDS)
+        monkeypatch.undo()
+        return os.read(fd, size)
+
+    with ThreadPoolExecutor(1) as pool, Run(data_dir=data, gossip_interval=0, trace=False) as run:
+        run.script(f"joinServer 0\njoinClient 999 0\nput 999 large {'x' * 3_000_000}")
+        for server in range(1, servers + 1):
+            run.join_server(server)
+            shutil.rmtree(data / f"server-{server}")
+        monkeypatch.setattr(os, "kill", kill_and_notify)
+        monkeypatch.setattr(os, "read", close_and_read)
+        with pytest.raises(DaadkvsError):
+            run.get(999, "large")
+        closing[0].result(LIMIT_SECONDS)
+    assert [event.text.endswith("its store is lost") for event in run.events] == servers * [True]
+
+
 def test_close_keeps_the_warnings_of_start_up(tmp_path: Path) -> None:
     (tmp_path / "clock").write_text("garbage")
     with Run(data_dir=tmp_path) as run:
