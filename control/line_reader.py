@@ -109,8 +109,10 @@ class LineReader:
         except BlockingIOError:
             wait_for(self.fd, select.POLLIN)
             return
-        except OSError as error:
-            self.failure, data = str(error.strerror), b""
+        except OSError as error:  # a line without its LF is dropped, since it may have only half of its value
+            self.failure, self._at_eof = str(error.strerror), True
+            self._split(self._decoder.release())
+            return
         self.last_read_bytes, self.last_read_time = len(data), time.monotonic()
         self._at_eof = not data
         if may_be_cut(self.fd, data):

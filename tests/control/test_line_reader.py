@@ -63,6 +63,31 @@ def test_line_endings(data: bytes, lines: list[bytes]) -> None:
     assert clean(data) == b"".join(line + b"\n" for line in lines)
 
 
+@pytest.mark.parametrize(
+    ("data", "lines"),
+    [
+        (b"a\nput 5 price 12", [b"a"]),
+        (b"put 5 price 12", []),
+        (b"a\nb\n", [b"a", b"b"]),
+        (b"a\r\nb\r", [b"a"]),
+        (b"a\nb\x1a\n", [b"a", b"b\x1a"]),
+        (b"get 5 price\rput 5 price 12", []),
+        ("a\nput 5 price 12".encode("utf-16")[:-1], [b"a"]),
+    ],
+)
+def test_read_error_drops_the_unfinished_line(tmp_path, data, lines):
+    (tmp_path / "script").write_bytes(data)
+    with open(tmp_path / "script", "rb") as script, open(tmp_path / "other", "wb") as write_only:
+        reader = line_reader.LineReader(script.fileno())
+
+        def fail_after_first_read():
+            if reader.last_read_bytes:
+                os.dup2(write_only.fileno(), reader.fd)
+
+        reader.before_wait = fail_after_first_read
+        assert (rest_of(reader), reader.failure) == (lines, "Bad file descriptor")
+
+
 def test_any_chunk_size(monkeypatch: pytest.MonkeyPatch) -> None:
     data = b"put 1 k v\r\n\n# x\nget 1 k\r\r\nlast"
     expected = [b"put 1 k v", b"", b"# x", b"get 1 k\r", b"last"]
