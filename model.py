@@ -51,7 +51,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from formats import output
-from formats.delta import Delta, Format1Delta, pack_delta, take_chunk
+from formats.delta import Delta, Format1Delta, pack_delta, take_chunk, unpack_delta
 from formats.messages import Operation, Reply, Write, in_chunks, total_size
 from vector_clock import (
     CausalOrder,
@@ -358,6 +358,10 @@ class Model:
         They are packed lazily from a copy, so another thread may consume them while the replica changes.
         """
         return _snapshot_deltas(self.siblings(), self.context.copy(), self.clock.read())
+
+    def covers(self, delta: bytes) -> bool:
+        """Check whether the replica holds, or has superseded, every write of a delta from disk."""
+        return all(map(self.context.covers_write, unpack_delta(delta, from_disk=True).writes))
 
     def recover(self, deltas: Iterable[Delta], corrupted: bool) -> None:
         """Replay the deltas from disk. If the files were *corrupted*, ignore contexts: they may cover lost writes."""

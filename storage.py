@@ -9,7 +9,7 @@ Files
     server-ID/snapshot.G        the whole store at the moment log.G was created; absent for G = 0
     server-ID/log.G             the changes since then, in order
     server-ID/snapshot.G.part   a snapshot that is being written
-    server-ID/NAME.damaged-I    a corrupt file, set aside by incarnation I
+    server-ID/NAME.damaged-I    a file that incarnation I set aside: it is corrupt, or has writes that the store lacks
 
 G is the *generation*, and counts from 0.
 
@@ -79,6 +79,18 @@ fails, the server still answers gets, and tries again before each append.
 
 Recovery takes time in proportion to the data, so it advances a `Progress` every few MiB. Only the fsync of a recovered
 file shows no progress. It covers about the last second of writes with "interval", or half a minute with "never".
+
+Files that are put back
+-----------------------
+A file is *obsolete* if a snapshot has a higher number. That doesn't prove that the snapshot has its writes: the file
+may have been missing when the snapshot was written, and the user may have put it back since. So no log or snapshot is
+deleted or overwritten because of its number alone.
+
+A start deletes an obsolete file only if the recovered store covers all its writes, as it does after a crash in a
+compaction. A persistent store is synced first, since a peer may just have resent them. A file with other writes is set
+aside with a warning. It isn't merged, because an old log can end in a refused put or a discarded batch. (Only the
+repair of corruption takes that risk.) The rename needs no sync: if it is lost, the next start repeats it. A partial
+snapshot is deleted unread, since it has not replaced any file yet.
 """
 
 from __future__ import annotations
@@ -136,6 +148,9 @@ class SnapshotSource(Protocol):
     def snapshot(self) -> Iterator[bytes]:
         """Return the current store as deltas, which another thread may consume while the model changes."""
 
+    def covers(self, delta: bytes) -> bool:
+        """Check whether the store holds, or has superseded, every write of a delta."""
+
 
 class Recovery(NamedTuple):
     """What was found on disk."""
@@ -154,9 +169,11 @@ class _StartPlan(NamedTuple):
     sealed: dict[Path, int]
     """The snapshot and the logs that precede the continued log, each with its size without a torn record."""
     obsolete: list[Path]
-    """Files to delete."""
+    """Files to delete, if they are intact and the store covers their writes."""
     corrupt: list[Path]
     """Files to set aside."""
+    warnings: list[str]
+    """Each corruption, and what is done about it."""
 
     @property
     def compaction_unfinished(self) -> bool:
@@ -213,30 +230,31 @@ class Storage:
 
     def _recover(self) -> Recovery:
         files = list_files(self._folder)
-        scans, corruptions = self._scan_logs(files)
+        scans, missing = self._scan_logs(files)
         if files.snapshots:
             scans.insert(0, Scan(files.snapshots[files.first], progress=self._progress))
         elif files.first > 0:
-            corruptions.append(f"{self._folder}: snapshot.{files.first} or log.{files.first - 1} is missing")
+            missing.append(f"{self._folder}: snapshot.{files.first} or log.{files.first - 1} is missing")
         elif not files.logs and self._lock.is_marked():
-            corruptions.append(f"{self._folder}: log.0 and all other files are missing")
+            missing.append(f"{self._folder}: log.0 and all other files are missing")
         lineage = next((scan.lineage for scan in scans if scan.lineage), self._incarnation)
         for scan in scans:
             scan.require_identity(int(scan.path.suffix[1:]), lineage)
-        corruptions += [
-            f"{path}: not one of this store's files, although it is named like one" for path in files.strays
-        ]
-        corruptions = [printable(message) for message in corruptions]
-        corruptions += [message for scan in scans for message in scan.corruptions]
+        invalid = [f"{path}: not one of this store's files, although it is named like one" for path in files.strays]
+        invalid += [message for scan in scans for message in scan.corruptions]
+        corruptions = [printable(message) for message in missing + invalid]
         if corruptions:  # the leftovers of an interrupted compaction may fill the gaps
             scans += [Scan(path, progress=self._progress) for path in files.obsolete]
             corrupt = [scan.path for scan in scans if scan.corruptions and scan.path.suffix != ".part"]
             obsolete = [scan.path for scan in scans if scan.path not in corrupt]
             scans += [Scan(path, progress=self._progress) for path in files.strays]
-            self._plan = _StartPlan(None, {}, obsolete, corrupt + files.strays)
+            remedy = "lost writes will be fetched from servers that have them"
+            warnings = [f"{message}; {remedy}" for message in missing]
+            warnings += [f"{message}; the file is set aside, and {remedy}" for message in invalid]
+            self._plan = _StartPlan(None, {}, obsolete, corrupt + files.strays, warnings)
         else:
             log_size = scans[-1].end if scans else 0
-            self._plan = _StartPlan(log_size, {scan.path: scan.end for scan in scans[:-1]}, files.obsolete, [])
+            self._plan = _StartPlan(log_size, {scan.path: scan.end for scan in scans[:-1]}, files.obsolete, [], [])
         self._generations.restore(files.last, lineage, scans)
         return Recovery((delta for scan in scans for delta in scan.deltas()), corruptions)
 
@@ -264,35 +282,51 @@ class Storage:
         """Check whether something exists that is only written after the header of this generation's log."""
         return generation < files.last or generation in files.snapshots or (generation == 0 and self._lock.is_marked())
 
-    def start(self, source: SnapshotSource) -> None:
-        """Open the log for appends, once the recovered deltas have been applied to *source*. Raises StorageError."""
+    def start(self, source: SnapshotSource) -> list[str]:
+        """Open the log for appends, once the recovered deltas have been applied to *source*. Raises StorageError.
+
+        Return the warnings for the user, about files that are missing or have been set aside.
+        """
         plan = self._plan
         with _as_storage_error(self._folder):
             if plan.log_size is None:
                 self._generations.advance(source)
-                self._remove_obsolete()
+                warnings = self._clear_obsolete(source)
                 for path in plan.corrupt:
                     self._set_aside(path)
             else:
                 self._generations.resume(plan.log_size, plan.sealed, bool(plan.obsolete))
-                self._remove_obsolete()
+                warnings = self._clear_obsolete(source)
                 if plan.compaction_unfinished or self._generations.has_old_format:
                     with suppress(StorageError, OSError):  # a server on a full disk can still answer gets
                         self._generations.compact_now(source)
             self._lock.mark()
         with suppress(StorageError):
             self._log_timestamp(source, sync=self._fsync != "never")
+        return [printable(warning) for warning in plan.warnings + warnings]
 
-    def _remove_obsolete(self) -> None:
-        """Delete the obsolete files, but set corrupt ones aside."""
+    def _clear_obsolete(self, source: SnapshotSource) -> list[str]:
+        """Delete or set aside the obsolete files. Return a warning for each that has writes which *source* lacks."""
+        warnings = []
         for path in self._plan.obsolete:
-            if path.suffix == ".part" or not Scan(path, 0, self._progress).corruptions:
+            if path.suffix == ".part":
                 remove(path)
-            else:
+                continue
+            scan = Scan(path, 0, self._progress)
+            if not all(map(source.covers, scan.deltas())):
+                kept = self._set_aside(path)
+                warnings.append(
+                    f"{path}: has writes that aren't in the store, and aren't served; the file is set aside as "
+                    f'{kept.name}; to get them back, see "Putting a file back" in docs/semantics.md'
+                )
+            elif scan.corruptions:
                 self._set_aside(path)
+            else:
+                remove(path)
+        return warnings
 
-    def _set_aside(self, path: Path) -> None:
-        path.rename(path.with_name(f"{path.name}.damaged-{self._incarnation}"))
+    def _set_aside(self, path: Path) -> Path:
+        return path.rename(path.with_name(f"{path.name}.damaged-{self._incarnation}"))
 
     # -- appending -----------------------------------------------------------------------------------------
 
@@ -421,17 +455,16 @@ class Generations:
     def resume(self, size: int, sealed: dict[Path, int], removes_files: bool) -> None:
         """Continue the newest log at offset *size*, after the *sealed* files. Raises StorageError, OSError.
 
-        *removes_files* says whether the caller will delete files that *sealed* supersedes. The previous process may
-        have died before syncing, so everything that we depend on is synced here.
+        *removes_files* says whether the caller will delete files whose writes are in the log or in *sealed*. The
+        previous process may have died before syncing, so everything that we depend on is synced here.
         """
         self._log = RecordFile(self._folder / f"log.{self.number}", size)
         self._sealed_bytes = sum(sealed.values())
         if size == 0:
             previous_size = sealed.get(self._folder / f"log.{self.number - 1}", 0)
             self._log.append(RecordKind.FILE_HEADER, file_header("log", self.number, self.lineage, previous_size))
-        if self._durable:
-            self._log.sync()
         if self._durable or (self._syncs_snapshots and removes_files):
+            self._log.sync()
             for path in sealed:
                 sync_path(path)
                 self._progress.advance(path.stat().st_size)

@@ -18,8 +18,9 @@ from support.power_loss import PowerLossDisk
 
 from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
+from formats.delta import unpack_delta
 from formats.messages import Write
-from formats.wal import StorageError
+from formats.wal import Scan, StorageError
 from storage import cut_batch, sync_logs
 from vector_clock import Replica
 
@@ -143,6 +144,7 @@ def test_always_keeps_acknowledged_writes(
     for time, image in images(disk, rng, folders):
         restarted = recover(image)
         assert restarted.corruptions == [], time
+        assert restarted.warnings == [], time
         number = replica.acknowledged(time)
         assert restarted.state() in replica.states[number : number + 2], time
 
@@ -358,6 +360,10 @@ def test_failing_syncs_lose_nothing(eager: None, folders: Folders, fsync: str, s
         restarted = recover(image)
         number = replica.acknowledged(time) if fsync == "always" else replica.certain(time)
         assert_held(restarted, replica.states[number])
+        if restarted.warnings and not restarted.corruptions:  # an obsolete log may end in a refused put
+            for path in restarted.folder.glob("*.damaged-*"):
+                writes = [write for delta in Scan(path, 0).deltas() for write in unpack_delta(delta).writes]
+                assert set(restarted.model.context.not_covered(writes)).isdisjoint(replica.written)
         if time == len(disk.events):
             assert restarted.corruptions == []
             assert restarted.state() == replica.state()

@@ -60,7 +60,7 @@ def test_crash_at_any_moment_of_the_upgrade(old: Path, folders: Folders, torn: b
             disk.image(image, chance)
             restarted = folders.start(image, 2)
             assert (restarted.corruptions, restarted.state()) == ([], expected)
-            assert not has_old_files(image)
+            assert not restarted.warnings and not has_old_files(image)
     assert len(disk.events) > 5
 
 
