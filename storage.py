@@ -91,6 +91,10 @@ compaction. A persistent store is synced first, since a peer may just have resen
 aside with a warning. It isn't merged, because an old log can end in a refused put or a discarded batch. (Only the
 repair of corruption takes that risk.) The rename needs no sync: if it is lost, the next start repeats it. A partial
 snapshot is deleted unread, since it has not replaced any file yet.
+
+A running server deletes and overwrites only its *own* files: those that it has recovered or created. It leaves any
+other file for the next start to check. If such a file has a name that the next generation needs, that compaction fails
+like any other, and the current log continues.
 """
 
 from __future__ import annotations
@@ -428,6 +432,7 @@ class Generations:
         """How much larger the last snapshot was than the model had estimated, in bytes."""
         self._log: RecordFile | None = None
         self._snapshot: Future[None] | None = None  # the most recent one
+        self._own_files: set[Path] = set()  # recovered or created by this process, and not deleted yet
         self._sealed_bytes = 0  # in files other than the open log and the snapshot in progress
         self._retry_at = 0
 
@@ -459,6 +464,7 @@ class Generations:
         previous process may have died before syncing, so everything that we depend on is synced here.
         """
         self._log = RecordFile(self._folder / f"log.{self.number}", size)
+        self._own_files = {*sealed, self._log.path}
         self._sealed_bytes = sum(sealed.values())
         if size == 0:
             previous_size = sealed.get(self._folder / f"log.{self.number - 1}", 0)
@@ -479,13 +485,14 @@ class Generations:
         try:
             self._write_snapshot(self.number + 1, source.snapshot(), source.live_bytes)
         except (StorageError, OSError):
-            log.discard()
+            log.close()
+            self._abandon(log.path)
             raise
         self._switch_to(log)
         self.has_old_format = False
 
     def compact_now(self, source: SnapshotSource) -> None:
-        """Replace all files by a new generation synchronously. Raises StorageError, OSError."""
+        """Replace our own files by a new generation synchronously. Raises StorageError, OSError."""
         self._wait_for_snapshot()
         self.advance(source)
         self._remove_obsolete()
@@ -551,12 +558,18 @@ class Generations:
         """Create the next generation's log. Raises StorageError, OSError."""
         generation = self.number + 1
         header = file_header("log", generation, self.lineage, self._log.size if self._log is not None else 0)
-        log = create_file(self._folder / f"log.{generation}", header, self._durable)
+        path = self._folder / f"log.{generation}"
+        self._check_available(self._folder / f"snapshot.{generation}")  # or recovery would pair it with this log
+        self._claim(path)
+        log = None
         try:
+            log = create_file(path, header, self._durable)
             if self._durable:
                 sync_folder(self._folder)
-        except OSError:
-            log.discard()
+        except (StorageError, OSError):
+            if log is not None:
+                log.close()
+            self._abandon(path)
             raise
         return log
 
@@ -576,6 +589,7 @@ class Generations:
         path, part = self._folder / f"snapshot.{generation}", self._folder / f"snapshot.{generation}.part"
         try:
             part.unlink(missing_ok=True)
+            self._claim(part)
             with closing(create_file(part, file_header("snapshot", generation, self.lineage, 0, estimate))) as file:
                 count = 0
                 for delta in deltas:
@@ -587,19 +601,42 @@ class Generations:
                 file.append(RecordKind.SNAPSHOT_END, msgpack.packb(count))
                 if self._syncs_snapshots:
                     file.sync()
+            self._claim(path)
             part.rename(path)
             if self._syncs_snapshots:
                 sync_folder(self._folder)
         except (StorageError, OSError):
-            remove(part)
-            remove(path)
+            self._abandon(part)
+            self._abandon(path)
             raise
         self._sealed_bytes, self._retry_at = file.size, 0
         self.underestimate = max(0, file.size - estimate)
 
     def _remove_obsolete(self) -> None:
-        for path in list_files(self._folder).obsolete:
-            path.unlink(missing_ok=True)
+        """Delete our own files, except those of the newest generation. Raises OSError."""
+        for path in sorted(self._own_files - {self.log.path, self._folder / f"snapshot.{self.number}"}):
+            self._delete(path)
+
+    def _check_available(self, path: Path) -> None:
+        """Raise StorageError if there is a file at *path* that isn't our own."""
+        if path not in self._own_files and os.path.lexists(path):
+            raise StorageError(f"{path}: added while the server was running, which needs that name; restart the server")
+
+    def _claim(self, path: Path) -> None:
+        """Record that we are about to create a file. Raises StorageError if its name is taken."""
+        self._check_available(path)
+        self._own_files.add(path)
+
+    def _abandon(self, path: Path) -> None:
+        """Try to delete our file from a failed attempt. If it remains, the next attempt may overwrite it."""
+        if path in self._own_files:
+            with suppress(OSError):
+                self._delete(path)
+
+    def _delete(self, path: Path) -> None:
+        """Delete one of our own files. A file that gets its name later isn't ours. Raises OSError."""
+        path.unlink(missing_ok=True)
+        self._own_files.remove(path)
 
     def _wait_for_snapshot(self) -> None:
         if self._snapshot is not None:
@@ -623,7 +660,7 @@ class StoreFiles(NamedTuple):
     logs: dict[int, Path]
     """By generation, starting with the newest snapshot's."""
     obsolete: list[Path]
-    """Files superseded by the newest snapshot, and incomplete snapshots."""
+    """Files with a lower number than the newest snapshot, and incomplete snapshots."""
     strays: list[Path]
     """Files that are numbered beyond the store's generations, and whose header doesn't confirm their number."""
 

@@ -114,4 +114,58 @@ MUTANTS = [
             "assert sorted(recovered.corruptions) == [",
         ),
     ),
+    Mutant(
+        "an obsolete file is deleted because of its number",
+        "storage.py",
+        "if not all(map(source.covers, scan.deltas())):",
+        "if False:",
+        fails(
+            "storage/test_returned_files.py::test_file_with_other_writes_is_set_aside[log.0-early]",
+            "assert set_aside(folder) == taken",
+        ),
+    ),
+    Mutant(
+        "every obsolete file is set aside",
+        "storage.py",
+        "if not all(map(source.covers, scan.deltas())):",
+        "if True:",
+        fails("storage/test_returned_files.py::test_old_backup_is_deleted_silently", "assert (restarted.warnings, "),
+    ),
+    Mutant(
+        "a file is deleted before its resent writes are synced",
+        "storage.py",
+        "            self._log.sync()\n",
+        "            if self._durable:\n                self._log.sync()\n",
+        fails(
+            "storage/test_returned_files.py::test_resent_writes_are_synced_before_their_file_is_deleted",
+            'assert b"late" in restarted.store()',
+        ),
+    ),
+    Mutant(
+        "compaction deletes files that it has not read",
+        "storage.py",
+        "            self._delete(path)\n\n    def _check",
+        "            self._delete(path)\n        [*map(remove, list_files(self._folder).obsolete)]\n\n    def _check",
+        fails(
+            "storage/test_returned_files.py::test_compaction_deletes_only_its_own_files[log.0]",
+            "assert files(folder).keys() ==",
+        ),
+    ),
+    Mutant(
+        "a snapshot overwrites a file that has returned",
+        "storage.py",
+        "self._claim(path)\n            part.rename",
+        "self._own_files.add(path)\n            part.rename",
+        fails(
+            "storage/test_returned_files.py::test_file_returns_while_its_namesake_is_written",
+            "assert (set_aside(restarted.folder), ",
+        ),
+    ),
+    Mutant(
+        "the leftover of a failed compaction blocks the next",
+        "storage.py",
+        "path not in self._own_files and ",
+        "",
+        fails("storage/test_returned_files.py::test_own_leftovers_do_not_block_compaction[log.1]", "was not reached"),
+    ),
 ]

@@ -27,8 +27,8 @@ MUTANTS = [
     Mutant(
         "a snapshot is renamed before it is synced",
         "storage.py",
-        "                if self._syncs_snapshots:\n                    file.sync()\n            part.rename(path)",
-        "            part.rename(path)",
+        "                if self._syncs_snapshots:\n                    file.sync()\n            self._claim(path)",
+        "            self._claim(path)",
         fails(
             "storage/test_power_loss.py::test_compaction_loses_no_flushed_data[inline]",
             "assert isinstance(held, Write)",

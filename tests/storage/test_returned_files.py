@@ -1,11 +1,16 @@
 """Logs and snapshots that were missing at one start, and that the user puts back."""
 
+import errno
+import os
 import shutil
 from random import Random
 
 import pytest
 from support.incarnations import Incarnation, files, flip, peer_of
 from support.power_loss import PowerLossDisk
+
+from checking.simulator.nodes import Background
+from formats.wal import StorageError
 
 pytestmark = pytest.mark.usefixtures("eager")
 
@@ -152,3 +157,95 @@ def test_only_a_file_that_exists_is_reported_as_set_aside(folders):
     missing, corrupt = folders.start(folder, 2).warnings
     assert "snapshot.2 or log.1 is missing" in missing and "set aside" not in missing
     assert "log.2: offset" in corrupt and "set aside" in corrupt
+
+
+# -- while the server runs ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("names", ["log.0", "log.2", "snapshot.2", "log.6 snapshot.6"])
+def test_compaction_deletes_only_its_own_files(folders, names):
+    folder = store_of(folders, int(names[-1])).folder
+    taken = take_away(folder, *names.split())
+    replica = folders.start(folder, 2)
+    put_back(folder, taken)
+    advance_to(replica, 5)
+    assert files(folder).keys() == {"log.5", "snapshot.5", *taken}
+
+
+@pytest.mark.parametrize("lineage", [1, 7], ids=["same store", "another store"])
+@pytest.mark.parametrize("name", ["log.1", "snapshot.1"])
+def test_new_generation_overwrites_nothing(folders, name, lineage):
+    taken = take_away(store_of(folders, 1).folder, name)
+    replica = folders.start(incarnation=lineage)
+    put_back(replica.folder, taken)
+    for _ in range(20):
+        replica.put((b"hot", b"x" * 100))
+    assert files(replica.folder).keys() == {"log.0", name}
+    assert take_away(replica.folder, name) == taken
+    advance_to(replica, 1)
+
+
+def test_file_returns_while_its_namesake_is_written(folders):
+    taken, background = take_away(store_of(folders, 1).folder, "snapshot.1"), Background()
+    replica = folders.start(incarnation=2, executor=background)
+    advance_to(replica, 1)
+    put_back(replica.folder, taken)
+    background.do()
+    advance_to(replica, 2)
+    background.do()
+    restarted = folders.recovered(replica.folder, 3)
+    assert (set_aside(restarted.folder), restarted.state()) == (taken, replica.state())
+
+
+def io_error(*_):
+    raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+
+@pytest.mark.parametrize("name", ["log.1", "snapshot.1"])
+def test_failed_attempt_gives_up_its_names(folders, monkeypatch, name):
+    taken, replica = take_away(store_of(folders, 1).folder, name), folders.start()
+    with monkeypatch.context() as broken, pytest.raises(OSError, match="Input/output error"):
+        broken.setattr(os, "rename", io_error)
+        replica.storage._generations.compact_now(replica.model)
+    put_back(replica.folder, taken)
+    with pytest.raises(StorageError, match=f"/{name}: "):
+        replica.storage._generations.compact_now(replica.model)
+    assert take_away(replica.folder, name) == taken
+
+
+@pytest.mark.parametrize("leftover", ["log.1", "snapshot.1.part", "snapshot.1"])
+def test_own_leftovers_do_not_block_compaction(folders, monkeypatch, leftover):
+    replica = folders.start(fsync="always")
+    replica.put((b"k", b"v"))
+
+    def failing_once_it_exists(call):
+        return lambda *arguments: io_error() if (replica.folder / leftover).exists() else call(*arguments)
+
+    with monkeypatch.context() as broken, pytest.raises((StorageError, OSError), match="Input/output error"):
+        broken.setattr(os, "fsync", failing_once_it_exists(os.fsync))
+        broken.setattr(os, "unlink", failing_once_it_exists(os.unlink))
+        replica.storage._generations.compact_now(replica.model)
+    assert leftover in files(replica.folder)
+    advance_to(replica, 1)
+    assert files(replica.folder).keys() == {"log.1", "snapshot.1"}
+    assert folders.recovered(replica.folder).state() == replica.state()
+
+
+@pytest.mark.parametrize("names", ["snapshot.2", "log.2 snapshot.2", "log.3 snapshot.3"])
+def test_crash_during_compaction_beside_returned_files(folders, names):
+    folder = store_of(folders, int(names[-1])).folder
+    taken = take_away(folder, *names.split())
+    replica = folders.start(folder, 2)
+    replica.put((b"meanwhile", b"value-meanwhile"))
+    replica.close()
+    put_back(folder, {f"found-{name}": content for name, content in taken.items()})
+    with PowerLossDisk(folder) as disk:
+        replica = Incarnation(folder, 3, "always", persistent=True)
+        for name in taken:
+            (folder / f"found-{name}").rename(folder / name)
+        for _ in range(4):
+            replica.put((b"hot", b"x" * 400))
+        replica.close()
+    for restarted in restarts(disk, folders):
+        kept = b"".join(files(restarted.folder).values())
+        assert [key for key in (b"early", b"late", b"meanwhile") if b"value-" + key not in kept] == []
