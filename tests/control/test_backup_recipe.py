@@ -1,8 +1,9 @@
-"""The commands of "Backup and restore" in docs/semantics.md, run as they are written."""
+"""The commands of "Backup and restore" and "Putting a file back" in docs/semantics.md, run as they are written."""
 
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -10,10 +11,15 @@ from pathlib import Path
 import pytest
 from support.grades import hand_in
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, run
+from tools.dev.driver import LIMIT_SECONDS, ROOT, command, run
 
-SECTION = (ROOT / "docs" / "semantics.md").read_text("utf-8").partition("## Backup and restore")[2].split("\n## ")[0]
-BACK_UP, RESTORE = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
+
+def recipes(heading: str) -> list[str]:
+    section = (ROOT / "docs" / "semantics.md").read_text("utf-8").partition(f"## {heading}\n")[2].split("\n## ")[0]
+    return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+
+
+BACK_UP, RESTORE = recipes("Backup and restore")
 
 both_directions = pytest.mark.parametrize(
     ("recipe", "source", "target"),
@@ -77,3 +83,24 @@ def test_destination_on_another_disk(tmp_path: Path, recipe: str, source: str, t
     (tmp_path / target).symlink_to(f"disk/{target}")
     assert succeeds(recipe.replace(source, f"'{tmp_path / source}'"), tmp_path / "disk")
     assert (tmp_path / target).is_symlink() and (tmp_path / target / "log").read_text() == "new"
+
+
+def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
+    """The warning alone leads to the file and to the commands."""
+
+    def do(lines: str):
+        return run(f"joinServer 0\njoinClient 5 0\n{lines}\n", "--data-dir", str(tmp_path / "data"))
+
+    log = tmp_path / "data" / "server-0" / "log.0"
+    do("put 5 a old\nput 5 b old")
+    found = log.rename(tmp_path / "found")
+    warning = do("put 5 b new").stderr
+    assert "are missing" in warning and "set aside" not in warning
+    found.rename(log)
+    stdout, warning, status = do("printStore 0")
+    assert (stdout, status) == (b"b:new\n", 0)
+    name, heading = re.fullmatch(r'warning: .* aside as (\S+); .*"(.*)" in docs/semantics.md\n', warning).groups()
+    recipe = re.sub(r"snapshot\.2\.damaged-\d+", name, "".join(recipes(heading)))
+    assert succeeds(recipe.replace("./master", shlex.join(command())), tmp_path)
+    assert do("printStore 0") == (b"a:old\nb:new\n", "", 0)
+    assert list(tmp_path.glob("data/server-*")) == [log.parent]
