@@ -11,7 +11,7 @@ Files
     server-ID/snapshot.G.part   a snapshot that is being written
     server-ID/NAME.damaged-I    a file that incarnation I set aside: it is corrupt, or has writes that the store lacks
 
-G is the *generation*, and counts from 0.
+G is the *generation*, and counts from 0. A persistent store also locks the folder itself, in case `lock` is deleted.
 
 Compaction
 ----------
@@ -105,14 +105,14 @@ import os
 import re
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Executor, Future
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
 import msgpack
 
 from formats.delta import largest_timestamp_in
-from formats.files import Lock, check_owner, has_free_space, make_folder, remove, sync_folder, sync_path
+from formats.files import FolderLock, Lock, check_owner, has_free_space, make_folder, remove, sync_folder, sync_path
 from formats.wal import (
     BLOCK_BYTES,
     Progress,
@@ -216,12 +216,14 @@ class Storage:
         )
         self._plan: _StartPlan
         self._timestamp_at = (-1, 0)  # the generation and the offset of the last 'T' record
-        with _as_storage_error(folder):
+        with _as_storage_error(folder), ExitStack() as on_failure:
             make_folder(folder, fsync != "never")
             check_owner(folder)
-            self._lock = Lock(folder / "lock")
+            self._lock = (FolderLock if persistent else Lock)(folder / "lock")
+            on_failure.callback(self._lock.release)
             if not self._lock.acquire(lock_wait):
                 raise StorageError(f"{folder}: in use by another process")
+            on_failure.pop_all()
 
     # -- recovery ------------------------------------------------------------------------------------------
 

@@ -194,3 +194,35 @@ class Lock:
     def release(self) -> None:
         """Release the lock."""
         os.close(self._fd)
+
+
+class FolderLock(Lock):
+    """A `Lock` that also holds an flock on the file's folder, so that deleting the file lets nobody else in.
+
+    The record lock is still needed: other machines and releases before 0.7.14 see only that one.
+
+    The holder must not fork without exec, because the child would share the flock and could outlive it.
+    """
+
+    def __init__(self, path: Path) -> None:
+        """Open or create the lock file, and open its folder. Raises OSError."""
+        super().__init__(path)
+        try:
+            self._folder_fd = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError:
+            super().release()
+            raise
+
+    def _try_acquire(self) -> bool:
+        try:
+            fcntl.flock(self._folder_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        except OSError:
+            pass  # not every file system can lock a folder
+        return super()._try_acquire()
+
+    def release(self) -> None:
+        """Release both locks."""
+        os.close(self._folder_fd)
+        super().release()

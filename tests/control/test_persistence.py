@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import signal
 import subprocess
 import sys
@@ -9,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from support.batches import PADDING, run_batched
+from support.errors import store_in_use
 from support.small_cluster import CLUSTER, cluster
 
 from tools.dev.driver import (
@@ -43,6 +46,30 @@ def test_second_master_is_refused(tmp_path: Path) -> None:
             assert "in use" in second.stderr
         assert master.do("put 5 k w\nkillServer 0\njoinServer 0\nget 5 k").lines == ["k:w"]
     assert run("joinServer 0\nprintStore 0\n", *options) == (b"k:w\n", "", 0)
+
+
+@pytest.mark.long
+def test_lock_files_are_deleted(tmp_path: Path) -> None:
+    """The second run can't use the store, and the first goes on, even to restart its server."""
+    options = ("--data-dir", str(tmp_path))
+    with MasterProcess(*options) as master:
+        assert master.do(CLUSTER).errors == []
+        for name in ("lock", "server-0/lock", "server-1/lock"):
+            (tmp_path / name).unlink()
+        refused = f"error: line 1: joinServer: server 0 could not be started: {store_in_use(tmp_path / 'server-0')}\n"
+        assert run("joinServer 0\n", *options, "--timeout", "1") == (b"", refused, 1)
+        assert master.do("put 5 l w\nkillServer 0\njoinServer 0\nput 5 m x").errors == []
+    assert run("joinServer 0\nprintStore 0\n", *options) == (b"k:v\nl:w\nm:x\n", "", 0)
+
+
+def test_user_may_flock_the_directory(tmp_path: Path) -> None:
+    """As in `flock DIR ./master --data-dir DIR`."""
+    directory = os.open(tmp_path, os.O_RDONLY)
+    try:
+        fcntl.flock(directory, fcntl.LOCK_EX)
+        assert run("joinServer 0\n", "--data-dir", str(tmp_path)) == (b"", "", 0)
+    finally:
+        os.close(directory)
 
 
 @pytest.mark.long

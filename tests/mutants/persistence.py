@@ -168,4 +168,25 @@ MUTANTS = [
         "",
         fails("storage/test_returned_files.py::test_own_leftovers_do_not_block_compaction[log.1]", "was not reached"),
     ),
+    Mutant(
+        "only the lock file protects a store",
+        "storage.py",
+        "(FolderLock if persistent else Lock)",
+        "Lock",
+        fails("storage/test_folder_lock.py::test_second_server_is_refused[deleted]", "assert run_python("),
+    ),
+    Mutant(
+        "the folder's lock replaces the record lock",
+        "formats/files.py",
+        "return super()._try_acquire()",
+        "return True",
+        fails("storage/test_folder_lock.py::test_record_lock_is_held_too", "assert run_python("),
+    ),
+    Mutant(
+        "a folder that can't be locked counts as in use",
+        "formats/files.py",
+        "pass  # not every file system can lock a folder",
+        "return False",
+        fails("storage/test_folder_lock.py::test_file_system_without_folder_locks[EBADF]", "in use by another"),
+    ),
 ]

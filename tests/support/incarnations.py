@@ -250,7 +250,7 @@ from storage import cut_batch
 folder = Path(sys.argv[2])
 try:
     if sys.argv[1] == "server":
-        Storage(folder, 2)
+        Storage(folder, 2, persistent=True)
     elif sys.argv[1] == "master":
         DataDirectory(folder)
     else:
