@@ -20,6 +20,7 @@ def recipes(heading: str) -> list[str]:
 
 
 BACK_UP, RESTORE = recipes("Backup and restore")
+_, REPLICATE = recipes("Putting a file back")
 
 both_directions = pytest.mark.parametrize(
     ("recipe", "source", "target"),
@@ -104,3 +105,22 @@ def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
     assert succeeds(recipe.replace("./master", shlex.join(command())), tmp_path)
     assert do("printStore 0") == (b"a:old\nb:new\n", "", 0)
     assert list(tmp_path.glob("data/server-*")) == [log.parent]
+
+
+@pytest.mark.parametrize(
+    ("setup", "master"),
+    [("cp() { false; }", "cat"), ("", "false"), ("", "sh -c 'kill -INT $PPID $$'")],
+    ids=["copy fails", "master fails", "Ctrl-C"],
+)
+def test_failed_replication_leaves_nothing(tmp_path: Path, setup: str, master: str) -> None:
+    """So the commands can be pasted again."""
+    hand_in(tmp_path, {"log.0": "found", "data/server-0/log.1": "newer"})
+    before = set(tmp_path.rglob("*"))
+    assert not succeeds(f"file=log.0\n{setup}\n{REPLICATE.replace('./master --data-dir data', master)}", tmp_path)
+    assert set(tmp_path.rglob("*")) == before
+
+
+def test_replication_spares_an_existing_server(tmp_path: Path) -> None:
+    hand_in(tmp_path, {"log.0": "found", "data/server-99/log.0": "only copy"})
+    assert not succeeds(f"file=log.0\n{REPLICATE}", tmp_path)
+    assert (tmp_path / "data" / "server-99" / "log.0").read_text() == "only copy"
