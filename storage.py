@@ -112,7 +112,17 @@ from typing import NamedTuple, Protocol
 import msgpack
 
 from formats.delta import largest_timestamp_in
-from formats.files import FolderLock, Lock, check_owner, has_free_space, make_folder, remove, sync_folder, sync_path
+from formats.files import (
+    IN_USE_REMEDY,
+    FolderLock,
+    Lock,
+    check_owner,
+    has_free_space,
+    make_folder,
+    remove,
+    sync_folder,
+    sync_path,
+)
 from formats.wal import (
     BLOCK_BYTES,
     Progress,
@@ -222,7 +232,7 @@ class Storage:
             self._lock = (FolderLock if persistent else Lock)(folder / "lock")
             on_failure.callback(self._lock.release)
             if not self._lock.acquire(lock_wait):
-                raise StorageError(f"{folder}: in use by another process")
+                raise StorageError(f"{folder}: in use by another process; {IN_USE_REMEDY}")
             on_failure.pop_all()
 
     # -- recovery ------------------------------------------------------------------------------------------
@@ -722,7 +732,7 @@ def cut_batch(folder: Path, batch: int, persistent: bool = False) -> None:
         lock = Lock(folder / "lock")
         try:
             if not lock.acquire():
-                raise StorageError(f"{folder}: in use by another process")
+                raise StorageError(f"{folder}: in use by another process; {IN_USE_REMEDY}")
             _cut_final_batch(folder, [batch], persistent)
         finally:
             lock.release()

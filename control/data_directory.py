@@ -36,7 +36,7 @@ from pathlib import Path
 from random import randrange
 from urllib.parse import quote, unquote
 
-from formats.files import Lock, make_folder, open_file, remove, sync, sync_folder, write_all
+from formats.files import IN_USE_REMEDY, Lock, make_folder, open_file, remove, sync, sync_folder, write_all
 from formats.wal import MAGIC, StorageError
 from storage import largest_timestamp
 
@@ -72,7 +72,7 @@ class DataDirectory:
             self._identity = path.stat()
             self._lock = Lock(path / "lock")
             if not self._lock.acquire():
-                raise StorageError(f"{path}: in use by another master")
+                raise StorageError(f"{path}: in use by another master; {IN_USE_REMEDY}")
             if self._is_lock_foreign():
                 self.close()
                 raise StorageError(f"{path / 'lock'}: not a Daadkvs lock file; move it, or use another directory")

@@ -14,6 +14,9 @@ from pathlib import Path
 
 LOCK_RETRY_SECONDS = 0.01
 
+IN_USE_REMEDY = "end the other run (it may be suspended), and don't delete the lock"
+"""What an error advises if a `Lock` is taken. A lock ends with its process, so it is never stale."""
+
 _NO_FULL_SYNC = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
 """How F_FULLFSYNC fails on volumes that support only fsync: network file systems, FUSE and some external disks."""
 

@@ -26,7 +26,7 @@ from setproctitle import setproctitle
 
 from control.remote import fingerprint
 from control.run_directory import RunDirectory, check_length
-from formats.files import Lock, make_folder
+from formats.files import IN_USE_REMEDY, Lock, make_folder
 from formats.limits import END_TIMEOUT_SECONDS
 from formats.wal import StorageError
 from rpc import debugging, module_output, process_table, tagged_output, tls, tracing, transport
@@ -266,7 +266,7 @@ class _Agent:
                 "(a relative path is resolved against the master's current directory)"
             ) from error
         if not self._lock.acquire(self._config.lock_wait):
-            raise _DirectoryLockedError(f"{self._stores}: in use by another master")
+            raise _DirectoryLockedError(f"{self._stores}: in use by another master; {IN_USE_REMEDY}")
 
     def greeting(self) -> dict[str, Any]:
         """Return what the master needs to know to use this agent."""

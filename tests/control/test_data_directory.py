@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from support.errors import directory_in_use
 from support.incarnations import OPEN, Incarnation, run_python
 from support.models import UnloggedModel
 
@@ -170,7 +171,7 @@ def test_clock_on_full_disk(tmp_path: Path, full_device: Path, name: str) -> Non
 
 def test_directory_is_exclusive(tmp_path: Path) -> None:
     holder = DataDirectory(tmp_path)
-    assert run_python(OPEN, "master", holder.path) == f"{tmp_path}: in use by another master"
+    assert run_python(OPEN, "master", holder.path) == directory_in_use(tmp_path)
 
 
 @pytest.mark.parametrize(

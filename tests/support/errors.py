@@ -23,4 +23,8 @@ def store_unreachable(server: str, host: str) -> str:
 
 
 def store_in_use(folder: Path) -> str:
-    return f"{folder}: in use by another process"
+    return f"{folder}: in use by another process; end the other run (it may be suspended), and don't delete the lock"
+
+
+def directory_in_use(path: Path | str) -> str:
+    return f"{path}: in use by another master; end the other run (it may be suspended), and don't delete the lock"

@@ -7,11 +7,11 @@ import shutil
 from pathlib import Path
 
 import pytest
-from support.errors import store_unreachable
+from support.errors import directory_in_use, store_in_use, store_unreachable
 
 from control.data_directory import DataDirectory
 from formats.wal import StorageError
-from tools.dev.driver import Result, run
+from tools.dev.driver import MasterProcess, Result, run
 from tools.dev.lab_ssh import SshCluster
 
 
@@ -69,6 +69,20 @@ class TestDataDirectoryOnHosts:
         assert (result.stdout, result.status) == (b"", 1)
         assert "in use" in result.errors[0]
         assert run_job(fresh_cluster, "gamma", SHARED, READ) == SUCCESS
+
+    def test_lock_files_are_deleted(self, fresh_cluster: SshCluster) -> None:
+        alpha = fresh_cluster.workers[0]
+        with MasterProcess("--hosts", "alpha", "--data-dir", "/tmp/data", prefix=fresh_cluster.prefix) as master:
+            assert master.do(WRITE).errors == []
+            fresh_cluster.driver.path("/tmp/data/lock").unlink()
+            result = run_job(fresh_cluster, "alpha", "/tmp/data", READ)
+            assert result == (b"", f"error: host alpha: {directory_in_use('/tmp/data')}\n", 2)
+            for name in ("lock-alpha", "server-0/lock"):
+                alpha.path(f"/tmp/data/{name}").unlink()
+            result = run_job(fresh_cluster, "alpha", "/tmp/data", READ, "--timeout", "3")
+            assert (result.stdout, result.status) == (b"", 1)
+            assert result.errors[0].endswith(store_in_use(Path("/tmp/data/server-0")))
+        assert run_job(fresh_cluster, "alpha", "/tmp/data", READ) == SUCCESS
 
     def test_copy_is_refused(self, fresh_cluster: SshCluster) -> None:
         alpha, beta, _ = fresh_cluster.workers
