@@ -94,7 +94,7 @@ snapshot is deleted unread, since it has not replaced any file yet.
 
 A running server deletes and overwrites only its *own* files: those that it has recovered or created. It leaves any
 other file for the next start to check. If such a file has a name that the next generation needs, that compaction fails
-like any other, and the current log continues.
+like any other, and the current log continues. Ownership is by name, so this doesn't make changes during a run safe.
 """
 
 from __future__ import annotations
