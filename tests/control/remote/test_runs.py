@@ -147,15 +147,21 @@ def test_traces_and_history(cluster: LabCluster) -> None:
                 assert numbers[event.details["by"], event.details["number"]].time < event.time
 
 
+def repeatable_events(trace: Path) -> list[tuple[str, str | None]]:
+    """Return the master's events, except its calls of `stabilize`, which it repeats for as long as a pull takes."""
+    events = tracing.read_run(trace)["master"]
+    assert [event.number for event in events] == list(range(1, len(events) + 1))
+    answers = [event.details for event in events if event.name == "answered"]
+    assert {answer["by"] for answer in answers if answer["name"] == "stabilize"} == {"server 0", "server 1", "server 2"}
+    return [(event.name, event.details.get("name")) for event in events if event.details.get("name") != "stabilize"]
+
+
 def test_master_trace_matches_local_run(cluster: LabCluster, tmp_path: Path) -> None:
     """The only extra events are calls to agents, for revivals and to fetch the traces."""
     script = SCRIPT.replace("killServer 2\njoinServer 2\n", "")
     options = ("--no-pipeline", "--gossip-interval", "0", "--trace")
     run_on(cluster, script, *options, "/tmp/home/same")
     run(script, *options, str(tmp_path))
-    there, here = (
-        [(event.name, event.details.get("name"), event.number) for event in tracing.read_run(folder)["master"]]
-        for folder in (cluster.driver.path("/tmp/home") / "same", tmp_path)
-    )
+    there, here = repeatable_events(cluster.driver.path("/tmp/home") / "same"), repeatable_events(tmp_path)
     assert len(here) > 50
     assert there[: len(here)] == here
