@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import ssl
 import sys
 from collections.abc import Iterator
 from importlib.util import find_spec
@@ -43,8 +44,12 @@ with context.wrap_socket(socket.create_connection(tuple(sys.argv[1].split(":")),
 
 
 def assert_ignores_unexpected_eof(host: LabHost, certificate: str, scheduler: str) -> None:
-    """Otherwise the scheduler sends an alert. If that write fails, its error later hits a healthy connection."""
-    host.do("env", "-C", f"/tmp/home/daadkvs-tls/{certificate}", sys.executable, "-c", CLOSE_ABRUPTLY, scheduler)
+    """Otherwise the scheduler sends an alert. If that write fails, its error later hits a healthy connection.
+
+    That happens only with OpenSSL 3.4 or later. An earlier one may not even know the recipes' setting.
+    """
+    if ssl.OPENSSL_VERSION_INFO >= (3, 4):
+        host.do("env", "-C", f"/tmp/home/daadkvs-tls/{certificate}", sys.executable, "-c", CLOSE_ABRUPTLY, scheduler)
 
 
 def section(title: str) -> str:
