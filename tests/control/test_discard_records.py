@@ -143,10 +143,16 @@ def test_record_survives_power_loss(tmp_path: Path) -> None:
     discarded = DiscardedBatches(DataDirectory(tmp_path / "data"), pytest.fail)
     with PowerLossDisk(tmp_path / "data") as disk:
         discarded.add(1, 7)
-    for _ in disk.cuts():
-        pass
-    disk.image(tmp_path / "image")
-    assert DiscardedBatches(DataDirectory(tmp_path / "image"), pytest.fail).of(1) == (7,)
+    assert DiscardedBatches(DataDirectory(disk.final_image(tmp_path / "image")), pytest.fail).of(1) == (7,)
+
+
+def test_failed_sync_of_a_record_is_reported(tmp_path: Path) -> None:
+    warnings = []
+    discarded = DiscardedBatches(DataDirectory(tmp_path), warnings.append)
+    with PowerLossDisk(tmp_path) as disk:
+        disk.failing = lambda: True
+        discarded.add(1, 7)
+    assert len(warnings) == 1 and "discarded-1-7: Input/output error" in warnings[0]
 
 
 def test_other_files_are_left_alone(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from support.incarnations import Folders, Incarnation
+from support.incarnations import Folders, Incarnation, files
 from support.power_loss import PowerLossDisk
 
 from formats.delta import pack_delta
@@ -100,6 +100,20 @@ def test_discard_survives_power_loss_with_fsync_never(folders: Folders, cut_by: 
         assert recovered_store(image / "server-0") == {b"k": b"kept"}
 
 
+@pytest.mark.parametrize("can_truncate", [True, False])
+def test_no_file_has_the_batch_after_power_loss(folders: Folders, can_truncate: bool) -> None:
+    """Even a log that has been replaced must not return, because a repair would merge it."""
+    (root := folders.new()).mkdir()
+    with PowerLossDisk(root) as disk, pytest.MonkeyPatch.context() as patch:
+        replica = folders.start(root, fsync="always")
+        prepare(replica)
+        if not can_truncate:
+            patch.setattr(os, "ftruncate", fail)
+        replica.storage.discard_batch(replica.model)
+    content = b"".join(files(disk.final_image(folders.new())).values())
+    assert b"kept" in content and b"discarded" not in content
+
+
 def test_kill_while_the_log_is_being_replaced(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
     """The truncation has failed, so the batch is the last record of the log before the newest."""
     replica, killed = folders.start(), []
@@ -114,5 +128,6 @@ def test_kill_while_the_log_is_being_replaced(folders: Folders, monkeypatch: pyt
         patch.setattr(os, "ftruncate", fail)
         patch.setattr(os, "rename", copy_and_rename)
         replica.storage.discard_batch(replica.model)
-    cut_batch(killed[0], BATCH)
-    assert recovered_store(killed[0]) == {b"k": b"kept"}
+    with PowerLossDisk(killed[0]) as disk:
+        cut_batch(killed[0], BATCH, persistent=True)
+    assert recovered_store(disk.final_image(folders.new())) == {b"k": b"kept"}

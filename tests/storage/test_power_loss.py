@@ -20,8 +20,8 @@ from checking.simulator.nodes import Background
 from control.data_directory import DataDirectory
 from formats.delta import unpack_delta
 from formats.messages import Write
-from formats.wal import Scan, StorageError
-from storage import cut_batch, sync_logs
+from formats.wal import RecordKind, Scan, StorageError
+from storage import TIMESTAMP_BYTES, cut_batch, sync_logs
 from vector_clock import Replica
 
 State = tuple[list[Write], object]
@@ -80,7 +80,7 @@ class RecordedIncarnation(Incarnation):
 
 
 def run_workload(replica: RecordedIncarnation, rng: Random, steps: int) -> None:
-    """Put and pull at random. Background work may run between any two appends."""
+    """Put, with and without batches, and pull at random. Background work may run between any two appends."""
     peer = UnloggedModel(Replica(5, next(TIME)))
     for step in range(steps):
         while replica.background and rng.random() < 0.4:
@@ -89,7 +89,7 @@ def run_workload(replica: RecordedIncarnation, rng: Random, steps: int) -> None:
             peer.write(b"key%d" % rng.randrange(20), b"peer%d" % step, next(TIME))
             replica.pull_from(peer)
         else:
-            replica.put(*random_puts(rng))
+            replica.put(*random_puts(rng), batch=step if step % 2 else None)
 
 
 def images(disk: PowerLossDisk, rng: Random, folders: Folders, zeros: bool = False) -> Iterator[tuple[int, Path]]:
@@ -210,6 +210,17 @@ def test_recovered_data_is_synced(eager: None, folders: Folders) -> None:
             assert recover(image).state() == first.state()
 
 
+@pytest.mark.parametrize("fsync", ["always", "interval"])
+def test_start_syncs_its_timestamp_record(folders: Folders, fsync: str) -> None:
+    """No put may follow and sync it. A power loss could then leave zeros in its place, which look like corruption."""
+    with closing(folders.start()) as replica:
+        replica.put((b"k", b"v" * TIMESTAMP_BYTES))
+    with PowerLossDisk(replica.folder) as disk:
+        Incarnation(replica.folder, 2, fsync, persistent=True).close()
+    kind, _, _ = Scan(disk.final_image(folders.new()) / "log.0").records[-1]
+    assert kind == RecordKind.TIMESTAMP
+
+
 def test_repair_is_durable(eager: None, folders: Folders) -> None:
     disk, folder = watched(folders)
     replica = Incarnation(folder, fsync="always")
@@ -279,9 +290,7 @@ def test_interval_keeps_all_after_the_last_sync(eager: None, folders: Folders) -
         run_workload(replica, Random(1), 30)
         replica.close()
         sync_logs(folder)
-    for _ in disk.cuts():
-        pass
-    disk.image(image := folders.new(), None)
+    image = disk.final_image(folders.new())
     assert recover(image).state() == replica.state()
 
 
@@ -428,3 +437,10 @@ def test_clock_survives_power_loss(folders: Folders) -> None:
             with closing(DataDirectory(image / "new" / "data")) as recovered:
                 assert bound <= recovered.read_clock() <= 1 << 60
             shutil.rmtree(image)
+
+
+def test_hosts_survive_power_loss(folders: Folders) -> None:
+    with closing(DataDirectory(folders.new())) as directory, PowerLossDisk(directory.path) as disk:
+        directory.write_hosts({0: "alpha"})
+    with closing(DataDirectory(disk.final_image(folders.new()))) as recovered:
+        assert recovered.read_hosts() == {0: "alpha"}

@@ -205,6 +205,13 @@ class PowerLossDisk:
         """
         self._write(self._top, folder, rng, zeros)
 
+    def final_image(self, folder: Path) -> Path:
+        """Replay all events, write only the durable data to *folder*, and return that."""
+        for _ in self.cuts():
+            pass
+        self.image(folder)
+        return folder
+
     def _write(self, node: _Folder, path: Path, rng: Random | None, zeros: bool) -> None:
         path.mkdir(parents=True)
         for name, child in node.survivors(rng).items():
