@@ -1,6 +1,6 @@
-"""Mutants of restores and copies of a data directory, and of the end of a run."""
+"""Mutants of restores and copies of a data directory, of syncs, and of the end of a run."""
 
-from mutants.mutant import Mutant, fails, violates
+from mutants.mutant import Mutant, fails, hangs, violates
 
 MUTANTS = [
     Mutant(
@@ -63,6 +63,23 @@ MUTANTS = [
             "storage/test_largest_timestamp.py::test_only_the_end_is_read",
             "assert bytes_read(tmp_path, monkeypatch) < 100_000",
         ),
+    ),
+    Mutant(
+        "a batch is acknowledged before it is synced",
+        "storage.py",
+        'self._fsync == "always"',
+        'self._fsync == "always" and batch is None',
+        fails(
+            "storage/test_power_loss.py::test_always_keeps_acknowledged_writes",
+            "assert restarted.state() in replica.states[number : number + 2]",
+        ),
+    ),
+    Mutant(
+        "the sync thread ends after its first sync",
+        "server.py",
+        "self._log.storage.sync()",
+        "return self._log.storage.sync()",
+        hangs("control/test_fsync.py::test_interval_keeps_syncing", "still waiting for the sync of the batch"),
     ),
     Mutant(
         "the last puts are not synced",

@@ -1,0 +1,164 @@
+"""Real processes sync their logs when the table of --fsync in docs/semantics.md says so.
+
+tests/storage/test_power_loss.py shows that what has been synced survives.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from support.batches import PADDING
+from support.incarnations import run_python
+from support.sync_journal import RECORDER, SyncJournal
+
+from formats.wal import RecordKind, Scan
+from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
+from tools.dev.lab_cluster import LabCluster, LabMasterProcess
+
+JOIN = f"{PADDING}joinServer 0\njoinClient 5 0\n"
+
+NO_PERIODIC_SYNC = "server.SYNC_SECONDS = 1e6\n"
+
+
+@pytest.fixture
+def journal(tmp_path: Path) -> SyncJournal:
+    return SyncJournal(tmp_path / "journal")
+
+
+@pytest.fixture
+def log(tmp_path: Path) -> Path:
+    return tmp_path / "data" / "server-0" / "log.0"
+
+
+def options(log: Path, fsync: str) -> tuple[str, ...]:
+    return f"--data-dir={log.parents[1]}", f"--fsync={fsync}", "--gossip-interval=0"
+
+
+def appends(master: MasterProcess, log: Path) -> Iterator[str]:
+    """Make server 0 append to its log in each possible way, and yield the name of each once it is acknowledged."""
+    master.do(f"{JOIN}joinServer 1\njoinClient 6 1")
+    for name, script in (("put", "put 5 k {}"), ("batch", "put 5 k {0}\n" * 2), ("pull", "put 6 k {}\nstabilize")):
+        assert master.do(script.format(name)).errors == []
+        assert name.encode() in log.read_bytes()
+        kind, _, _ = Scan(log).records[-1]
+        assert (kind == RecordKind.BATCH) == (name == "batch")
+        yield name
+
+
+def test_always_syncs_before_acknowledging(journal: SyncJournal, log: Path) -> None:
+    with journal.start_master(*options(log, "always")) as master:
+        for name in appends(master, log):
+            assert journal.covers(log), name
+
+
+def test_interval_keeps_syncing(journal: SyncJournal, log: Path) -> None:
+    with journal.start_master(*options(log, "interval"), setup="server.SYNC_SECONDS = 0.001") as master:
+        for name in appends(master, log):
+            wait_until(lambda: journal.covers(log), f"the sync of the {name}")
+
+
+# -- the watchdog's last sync; test_restores.py has those of killServer and of the end of a run --------------
+
+
+def put_unsynced(master: MasterProcess, journal: SyncJournal, log: Path) -> None:
+    assert master.do(f"{JOIN}put 5 k v").errors == []
+    assert not journal.covers(log)
+
+
+def test_interval_syncs_after_a_crash(journal: SyncJournal, log: Path) -> None:
+    """The master gets no further command, so it doesn't notice."""
+    with journal.start_master(*options(log, "interval"), setup=NO_PERIODIC_SYNC) as master:
+        put_unsynced(master, journal, log)
+        master.signal("server 0", signal.SIGKILL)
+        wait_until(lambda: journal.covers(log), "the watchdog's sync")
+
+
+def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Path) -> None:
+    """The fork server would give the watchdog only a second, which a busy machine can use up."""
+    setup = f"{NO_PERIODIC_SYNC}rpc.spawner.END_TIMEOUT_SECONDS = {LIMIT_SECONDS}"
+    with journal.start_master(*options(log, "interval"), setup=setup) as master:
+        put_unsynced(master, journal, log)
+        master.process.kill()
+    assert journal.covers(log)
+
+
+KILL_A_DYING_SERVER = f"""
+import os, signal, sys
+import msgpack, server, watchdog
+from rpc import transport
+from vector_clock import NodeClock
+
+{NO_PERIODIC_SYNC}
+run_directory, folder = sys.argv[1:]
+options = server.ServerOptions(0, 1, folder, 0.0, "interval", 10.0, True)
+service = watchdog.Watchdog(0, run_directory)
+pid, address = service.exposed_join_server(transport.new_address(run_directory, "0"), msgpack.packb(options._asdict()))
+remote = transport.Remote(address, {LIMIT_SECONDS})
+remote.call("state", {LIMIT_SECONDS})
+remote.call("put", b"k", b"unsynced", 1, NodeClock().to_wire())
+os.kill(pid, signal.SIGKILL)
+service.liveness_socket.recv(1)
+service.exposed_kill_server(is_dying=True)
+"""
+
+
+def test_interval_syncs_after_killing_a_dying_server(journal: SyncJournal, log: Path, socket_folder: Path) -> None:
+    """The master's call arrives before the watchdog's loop sees the crash. That is a race, so this has no loop."""
+    run_python(journal.recorder + KILL_A_DYING_SERVER, socket_folder, log.parent)
+    assert b"unsynced" in log.read_bytes()
+    assert journal.covers(log)
+
+
+# -- syncs that even `never` makes ---------------------------------------------------------------------------
+
+
+def assert_syncs_a_truncation(master: MasterProcess, journal: SyncJournal, log: Path) -> None:
+    """Kill server 0 after it has prepared a batch, so that the master has to remove that from the log."""
+    put_unsynced(master, journal, log)
+    master.do("joinServer 1\njoinClient 6 1")
+    master.signal("client 6", signal.SIGSTOP)
+    master.send("put 6 other v\nput 5 k discarded")
+    wait_until(lambda: b"discarded" in log.read_bytes(), "server 0 to prepare")
+    master.signal("server 0", signal.SIGKILL)
+    master.signal("client 6", signal.SIGKILL)
+    master.do()
+    assert b"discarded" not in log.read_bytes()
+    assert journal.covers(log)
+
+
+@pytest.mark.long
+def test_master_syncs_a_truncation(journal: SyncJournal, log: Path) -> None:
+    with journal.start_master(*options(log, "never"), "--timeout=60") as master:
+        assert_syncs_a_truncation(master, journal, log)
+
+
+HOST_PYTHON = """\
+#!{python}
+import subprocess, sys
+real_popen = subprocess.Popen
+def popen(argv, **options):
+    *python, program, folder = argv
+    return real_popen([*python, {recorder!r} + program, folder], **options)
+subprocess.Popen = popen
+exec(sys.argv[sys.argv.index("-c") + 1])
+"""
+"""An interpreter for --host-python, which records the syncs of the agent that it starts."""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
+def test_agent_syncs_its_directory_and_a_truncation(fresh_cluster: LabCluster) -> None:
+    script = HOST_PYTHON.format(python=sys.executable, recorder=RECORDER.format(journal="/tmp/home/journal"))
+    for host in fresh_cluster.workers:
+        host.path("/tmp/home/python").write_text(script)
+        host.path("/tmp/home/python").chmod(0o755)
+    home = fresh_cluster.workers[0].path("/tmp/home")
+    journal = SyncJournal(home / "journal")
+    arguments = "--host-python=/tmp/home/python", "--data-dir=/tmp/home/new/data", "--timeout=60"
+    with LabMasterProcess(fresh_cluster, *arguments, "--gossip-interval=0") as master:
+        assert_syncs_a_truncation(master, journal, home / "new/data/server-0/log.0")
+    assert journal.covers(home / "new")
