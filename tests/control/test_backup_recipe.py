@@ -6,12 +6,14 @@ import re
 import shlex
 import shutil
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import pytest
 from support.grades import hand_in
+from support.incarnations import flip
 
-from tools.dev.driver import LIMIT_SECONDS, ROOT, command, run
+from tools.dev.driver import LIMIT_SECONDS, ROOT, Result, command, run
 
 
 def recipes(heading: str) -> list[str]:
@@ -33,10 +35,14 @@ def succeeds(recipe: str, folder: Path) -> bool:
     return subprocess.run(["sh", "-c", recipe], cwd=folder, timeout=LIMIT_SECONDS).returncode == 0
 
 
+def run_in(folder: Path, lines: str) -> Result:
+    return run(f"joinServer 0\njoinClient 5 0\n{lines}\n", "--data-dir", str(folder / "data"))
+
+
 @pytest.mark.long
 def test_latest_backup_comes_back(tmp_path: Path) -> None:
     def do(line: str) -> bytes:
-        result = run(f"joinServer 0\njoinClient 5 0\n{line}\n", "--data-dir", str(tmp_path / "data"))
+        result = run_in(tmp_path, line)
         assert result[1:] == ("", 0)
         return result.stdout
 
@@ -88,10 +94,7 @@ def test_destination_on_another_disk(tmp_path: Path, recipe: str, source: str, t
 
 def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
     """The warning alone leads to the file and to the commands."""
-
-    def do(lines: str):
-        return run(f"joinServer 0\njoinClient 5 0\n{lines}\n", "--data-dir", str(tmp_path / "data"))
-
+    do = partial(run_in, tmp_path)
     log = tmp_path / "data" / "server-0" / "log.0"
     do("put 5 a old\nput 5 b old")
     found = log.rename(tmp_path / "found")
@@ -105,6 +108,24 @@ def test_writes_of_a_returned_file_come_back(tmp_path: Path) -> None:
     assert succeeds(recipe.replace("./master", shlex.join(command())), tmp_path)
     assert do("printStore 0") == (b"a:old\nb:new\n", "", 0)
     assert list(tmp_path.glob("data/server-*")) == [log.parent]
+
+
+@pytest.mark.long
+def test_copy_of_a_renamed_file_keeps_newer_puts(tmp_path: Path) -> None:
+    """The server has reused the original names, so renaming the files back would overwrite the newer put."""
+    store, names = tmp_path / "data" / "server-0", ("log.1", "snapshot.1")
+    run_in(tmp_path, "put 5 a in-snapshot")
+    flip(store / "log.0", 0)  # the repair starts generation 1
+    run_in(tmp_path, "put 5 b in-log")
+    for name in names:
+        (store / name).rename(store / f"{name}.bak")
+    assert run_in(tmp_path, "put 5 c newer\nprintStore 0").stdout == b"c:newer\n"
+    assert all((store / name).exists() for name in names)
+    for name in names:
+        copy = f"mkdir copy-{name}; file=copy-{name}/{name}; cp data/server-0/{name}.bak $file\n"
+        assert succeeds(copy + REPLICATE.replace("./master", shlex.join(command())), tmp_path)
+    result = run_in(tmp_path, "printStore 0")
+    assert (result.stdout, result.status) == (b"a:in-snapshot\nb:in-log\nc:newer\n", 0)
 
 
 @pytest.mark.parametrize(
