@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from support.batches import PADDING
+from support.errors import timed_out
 from support.incarnations import run_python
 from support.sync_journal import RECORDER, SyncJournal
 
@@ -75,6 +76,17 @@ def test_interval_syncs_after_a_crash(journal: SyncJournal, log: Path) -> None:
         put_unsynced(master, journal, log)
         master.signal("server 0", signal.SIGKILL)
         wait_until(lambda: journal.covers(log), "the watchdog's sync")
+
+
+@pytest.mark.long
+def test_interval_syncs_after_a_timeout(journal: SyncJournal, log: Path) -> None:
+    with journal.start_master(*options(log, "interval"), setup=NO_PERIODIC_SYNC) as master:
+        put_unsynced(master, journal, log)
+        master.do("joinServer 1")
+        master.signal("server 0", signal.SIGSTOP)
+        assert master.do("stabilize").errors == [f"stabilize: {timed_out('server 0', 2)}"]
+        wait_until(lambda: journal.covers(log), "the watchdog's sync")
+        assert master.do("joinServer 0\nprintStore 0") == (b"k:v\n", [])
 
 
 def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Path) -> None:
