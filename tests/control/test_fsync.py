@@ -6,7 +6,6 @@ tests/storage/test_power_loss.py shows that what has been synced survives.
 from __future__ import annotations
 
 import signal
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,15 +13,13 @@ import pytest
 from support.batches import PADDING
 from support.errors import timed_out
 from support.incarnations import run_python
-from support.sync_journal import RECORDER, SyncJournal
+from support.sync_journal import NO_PERIODIC_SYNC, RECORDER, SyncJournal, install_host_python
 
 from formats.wal import RecordKind, Scan
 from tools.dev.driver import LIMIT_SECONDS, MasterProcess, wait_until
 from tools.dev.lab_cluster import LabCluster, LabMasterProcess
 
 JOIN = f"{PADDING}joinServer 0\njoinClient 5 0\n"
-
-NO_PERIODIC_SYNC = "server.SYNC_SECONDS = 1e6\n"
 
 
 @pytest.fixture
@@ -148,29 +145,13 @@ def test_master_syncs_a_truncation(journal: SyncJournal, log: Path) -> None:
         assert_syncs_a_truncation(master, journal, log)
 
 
-HOST_PYTHON = """\
-#!{python}
-import subprocess, sys
-real_popen = subprocess.Popen
-def popen(argv, **options):
-    *python, program, folder = argv
-    return real_popen([*python, {recorder!r} + program, folder], **options)
-subprocess.Popen = popen
-exec(sys.argv[sys.argv.index("-c") + 1])
-"""
-"""An interpreter for --host-python, which records the syncs of the agent that it starts."""
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("fresh_cluster", ["ssh"], indirect=True)
 def test_agent_syncs_its_directory_and_a_truncation(fresh_cluster: LabCluster) -> None:
-    script = HOST_PYTHON.format(python=sys.executable, recorder=RECORDER.format(journal="/tmp/home/journal"))
-    for host in fresh_cluster.workers:
-        host.path("/tmp/home/python").write_text(script)
-        host.path("/tmp/home/python").chmod(0o755)
+    python = install_host_python(fresh_cluster, RECORDER.format(journal="/tmp/home/journal"))
     home = fresh_cluster.workers[0].path("/tmp/home")
     journal = SyncJournal(home / "journal")
-    arguments = "--host-python=/tmp/home/python", "--data-dir=/tmp/home/new/data", "--timeout=60"
+    arguments = python, "--data-dir=/tmp/home/new/data", "--timeout=60"
     with LabMasterProcess(fresh_cluster, *arguments, "--gossip-interval=0") as master:
         assert_syncs_a_truncation(master, journal, home / "new/data/server-0/log.0")
     assert journal.covers(home / "new")

@@ -23,11 +23,6 @@ def ahead_of_time(data: Path) -> Path:
     return data
 
 
-def stderr_until_exit(master: MasterProcess) -> list[str]:
-    master.end()
-    return list(iter(master._errors.get_nowait, None))
-
-
 @pytest.mark.long
 def test_folder_from_a_copy(tmp_path: Path) -> None:
     """Both copies run server 0 from the same files, and server 1 brings the one's first write to the other."""
@@ -98,7 +93,7 @@ def test_deleted_data_directory(tmp_path: Path, before: str, after: str) -> None
         shutil.rmtree(data)
         (error,) = master.do(after).errors
         assert error.endswith(f"; the data directory {data} was deleted or moved, so start a new run")
-        stderr_until_exit(master)
+        master.stderr_until_exit()
     assert not data.exists()
 
 
@@ -106,7 +101,7 @@ def test_deleted_folder_is_reported_at_the_end(tmp_path: Path) -> None:
     with MasterProcess("--data-dir", str(tmp_path)) as master:
         master.do("joinServer 0\njoinClient 5 0\nput 5 k v")
         shutil.rmtree(tmp_path / "server-0")
-        assert stderr_until_exit(master) == [
+        assert master.stderr_until_exit() == [
             f"warning: {tmp_path}/server-0: deleted while server 0 was running; its store is lost"
         ]
 
@@ -131,6 +126,6 @@ def test_interval_syncs_at_the_end(tmp_path: Path, last: str) -> None:
         master.do("joinServer 0\njoinClient 5 0\nput 5 k v")
         (tmp_path / "server-0" / "log.1").symlink_to("/dev/null")
         master.send(last)
-        (warning,) = stderr_until_exit(master)
+        (warning,) = master.stderr_until_exit()
         assert f"{tmp_path}/server-0: " in warning
         assert warning.endswith("; the last puts of server 0 may not survive a power loss")

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 from tools.dev.driver import ROOT, MasterProcess
+from tools.dev.lab_cluster import LabCluster
 
 RECORDER = """
 import fcntl, os
@@ -27,6 +28,27 @@ if sys.platform == "darwin":
     from tools.dev.master_with_titles import record_title
     rpc.forking.setproctitle = record_title
 """
+
+NO_PERIODIC_SYNC = "server.SYNC_SECONDS = 1e6\n"
+
+HOST_PYTHON = """\
+#!{python}
+import subprocess, sys
+real_popen = subprocess.Popen
+def popen(argv, **options):
+    *python, program, folder = argv
+    return real_popen([*python, {setup!r} + program, folder], **options)
+subprocess.Popen = popen
+exec(sys.argv[sys.argv.index("-c") + 1])
+"""
+
+
+def install_host_python(cluster: LabCluster, setup: str) -> str:
+    """Give each host an interpreter whose agent first executes the code *setup*. Return the option that selects it."""
+    for host in cluster.workers:
+        host.path("/tmp/home/python").write_text(HOST_PYTHON.format(python=sys.executable, setup=setup))
+        host.path("/tmp/home/python").chmod(0o755)
+    return "--host-python=/tmp/home/python"
 
 
 class SyncJournal:

@@ -215,6 +215,11 @@ class MasterProcess:
         self._reader.join(LIMIT_SECONDS)  # faster than `wait` with a timeout, which polls
         return self.process.wait(LIMIT_SECONDS)
 
+    def stderr_until_exit(self) -> list[str]:
+        """Close stdin, and return the lines of stderr that `do` has not returned."""
+        self.end()
+        return list(iter(self._errors.get_nowait, None))
+
     def __enter__(self) -> Self:
         return self
 
