@@ -51,7 +51,8 @@ removal of a discarded batch. The batch's dots are used again, so if its record 
 After a failed fsync, the kernel may have dropped the dirty pages, and the next fsync would succeed anyway. That log is
 never trusted again: nothing is acknowledged until `renew` has put a new log and a full snapshot on stable storage.
 (PostgreSQL aborts and replays its log instead; here, memory is the better copy.) `renew` runs under the replica's lock,
-which delays no append that could otherwise have been acknowledged.
+which delays no append that could otherwise have been acknowledged. If the fsync of a dead server's log fails, the
+master has the next start rewrite the store, from what the page cache still holds (control/launcher.py).
 
 Recovery
 --------
@@ -298,9 +299,10 @@ class Storage:
         """Check whether something exists that is only written after the header of this generation's log."""
         return generation < files.last or generation in files.snapshots or (generation == 0 and self._lock.is_marked())
 
-    def start(self, source: SnapshotSource) -> list[str]:
+    def start(self, source: SnapshotSource, rewrite: bool = False) -> list[str]:
         """Open the log for appends, once the recovered deltas have been applied to *source*. Raises StorageError.
 
+        With *rewrite*, the recovered files are replaced by a new generation, or else the start fails.
         Return the warnings for the user, about files that are missing or have been set aside.
         """
         plan = self._plan
@@ -312,8 +314,10 @@ class Storage:
                     self._set_aside(path)
             else:
                 self._generations.resume(plan.log_size, plan.sealed, bool(plan.obsolete))
+                if rewrite:  # first, because an obsolete file may have the only durable copy of a write
+                    self._generations.compact_now(source)
                 warnings = self._clear_obsolete(source)
-                if plan.compaction_unfinished or self._generations.has_old_format:
+                if (plan.compaction_unfinished and not rewrite) or self._generations.has_old_format:
                     with suppress(StorageError, OSError):  # a server on a full disk can still answer gets
                         self._generations.compact_now(source)
             self._lock.mark()

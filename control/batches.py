@@ -161,8 +161,10 @@ class BatchCalls:
         try:
             assert server.host is not None
             server.host.cut_batch(server_id, batch_id, self._settings.data_directory is not None)
-        except (transport.CallError, StorageError):
+        except (transport.CallError, StorageError) as error:
             self._discarded.add(server_id, batch_id)
+            if isinstance(error, StorageError) and self._settings.fsync == "interval":
+                server.sync_error = str(error)  # the cut syncs the log, so the watchdog may never see this error
 
     def abandon(self, server_ids: Collection[int], batch_id: int) -> None:
         """Remove an undecided batch from persisted stores, because the run is stopping. This kills its servers.

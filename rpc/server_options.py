@@ -28,6 +28,8 @@ class ServerOptions(NamedTuple):
     """The random seed for delays and losses."""
     discarded_batches: tuple[int, ...] = ()
     """The ids of batches that must not be recovered."""
+    rewrite_store: bool = False
+    """Whether the log must be replaced at the start, because an fsync of it has failed."""
 
     @classmethod
     def from_bytes(cls, packed: bytes) -> ServerOptions:

@@ -82,6 +82,13 @@ MUTANTS = [
         hangs("control/test_fsync.py::test_interval_keeps_syncing", "still waiting for the sync of the batch"),
     ),
     Mutant(
+        "a log is continued after the watchdog's fsync has failed",
+        "server.py",
+        ", options.rewrite_store",
+        "",
+        fails("control/test_failed_sync.py::test_crash", "assert names(folder) == REWRITTEN"),
+    ),
+    Mutant(
         "the last puts are not synced",
         "storage.py",
         "may delete the older ones\n            sync_path(path)",

@@ -131,7 +131,7 @@ MUTANTS = [
     Mutant(
         "an interrupted compaction is not finished",
         "storage.py",
-        "if plan.compaction_unfinished or ",
+        "if (plan.compaction_unfinished and not rewrite) or ",
         "if ",
         fails("storage/test_compaction.py::test_short_runs_finish_compaction", "assert len(contents) <= 4"),
     ),

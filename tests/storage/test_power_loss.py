@@ -416,6 +416,21 @@ def test_failed_log_is_not_synced_again(folders: Folders, monkeypatch: pytest.Mo
     assert (restarted.corruptions, restarted.state()) == ([], replica.state())
 
 
+def test_rewrite_repairs_the_failed_sync_of_a_dead_server(folders: Folders) -> None:
+    disk, folder = watched(folders)
+    with disk:
+        with closing(Incarnation(folder, fsync="interval")) as dead:
+            for number in range(10):
+                dead.put((b"%d" % number, b"v"))
+        disk.failing = lambda: True
+        with pytest.raises(StorageError):
+            sync_logs(folder)
+        disk.failing = lambda: False
+        Incarnation(folder, 2, "interval", rewrite=True).close()
+    restarted = folders.recovered(disk.final_image(folders.new()) / "data" / "server-0")
+    assert (restarted.corruptions, restarted.store()) == ([], dead.store())
+
+
 # -- the master's clock, and the folders -------------------------------------------------------------------
 
 

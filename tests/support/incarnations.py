@@ -47,6 +47,7 @@ class Incarnation:
         persistent: bool = False,
         executor: Executor | None = None,
         start_executor: Callable[[], Executor] | None = None,
+        rewrite: bool = False,
     ) -> None:
         self.folder = folder
         self.closed = False
@@ -60,7 +61,7 @@ class Incarnation:
         self.corruptions = recovery.corruptions
         self.model = UnloggedModel(Replica(0, incarnation))
         self.model.recover((unpack_delta(delta, from_disk=True) for delta in recovery.deltas), bool(self.corruptions))
-        self.warnings = self.storage.start(self.model)
+        self.warnings = self.storage.start(self.model, rewrite)
 
     def put(self, *pairs: tuple[bytes, bytes], batch: int | None = None) -> list[Write]:
         """Execute puts with one append, and return their writes."""
