@@ -156,8 +156,7 @@ def _run(options: argparse.Namespace) -> int:
     _print_closing_notes(options, suite, sheet, workers.notes)
     if problems or page_errors:
         return 2
-    threshold = round(options.fail_under * points / 100, 8)  # without the error of floating point
-    return int(any(result.score < threshold for result in results))
+    return int(not all(result.reaches(options.fail_under) for result in results))
 
 
 def _check_outputs(options: argparse.Namespace, suite: Suite, pages: Iterable[Path] = ()) -> None:

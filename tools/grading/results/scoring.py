@@ -95,6 +95,13 @@ class SubmissionResult:
         """The total time of all runs."""
         return round(sum(case.seconds for case in self.cases), 3)
 
+    def reaches(self, percent: float) -> bool:
+        """Check whether the score is at least this part of the points, either as reported or before any rounding."""
+        if self.score >= round(percent * self.max_score / 100, 8):  # without the error of floating point
+            return True
+        surplus = sum((test.share - percent / 100) * test.case.settings.points for test in self.cases)
+        return bool(self.cases) and round(surplus, 8) >= 0
+
 
 def total_points(cases: Sequence[Case]) -> float:
     """Add up the points available for these tests."""
