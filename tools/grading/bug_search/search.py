@@ -276,7 +276,7 @@ def _tally(trials: Sequence[Trial], kind: Kind) -> Finding | None:
 def _has_failed(trial: Trial) -> bool:
     """Check whether a program crashed or exited with an error status, other than for reaching the end of its input."""
     run = trial.run
-    return bool(trial.violation(Kind.CRASH)) or (run.status != 0 and not ended_with_input(run.stderr))
+    return bool(trial.violation(Kind.CRASH)) or (run.status != 0 and not ended_with_input(run))
 
 
 def _has_answers(trial: Trial) -> bool:

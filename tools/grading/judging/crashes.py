@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import re
 import signal
+from pathlib import PurePath
 
 from formats.text import printable
 from tools.grading.judging.case import Case
@@ -49,6 +50,14 @@ _END_OF_INPUT = re.compile(
     r"EOFError: EOF when reading a line|Exception .*\.NoSuchElementException: No line found|panic: EOF"
 )
 
+_TRACE_START = re.compile(rf'(?={re.escape(_TRACEBACK)}|Exception in thread "|^panic: |^fatal error: )', re.MULTILINE)
+_JAVA_MAIN_THREAD = 'Exception in thread "main"'
+_JAVA_MAIN_CLASS = re.compile(r"^\tat (?:\S*[./])?(\w+)\.main\(", re.MULTILINE)
+_SCANNER_AT_END = re.compile(r".*\.NoSuchElementException\b.*\n\tat \S*java\.util\.Scanner\.")
+_PYTHON_FRAME = re.compile(r'^  File "(?!<frozen |.*/runpy\.py")([^"\n]*)", line \d+, in (.*)', re.MULTILINE)
+_PYTHON_ERROR = re.compile(r"^(?:[\w.]+Error|[\w.]*Exception)\b.*", re.MULTILINE)
+_PYTHON_CHAIN = re.compile(r"^(During handling of the|The) above exception", re.MULTILINE)
+
 _ENVIRONMENT = re.compile(
     r"No module named|Cannot find (module|package)|UnsupportedClassVersionError|Could not find or load main class|"
     r"(:|command) not found|error while loading shared libraries|Permission denied|EACCES|Read-only file system|"
@@ -78,7 +87,7 @@ def crash_of(case: Case, result: RunResult) -> str:
         return ""
     if result.status < 0:
         return _signal_note(-result.status)
-    if ended_with_input(result.stderr):
+    if ended_with_input(result):
         return ""
     if shows_failure(result.stderr):
         return f"It crashed with exit status {result.status}."
@@ -192,6 +201,45 @@ def shows_failure(stderr: bytes) -> bool:
     return _UNCAUGHT.search(stderr) is not None
 
 
-def ended_with_input(stderr: bytes) -> bool:
-    """Check whether the fatal exception only reports the end of the input."""
-    return any(map(_END_OF_INPUT.match, failure_lines(stderr)[:1]))
+def ended_with_input(result: RunResult) -> bool:
+    """Check whether the master's uncaught exception only reports the end of the input.
+
+    Its stack trace can't always be identified, so the error that `failure_lines` picks is accepted too.
+    """
+    if any(map(_END_OF_INPUT.match, failure_lines(result.stderr)[:1])):
+        return True
+    return any(map(_is_end_of_input, _master_traces(result)))
+
+
+def _master_traces(result: RunResult) -> list[str]:
+    """Return the stack traces that may have ended the master, which shares stderr with its servers.
+
+    They start in the file or class named "master", or else in the last one that the command names. Python prints caught
+    exceptions like uncaught ones, so any such traceback will do. In Java and Go, it is the first.
+    """
+    by_entry_point: dict[str | None, list[str]] = {}
+    traces = _TRACE_START.split(result.full_stderr.decode("utf-8", "replace"))
+    for trace in traces:
+        by_entry_point.setdefault(_entry_point(trace), []).append(trace)
+    for name in ("master", "Master", *reversed(result.command_names)):
+        if own := by_entry_point.get(name):
+            return own if own[0].startswith(_TRACEBACK) else own[:1]
+    return [trace for trace in traces if trace.startswith((_JAVA_MAIN_THREAD, "panic: ", "fatal error: "))][:1]
+
+
+def _entry_point(trace: str) -> str | None:
+    """Return the name of the Java class or Python module whose main program a stack trace starts in, if any."""
+    if trace.startswith(_JAVA_MAIN_THREAD) and (main := _JAVA_MAIN_CLASS.search(trace)):
+        return main[1]
+    if trace.startswith(_TRACEBACK) and (frame := _PYTHON_FRAME.search(trace)) and frame[2] == "<module>":
+        file = PurePath(frame[1])
+        return file.parent.stem if file.stem == "__main__" else file.stem
+    return None
+
+
+def _is_end_of_input(trace: str) -> bool:
+    """Check a stack trace, which is followed by whatever was printed before the next one."""
+    if not trace.startswith(_TRACEBACK):
+        return bool(_END_OF_INPUT.match(trace) or _SCANNER_AT_END.match(trace[:_MAX_SCANNED_LENGTH]))
+    error = _PYTHON_ERROR.search(trace)
+    return bool(error and _END_OF_INPUT.match(error[0])) and not _PYTHON_CHAIN.search(trace)

@@ -170,7 +170,7 @@ def test_bug_in_the_sandbox(place: str, command: str, tests: Path, tmp_path: Pat
         ("sandbox.py", "    if program.entry_point is None:", "OSError('own text')", "own text"),
         ("workers.py", "        ours, theirs = socket.socketpair()", "OSError('own text')", "own text"),
         ("workspace.py", "        self._home.reset(self._home_template)\n        self._c", "OSError('own')", "own"),
-        ("workspace.py", "        cwd = self._copy.path / job.cwd", "OSError(5, 'own', '/a/b')", "/a/b: own"),
+        ("workspace.py", "        variables = self._inherited |", "OSError(5, 'own', '/a/b')", "/a/b: own"),
     ],
 )
 def test_error_keeps_its_text(file: str, line: str, error: str, reason: str, tests: Path, tmp_path: Path) -> None:
