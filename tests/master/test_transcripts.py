@@ -31,7 +31,7 @@ import pytest
 from support.batches import expecting_a_batch
 from support.transcripts import TRANSCRIPTS, Backend, Transcript
 
-QUICK = ("answers-", "gossip-crosses", "batches-print")
+QUICK = ("answers-", "gossip-crosses", "batches-print", "order-a-connection-broken-while-the-server-was-down")
 
 
 @pytest.mark.parametrize(
