@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from support.batches import PADDING
-from support.errors import timed_out
+from support.errors import died, timed_out
 from support.sync_journal import MASTER, NO_PERIODIC_SYNC, install_host_python
 from support.terminal import Terminal, start_cluster
 
@@ -94,11 +94,17 @@ def test_crash(master: MasterProcess, folder: Path) -> None:
     assert master.stderr_until_exit() == []
 
 
-@pytest.mark.long
-def test_stabilize_does_not_wait_after_a_timeout(master: MasterProcess, folder: Path) -> None:
+@pytest.mark.parametrize(
+    ("signum", "report"),
+    [
+        pytest.param(signal.SIGKILL, died("server 0"), id="crash"),
+        pytest.param(signal.SIGSTOP, timed_out("server 0", 2), id="timeout", marks=pytest.mark.long),
+    ],
+)
+def test_stabilize_does_not_wait(master: MasterProcess, folder: Path, signum: int, report: str) -> None:
     with hung_sync(folder):
-        master.signal("server 0", signal.SIGSTOP)
-        assert master.do("stabilize").errors == [f"stabilize: {timed_out('server 0', 2)}"]
+        master.signal("server 0", signum)
+        assert master.do("stabilize").errors == [f"stabilize: {report}"]
         await_sync(folder)
     assert master.do(REJOIN) == (b"k:v\n", [f"joinServer: {warning(folder)}"])
     assert names(folder) == REWRITTEN

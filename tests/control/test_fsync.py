@@ -95,7 +95,7 @@ def test_interval_syncs_after_the_master_is_killed(journal: SyncJournal, log: Pa
     assert journal.covers(log)
 
 
-KILL_A_DYING_SERVER = f"""
+CRASH_A_SERVER = f"""
 import os, signal, sys
 import msgpack, server, watchdog
 from rpc import transport
@@ -111,13 +111,18 @@ remote.call("state", {LIMIT_SECONDS})
 remote.call("put", b"k", b"unsynced", 1, NodeClock().to_wire())
 os.kill(pid, signal.SIGKILL)
 service.liveness_socket.recv(1)
-service.exposed_kill_server(is_dying=True)
 """
 
+NO_THREADS = "import threading\nthreading.stack_size(1 << 60)\n"
 
-def test_interval_syncs_after_killing_a_dying_server(journal: SyncJournal, log: Path, socket_folder: Path) -> None:
+
+@pytest.mark.parametrize("limit", ["", NO_THREADS], ids=["background", "out of threads"])
+def test_interval_syncs_after_killing_a_dying_server(
+    journal: SyncJournal, log: Path, socket_folder: Path, limit: str
+) -> None:
     """The master's call arrives before the watchdog's loop sees the crash. That is a race, so this has no loop."""
-    run_python(journal.recorder + KILL_A_DYING_SERVER, socket_folder, log.parent)
+    program = f"{journal.recorder}{CRASH_A_SERVER}{limit}service.exposed_kill_server(is_dying=True)"
+    run_python(program, socket_folder, log.parent)
     assert b"unsynced" in log.read_bytes()
     assert journal.covers(log)
 
