@@ -54,6 +54,8 @@ _TRACE_START = re.compile(rf'(?={re.escape(_TRACEBACK)}|Exception in thread "|^p
 _JAVA_MAIN_THREAD = 'Exception in thread "main"'
 _JAVA_MAIN_CLASS = re.compile(r"^\tat (?:\S*[./])?(\w+)\.main\(", re.MULTILINE)
 _SCANNER_AT_END = re.compile(r".*\.NoSuchElementException\b.*\n\tat \S*java\.util\.Scanner\.")
+_GO_PANIC = ("panic: ", "fatal error: ")
+_GO_MAIN_FRAME = re.compile(r"^(?:created by )?main\..*\n\t(.*\.go):\d+", re.MULTILINE)
 _PYTHON_FRAME = re.compile(r'^  File "(?!<frozen |.*/runpy\.py")([^"\n]*)", line \d+, in (.*)', re.MULTILINE)
 _PYTHON_ERROR = re.compile(r"^(?:[\w.]+Error|[\w.]*Exception)\b.*", re.MULTILINE)
 _PYTHON_CHAIN = re.compile(r"^(During handling of the|The) above exception", re.MULTILINE)
@@ -215,26 +217,34 @@ def _master_traces(result: RunResult) -> list[str]:
     """Return the stack traces that may have ended the master, which shares stderr with its servers.
 
     They start in the file or class named "master", or else in the last one that the command names. Python prints caught
-    exceptions like uncaught ones, so any such traceback will do. In Java and Go, it is the first.
+    exceptions like uncaught ones, so any such traceback will do. In Java and Go, it is the first. Go's first
+    panic is always included, because a binary need not be named after its source.
     """
-    by_entry_point: dict[str | None, list[str]] = {}
+    by_entry_point: dict[str, list[str]] = {}
     traces = _TRACE_START.split(result.full_stderr.decode("utf-8", "replace"))
     for trace in traces:
-        by_entry_point.setdefault(_entry_point(trace), []).append(trace)
+        for name in _entry_points(trace):
+            by_entry_point.setdefault(name, []).append(trace)
+    first = [trace for trace in traces if trace.startswith((_JAVA_MAIN_THREAD, *_GO_PANIC))][:1]
     for name in ("master", "Master", *reversed(result.command_names)):
         if own := by_entry_point.get(name):
+            if own[0].startswith(_GO_PANIC):
+                return own[:1] + first
             return own if own[0].startswith(_TRACEBACK) else own[:1]
-    return [trace for trace in traces if trace.startswith((_JAVA_MAIN_THREAD, "panic: ", "fatal error: "))][:1]
+    return first
 
 
-def _entry_point(trace: str) -> str | None:
-    """Return the name of the Java class or Python module whose main program a stack trace starts in, if any."""
+def _entry_points(trace: str) -> list[str]:
+    """Name the main program that a stack trace starts in: a Java class, a Python module, or a Go file and folder."""
     if trace.startswith(_JAVA_MAIN_THREAD) and (main := _JAVA_MAIN_CLASS.search(trace)):
-        return main[1]
+        return [main[1]]
     if trace.startswith(_TRACEBACK) and (frame := _PYTHON_FRAME.search(trace)) and frame[2] == "<module>":
         file = PurePath(frame[1])
-        return file.parent.stem if file.stem == "__main__" else file.stem
-    return None
+        return [file.parent.stem if file.stem == "__main__" else file.stem]
+    if trace.startswith(_GO_PANIC) and (paths := _GO_MAIN_FRAME.findall(trace)):
+        file = PurePath(paths[-1])
+        return [file.stem, file.parent.name]
+    return []
 
 
 def _is_end_of_input(trace: str) -> bool:

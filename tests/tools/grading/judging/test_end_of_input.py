@@ -103,3 +103,35 @@ func main() {
 def test_go(tmp_path: Path) -> None:
     submissions = {"ends": {"main.go": GO % "err"}, "crashes": {"main.go": GO % '"a bug"'}}
     assert passing(tmp_path, submissions, "./master", "go build -o master main.go") == {"ends"}
+
+
+GO_WITH_SERVER = """\
+package main
+import ("fmt"; "io"; "os"; "os/exec")
+func server(message string) {
+    child := exec.Command("./server", message)
+    child.Stderr = os.Stderr
+    child.Run()
+}
+func main() {
+    io.ReadAll(os.Stdin)
+    fmt.Println("a:b")
+    %s
+}
+"""
+GO_SERVER = 'package main\nimport "os"\nfunc main() { panic(os.Args[1]) }\n'
+
+
+@pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
+@pytest.mark.parametrize("layout", ["{}.go", "cmd/{}/main.go"])
+def test_go_with_a_server(tmp_path: Path, layout: str) -> None:
+    free = {
+        "ends": 'server("a bug"); panic(io.EOF)',
+        "goroutine": 'server("a bug"); go func() { panic(io.EOF) }(); select {}',
+        "first-panic": 'println("Error: no peer"); server("EOF"); panic("a bug")',
+    }
+    crashes = {"crashes": 'server("a bug"); server("EOF"); panic("a bug")'}
+    master, server = map(layout.format, ("store", "server"))
+    submissions = {name: {master: GO_WITH_SERVER % end, server: GO_SERVER} for name, end in (free | crashes).items()}
+    build = f"go build -o store {master} && go build -o server {server}"
+    assert passing(tmp_path, submissions, "./store", build) == free.keys()
