@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from math import dist
+from pathlib import Path
 from typing import Any
 
 from support.playing import PlayProcess
@@ -102,6 +103,31 @@ def enter(page: Any, *lines: str) -> None:
     for line in lines:
         page.fill("#command", line)
         page.press("#command", "Enter")
+
+
+def drag(page: Any, start: tuple[float, float], end: tuple[float, float]) -> None:
+    """Drag the mouse from one position to another."""
+    page.mouse.move(*start)
+    page.mouse.down()
+    page.mouse.move(*end, steps=2)
+    page.mouse.up()
+
+
+def edit(page: Any, old: str, new: str) -> None:
+    """Replace the first occurrence of a text in the editor, and run the script."""
+    page.click("#edit")
+    text = page.input_value("textarea")
+    assert old in text
+    page.fill("textarea", text.replace(old, new, 1))
+    page.click("dialog button:text('Run')")
+    page.locator("dialog").wait_for(state="hidden")
+
+
+def choose_file(page: Any, path: Path) -> None:
+    """Choose a file in the dialog of Open."""
+    with page.expect_file_chooser() as chooser:
+        page.click("dialog :text('Choose a file')")
+    chooser.value.set_files(path)
 
 
 def press(page: Any, key: str, label: str) -> None:

@@ -68,6 +68,10 @@ class PlayProcess:
         assert self.post("do", lines=lines, after=after) == {}
         return self.until_done()
 
+    def lines(self) -> list[str]:
+        """Return the script, including the lines that are waiting."""
+        return [entry["text"] for entry in self.post("news", seen=0)["entries"].values()]
+
     def cluster(self) -> Path:
         """Return the run directory of the current cluster."""
         children = subprocess.run(["ps", "-A", "-o", "ppid=,pid="], capture_output=True, text=True, check=True).stdout

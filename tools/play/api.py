@@ -50,9 +50,15 @@ class PlayApi:
         lesson = lessons.find_lesson(lines)
         return lesson.title if lesson else self._file_name or UNTITLED
 
-    def open(self, data: bytes, file_name: str = "") -> None:
-        """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError."""
-        self.script.open(_script_lines(_decode(data)))
+    def open(self, data: bytes, file_name: str = "", adjusts_gossip: bool = False) -> None:
+        """Load the contents of a script file. Raises NotTextError or UnsupportedCommandError.
+
+        With *adjusts_gossip*, gossip is switched off for a lesson or an exercise that assumes none.
+        """
+        lines = _script_lines(_decode(data))
+        if adjusts_gossip and lessons.assumes_no_gossip(lines):
+            self.script.set_gossip(False)
+        self.script.open(lines)
         self._file_name = file_name
 
     def contents(self) -> Json:
@@ -76,11 +82,12 @@ class PlayApi:
                 updates = self.script.updates(int(request["seen"]), LONG_POLL_SECONDS if request.get("wait") else 0.0)
                 return updates | self._describe()
             case "/do":
-                after = request.get("after")
                 lines = [_validate(line) for line in request["lines"]]
-                self.script.insert(lines, None if after is None else max(0, int(after)))
+                self.script.insert(lines, _line_count(request.get("after")))
             case "/write":
-                self.script.edit(_script_lines(str(request["text"])))
+                self.script.edit(_script_lines(str(request["text"])), _line_count(request.get("place")))
+            case "/undo":
+                self.script.undo()
             case "/go-on":
                 self.script.advance()
             case "/go-back":
@@ -107,8 +114,7 @@ class PlayApi:
     def _describe(self) -> Json:
         """Say whether the script is a lesson or an exercise, and how to present it."""
         lines = self.script.lines()
-        lesson, exercise = lessons.find_lesson(lines), lessons.find_exercise(lines)
-        name = exercise.lesson if exercise else lesson.name if lesson else None
+        name, exercise = lessons.find_name(lines), lessons.find_exercise(lines)
         return {
             "title": self.title,
             "name": name,
@@ -121,6 +127,10 @@ class PlayApi:
     def _progress(self, exercise: lessons.Exercise) -> Json:
         missing = goals.find_missing_part(exercise, self.script.executed())
         return {"task": exercise.task, "solved": missing is None, "missing": missing}
+
+
+def _line_count(field: Any) -> int | None:
+    return None if field is None else max(0, int(field))
 
 
 def _decode(data: bytes) -> str:

@@ -129,13 +129,30 @@ def find_exercise(lines: Sequence[str]) -> Exercise | None:
 
 
 def is_lesson(lines: Sequence[str]) -> bool:
-    """Return whether a script runs step by step: it is one of the examples, or has answers of its own."""
-    return find_lesson(lines) is not None or any(comment_in(line).startswith(ANSWER) for line in lines)
+    """Return whether a script runs step by step: it is one of the examples, or has answers and is not an exercise."""
+    return find_lesson(lines) is not None or (has_answer(lines) and find_exercise(lines) is None)
+
+
+def has_answer(lines: Sequence[str]) -> bool:
+    """Return whether any of the lines starts an answer."""
+    return any(comment_in(line).startswith(ANSWER) for line in lines)
+
+
+def find_name(lines: Sequence[str]) -> str | None:
+    """Return the name of the lesson that a script is, or is an exercise of."""
+    lesson, exercise = find_lesson(lines), find_exercise(lines)
+    return exercise.lesson if exercise else lesson.name if lesson else None
+
+
+def assumes_no_gossip(lines: Sequence[str]) -> bool:
+    """Return whether a script is a lesson or an exercise whose text may not hold with gossip."""
+    name = find_name(lines)
+    return name not in WITH_GOSSIP if name else is_lesson(lines)
 
 
 def first_stop(lines: Sequence[str]) -> int:
     """Return how many lines run when a lesson is opened: its first block of commands, up to any get or printStore."""
-    start = next((index for index, line in enumerate(lines) if is_command(line)), len(lines))
+    start = next_command(lines, 0)
     stop = next_stop(lines, start)
     printing = (index for index in range(start, stop) if _command_name(lines[index]) in ("get", "printStore"))
     return next(printing, stop)
@@ -146,9 +163,12 @@ def next_stop(lines: Sequence[str], start: int) -> int:
     stop = start
     while stop < len(lines) and is_command(lines[stop]):
         stop += 1
-    while stop < len(lines) and not is_command(lines[stop]):
-        stop += 1
-    return stop
+    return next_command(lines, stop)
+
+
+def next_command(lines: Sequence[str], start: int) -> int:
+    """Return the index of the first command from *start* on, or the number of lines if there is none."""
+    return next((index for index in range(start, len(lines)) if is_command(lines[index])), len(lines))
 
 
 def is_left_to_gossip(lines: Sequence[str]) -> bool:

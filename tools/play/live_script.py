@@ -25,12 +25,14 @@ from __future__ import annotations
 import threading
 from collections.abc import Sequence
 from functools import partial
+from typing import NamedTuple
 
 from daadkvs import DaadkvsError, Run
 from protocol.gossip_timer import INTERVAL_SECONDS
 from tools.play import lessons
 from tools.play.live_cluster import Json, LiveCluster
 from tools.play.original_lesson import OriginalLesson
+from tools.play.place import is_same_lesson, stop_after_edit
 from tools.play.write_relations import WriteRelations
 
 POLL_SECONDS = 0.5
@@ -40,6 +42,15 @@ WAITING, QUEUED, RUNNING, DONE = range(4)
 """The states of an entry. A lesson's lines are WAITING until the user continues."""
 
 HEADER = "# Made with daadkvs play"
+
+
+class _Branch(NamedTuple):
+    """What a command at an earlier line has replaced."""
+
+    after: int
+    """How many lines were kept."""
+    removed: list[Json]
+    released: int
 
 
 class LiveScript:
@@ -64,10 +75,12 @@ class LiveScript:
         self._generation = 1
         """How many clusters have been started."""
         self._replayed = 0
-        """How many lines the current cluster shares with the previous one."""
+        """How many lines the current cluster executes only to catch up. The page doesn't animate them."""
         self._opened = 0
         """How many scripts have been opened."""
         self._is_unsaved = False
+        self._branch: _Branch | None = None
+        """The latest branch, until the script changes again."""
         self._failure = ""
         """Why the cluster has stopped; empty while it runs."""
         self._watchers = 0
@@ -105,6 +118,7 @@ class LiveScript:
                 "trouble": self._failure,
                 "opened": self._opened,
                 "unsaved": self._is_unsaved,
+                "branch": self._branch and self._branch.after,
                 "gossip": self._gossips,
                 "interval": 1000 * self._gossip_interval,
                 "count": len(self._entries),
@@ -142,16 +156,25 @@ class LiveScript:
                 lines = [self._header(), *lines]
             self._lesson = OriginalLesson(lines)
             self._opened += 1
-            self._is_unsaved = False
+            self._is_unsaved, self._branch = False, None
             self._rewrite(lines, lessons.first_stop(lines) if lessons.is_lesson(lines) else len(lines))
 
-    def edit(self, lines: Sequence[str]) -> None:
-        """Replace the script and execute all of it."""
+    def edit(self, lines: Sequence[str], place: int | None = None) -> None:
+        """Replace the script and execute it. With *place*, a lesson stops where that many of the old lines ended."""
         with self._changed:
-            self._is_unsaved |= lines != self.lines()
-            if not lessons.is_lesson(self.lines()):
-                self._lesson = OriginalLesson(lines)
-            self._rewrite(lines, len(lines))
+            old = self.lines()
+            if lines != old:
+                self._is_unsaved, self._branch = True, None
+            if place is None or not lessons.is_lesson(lines):
+                if not lessons.is_lesson(old):
+                    self._lesson = OriginalLesson(lines)
+                self._rewrite(lines, len(lines))
+            elif is_same_lesson(old, lines, self._released):
+                self._rewrite(lines, stop_after_edit(old, lines, min(place, self._released)))
+                self._replayed = self._released
+            else:
+                self.open(lines)
+                self._is_unsaved = True
 
     def insert(self, lines: Sequence[str], after: int | None = None) -> None:
         """Execute *lines* next, ahead of any waiting ones. With *after*, first cut the script to that many lines."""
@@ -159,9 +182,20 @@ class LiveScript:
             self._is_unsaved = True
             entries = [_new_entry(line) for line in lines]
             if after is None or after >= self._released:
+                if lines:
+                    self._branch = None
                 self._splice(self._released, self._released, entries, self._released + len(lines))
             else:
+                self._branch = _Branch(after, _reset(self._entries[after:]), self._released)
                 self._splice(after, len(self._entries), entries, after + len(lines))
+
+    def undo(self) -> None:
+        """Restore the lines that a branch has replaced, and the place in them, unless the script has changed since."""
+        with self._changed:
+            if branch := self._branch:
+                self._is_unsaved, self._branch = True, None
+                self._splice(branch.after, len(self._entries), branch.removed, branch.released)
+                self._replayed = self._released
 
     def advance(self) -> None:
         """Execute the next step of a lesson."""

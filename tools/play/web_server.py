@@ -213,7 +213,8 @@ class _Handler(BaseHTTPRequestHandler):
         if path == "/hello":
             return {"report": server.report_path, **server.api.contents()}
         if path == "/open":
-            server.api.open(body, file_name=unquote(query))
+            name, flag, _ = query.partition("&gossip=auto")
+            server.api.open(body, file_name=unquote(name), adjusts_gossip=bool(flag))
             return {}
         reply = server.api.handle(path, json.loads(body))
         if reply is None:

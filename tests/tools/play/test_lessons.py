@@ -181,7 +181,7 @@ def test_answers_are_checked_against_the_original(play: PlayProcess) -> None:
     play.post("go-on")
     assert answers(play) == [(None, None), (["commands"], False), (["commands"], True)]
 
-    saved = [entry["text"] for entry in play.post("news", seen=0)["entries"].values()]
+    saved = play.lines()
     play.post("new")
     play.request("POST", "/open", "\n".join(saved).encode(), Daadkvs_Secret=play.secret)
     for _ in range(4):

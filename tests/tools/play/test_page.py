@@ -8,17 +8,10 @@ from typing import Any
 import pytest
 from support.errors import not_running
 from support.pages import axe
-from support.play_page import LECTURE, OVERLAPS, PHONE, centre, enter, expect, shown, texts, visited
+from support.play_page import LECTURE, OVERLAPS, PHONE, centre, drag, enter, expect, shown, texts, visited
 from support.playing import PlayProcess
 
 from tools.dev.driver import run, wait_until
-
-
-def drag(page: Any, start: tuple[float, float], end: tuple[float, float]) -> None:
-    page.mouse.move(*start)
-    page.mouse.down()
-    page.mouse.move(*end, steps=2)
-    page.mouse.up()
 
 
 def follow_hints(page: Any) -> None:

@@ -16,17 +16,31 @@ export class Dialogs {
   lessons = []; // [name, title, number of exercises]
   withGossip = []; // the names of the lessons whose text holds with gossip on
   commands = []; // [usage, summary]
+  hasDraft = () => false; // whether the editor has changes that have been neither run nor cancelled
 
-  /** `script` has the functions text, isUnsaved and save, and `lesson`, which returns the current lesson's name. */
+  /** `script` has the functions text, place, isUnsaved and save, and `lesson`, which returns the current lesson's name. */
   constructor(script) {
     this.script = script;
+    const keepDraft = (event) => {
+      if (!this.hasDraft()) return;
+      event.preventDefault();
+      if (!this.dialog.open) this.dialog.showModal(); // browsers let a second Escape close any dialog
+      this.error.textContent = "Run your changes, or Cancel to discard them.";
+    };
+    for (const type of ["cancel", "close"]) this.dialog.addEventListener(type, keepDraft);
+    addEventListener("beforeunload", keepDraft);
+  }
+
+  close() {
+    this.hasDraft = () => false;
+    this.dialog.close();
   }
 
   show(title, body, buttons = [], closeLabel = "Cancel") {
-    const close = button(closeLabel, () => this.dialog.close());
+    const close = button(closeLabel, () => this.close());
     const heading = element("h2", { id: "dialog-title" }, title);
     this.error.textContent = "";
-    this.dialog.close();
+    this.close();
     this.dialog.replaceChildren(heading, body, this.error, element("div", { class: "row" }, close, buttons));
     this.dialog.showModal();
   }
@@ -37,8 +51,8 @@ export class Dialogs {
       const needsGossipOff = LESSON_REQUESTS.includes(path) && !this.withGossip.includes(body.name);
       if (needsGossipOff) await request("gossip", { on: false });
       await request(path, body);
-      this.dialog.close();
-      if (path === "lesson") byId("narration").focus(); // on the Lessons button, Space would open the dialog again
+      this.close();
+      if (path !== "write") byId("narration").focus(); // on the dialog's button, Space would open it again
     } catch (error) {
       if (!this.dialog.open) this.show("The script could not be opened", "", [], "Close");
       this.error.textContent = error.message;
@@ -80,7 +94,7 @@ export class Dialogs {
   showOpen() {
     const onchange = () => {
       const [file] = picker.files;
-      if (file) this.replaceScript(`open?${encodeURIComponent(file.name)}`, file);
+      if (file) this.replaceScript(`open?${encodeURIComponent(file.name)}&gossip=auto`, file);
     };
     const picker = element("input", { type: "file", hidden: "", onchange });
     this.show("Open a script", picker, [
@@ -90,9 +104,18 @@ export class Dialogs {
   }
 
   showEditor() {
-    const editor = element("textarea", { "aria-label": "Script", spellcheck: "false" }, this.script.text());
-    const run = () => this.submit("write", { text: editor.value });
+    let replaced = this.script.text();
+    const editor = element("textarea", { "aria-label": "Script", spellcheck: "false" }, replaced);
+    const original = editor.value;
+    const run = () => {
+      if (!this.hasDraft()) return this.close();
+      if (replaced === this.script.text())
+        return this.submit("write", { text: editor.value, place: this.script.place() });
+      replaced = this.script.text();
+      this.error.textContent = "The script has changed since you opened the editor. Press Run again to replace it.";
+    };
     this.show("Edit the script", editor, [button("Run", run, { class: "main" })]);
+    this.hasDraft = () => editor.value !== original;
   }
 
   /** Explains one command, or all of them if `topic` is not a command. */

@@ -91,6 +91,9 @@ export class Lesson {
   dismissed = -1; // the last step whose answer the user has read
   pages = []; // for each step, the paragraph of its question that the user has reached
   answerPages = []; // the same for its answer
+  reached = -1; // the last step whose commands have all been started
+  steps = [];
+  entries = [];
 
   /** `actions` has the functions advance, goBack, nextLesson, redraw, selectKey and showLessons. */
   constructor(actions) {
@@ -101,16 +104,34 @@ export class Lesson {
    *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
   locate({ status, timeline, playback, line }) {
     const steps = parseSteps(timeline.entries, status.title);
+    const reached = steps.findLastIndex(({ last }) => timeline.entries[last].state !== WAITING);
+    if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
     let index = Math.max(
       0,
       steps.findLastIndex(({ first }) => first <= line),
     );
     const isLeft = steps[index + 1] && playback.finished >= steps[index].end && this.dismissed >= index;
     if (isLeft && playback.rewound === null) index++;
-    Object.assign(this, { steps, index, entries: timeline.entries });
+    Object.assign(this, { steps, index, reached, entries: timeline.entries });
     const step = steps[index];
     const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
     return step && { ...step, isOpen, taught: steps[index - isOpen].detail };
+  }
+
+  /** Moves what the user has read along with its steps, after others were added or removed before them. */
+  renumber(shift) {
+    const moved = (pages) => (shift < 0 ? pages.slice(-shift) : [...Array(shift), ...pages]);
+    this.dismissed += shift;
+    this.pages = moved(this.pages);
+    this.answerPages = moved(this.answerPages);
+  }
+
+  /** The number of lines that the user has passed. The next question counts only once it has been asked. */
+  get place() {
+    const [step, next] = [this.steps[this.reached], this.steps[this.reached + 1]];
+    if (!next) return this.entries.length;
+    if (step && this.dismissed < this.reached && !this.hasRun(next.first)) return Math.max(step.end, step.last + 1) + 1;
+    return next.last; // the server counts no line that is waiting
   }
 
   /** Returns the caption (see caption.js) for the step that `locate` has found, or null if there is none. */
@@ -182,7 +203,7 @@ export class Lesson {
   }
 
   hasRun(line) {
-    return line !== undefined && this.entries[line].state !== WAITING;
+    return this.entries[line]?.state > WAITING;
   }
 
   turnTo(pages, page) {

@@ -5,7 +5,7 @@ import { forgetFolding } from "./cards.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
-import { button, byId, element, shorten, update } from "./elements.js";
+import { button, byId, element, paragraph, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
@@ -45,6 +45,7 @@ const playback = new Playback(timeline, {
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
+  place: () => caption.lesson.place,
   isUnsaved: () => status.unsaved,
   lesson: () => status.name,
   save,
@@ -88,15 +89,9 @@ function showFailure(failure) {
 /** Executes commands at the end of the script, or after the earlier line that is selected. */
 async function run(lines) {
   const after = playback.rewound === null ? null : playback.frame.line + 1;
-  const { text } = timeline;
   flash = null;
   if (after === null && !playback.isPaused) playback.skip();
-  const isAccepted = await send("do", { lines, after });
-  if (isAccepted && after !== null) {
-    const undo = () => send("write", { text }).then(() => showFlash(null));
-    showFlash({ text: `The lines after line ${after} were removed.`, label: "Undo", action: undo });
-  }
-  return isAccepted;
+  return send("do", { lines, after });
 }
 
 /** Runs the next step of a lesson. A double click must not run two. */
@@ -224,12 +219,7 @@ function scheduleRender() {
 
 function render() {
   isRenderDue = false;
-  const notice = currentNotice();
-  byId("notice").hidden = !notice;
-  update(
-    byId("notice"),
-    notice && [notice.text, notice.action && button(notice.label, () => currentNotice()?.action?.())],
-  );
+  renderNotices([branchNotice(), currentNotice()].filter(Boolean));
   if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
   const view = currentView();
   const isLesson = Boolean(view.step);
@@ -253,7 +243,21 @@ function render() {
   if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
-/** Returns the notice below the picture, as {text, label, action}, or null. */
+/** Draws the notices below the picture, each given as {text, label, action}. */
+function renderNotices(notices) {
+  byId("notice").hidden = !notices.length;
+  update(
+    byId("notice"),
+    notices.map(({ text, label, action }) => paragraph(text, action && button(label, action))),
+  );
+}
+
+function branchNotice() {
+  if (!Number.isInteger(status.branch)) return null;
+  return { text: `The lines after line ${status.branch} were removed.`, label: "Undo", action: () => send("undo") };
+}
+
+/** Returns the most important notice about the cluster and the animation, or null. */
 function currentNotice() {
   if (status.trouble) {
     const action = () => send("do", { lines: [] });

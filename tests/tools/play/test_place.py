@@ -1,0 +1,31 @@
+"""Where a lesson stops after an edit. Each word stands for a line, and a bar for the place."""
+
+from __future__ import annotations
+
+import pytest
+
+from tools.play.place import stop_after_edit
+
+
+def parse(text: str) -> tuple[list[str], int]:
+    words = [word.replace("#A", "# Answer:") for word in text.split()]
+    return [word for word in words if word != "|"], words.index("|")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("join #Q | get #A", "join join put #Q | get #A #Q get #A"),
+        ("join put #Q | get #A #Q put #A", "join #Q | get #A"),
+        ("join #Q | get #A", "join #reworded #longer | put get #A"),
+        ("join put put #Q get | get #A", "join put put #Q | get #A"),
+        ("join #Q typo | get #A", "join #Q fixed | print #A"),
+        ("join #Q | get #A", "join #Q | get #A #Q get #A"),
+        ("join #Q get #A | #R put #A", "join #Q get #A #new | print #A #R put #A"),
+        ("join #Q get #A |", "join #Q get #A #mine put get |"),
+        ("join #Q get #A |", "join #Q get #A #new | put #A"),
+    ],
+)
+def test_stop_after_edit(old: str, new: str) -> None:
+    (old_lines, place), (new_lines, stop) = parse(old), parse(new)
+    assert stop_after_edit(old_lines, new_lines, place) == stop

@@ -1,0 +1,40 @@
+"""Finds the user's place in a lesson again after an edit. A *place* is the number of lines before it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from control.examples import DIRECTION
+from tools.play import lessons
+
+
+def is_same_lesson(old: Sequence[str], new: Sequence[str], place: int) -> bool:
+    """Return whether *old* is a lesson, and *new* has kept any of its prose before *place*, if there was some."""
+    comments = map(lessons.comment_in, old[:place])
+    prose = {comment for comment in comments if comment.strip("#") and not comment.startswith(DIRECTION)}
+    return lessons.is_lesson(old) and (not prose or not prose.isdisjoint(map(lessons.comment_in, new)))
+
+
+def stop_after_edit(old: Sequence[str], new: Sequence[str], place: int) -> int:
+    """Return how many lines of the lesson *new* may run, for a user who was at *place* in *old*.
+
+    The new place splits the lesson so that its two parts need the fewest edits, as in Hirschberg's algorithm. Of
+    several such places it is the first, so a line that may belong to either part waits. difflib can't guarantee that,
+    and would run a step's get in place of an equal one that the user has typed and removed again.
+    """
+    before = _edit_distances(old[:place], new)
+    after = _edit_distances(old[place:][::-1], new[::-1])[::-1]
+    moved = min(range(len(new) + 1), key=lambda split: before[split] + after[split])
+    stop = lessons.next_command(new, moved)
+    is_over = lessons.next_command(old, place) == len(old) and not lessons.has_answer(new[stop:])
+    return len(new) if is_over else stop
+
+
+def _edit_distances(old: Sequence[str], new: Sequence[str]) -> list[int]:
+    """Return the Levenshtein distance, in lines, from *old* to each prefix of *new*."""
+    row = [*range(len(new) + 1)]
+    for line in old:
+        above, row = row, [row[0] + 1]
+        for index, other in enumerate(new):
+            row.append(min(above[index] + (line != other), above[index + 1] + 1, row[index] + 1))
+    return row
