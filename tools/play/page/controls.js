@@ -1,22 +1,8 @@
 // The toolbar, the playback bar and the command field.
 
+import { addClient, addServer } from "./commands.js";
 import { byId, element, shorten, update } from "./elements.js";
 import { labelOf } from "./script.js";
-
-const FIRST_CLIENT = 10;
-
-/** Returns an id that no line uses, including the lines that have not run yet. */
-function freeId({ entries }, from) {
-  const taken = new Set(entries.map(({ text }) => Number(text.match(/^\s*join\w+\s+(\d+)/i)?.[1])));
-  let id = from;
-  while (taken.has(id)) id++;
-  return id;
-}
-
-function leastUsedServer({ running, clients }) {
-  const load = (id) => [...clients.values()].filter((connections) => connections?.[0] === id).length;
-  return running.sort((a, b) => load(a) - load(b))[0];
-}
 
 export function download(text) {
   const href = URL.createObjectURL(new Blob([text], { type: "text/plain" }));
@@ -24,12 +10,12 @@ export function download(text) {
   setTimeout(() => URL.revokeObjectURL(href), 1000);
 }
 
-/** Attaches the handlers. `actions` has the functions run, save, showVersions, step, toggleGossip and toggleClocks. */
-export function bindControls(timeline, playback, dialogs, actions) {
+/** Attaches the handlers. `actions` has the functions run, save, showVersions, toggleGossip and toggleClocks. */
+export function bindControls(playback, dialogs, actions) {
   const { run } = actions;
   const handlers = {
-    "add-server": () => run([`joinServer ${freeId(timeline, 0)}`]),
-    "add-client": () => run([`joinClient ${freeId(timeline, FIRST_CLIENT)} ${leastUsedServer(playback.frame.state)}`]),
+    "add-server": () => run(addServer),
+    "add-client": () => run(addClient),
     stabilize: () => run(["stabilize"]),
     gossip: actions.toggleGossip,
     clocks: actions.toggleClocks,
@@ -38,7 +24,7 @@ export function bindControls(timeline, playback, dialogs, actions) {
     edit: () => dialogs.showEditor(),
     save: actions.save,
     pause: () => playback.setPaused(!playback.isPaused),
-    step: actions.step,
+    step: () => playback.step(),
   };
   for (const [id, handler] of Object.entries(handlers)) byId(id).onclick = handler;
   byId("speed").onchange = ({ target }) => {
@@ -58,10 +44,10 @@ export function bindControls(timeline, playback, dialogs, actions) {
   };
 }
 
-export function renderControls({ timeline, playback, state, status, format, showsClocks, showsNodeClocks, command }) {
+export function renderControls({ timeline, playback, status, format, showsClocks, showsNodeClocks, command }) {
   byId("gossip").setAttribute("aria-checked", Boolean(status.gossip));
   byId("clocks").setAttribute("aria-checked", showsClocks);
-  byId("add-client").disabled = !state.running.length;
+  byId("add-client").disabled = !playback.target.running.length;
   byId("pause").classList.toggle("main", playback.isPaused);
   update(byId("pause"), playback.isPaused ? "Play" : "Pause");
   update(byId("columns"), showsClocks && format.legend(showsNodeClocks));

@@ -1,18 +1,18 @@
 // Turns clicks, drags and keys in the picture into commands.
 
 import { SERVER_RADIUS } from "./cluster-layout.js";
+import { cut, link, moveClient } from "./commands.js";
 import { svgElement } from "./elements.js";
 import { distance, intersect, pathThrough } from "./geometry.js";
 
 const MIN_DRAG = 6; // pixels
 const DIRECTIONS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
-/** Returns the commands that cut a line, or restore it if it is broken. */
-const toggle = ({ pairs, isBroken }) =>
-  pairs.map((pair) => `${isBroken ? "create" : "break"}Connection ${pair.join(" ")}`);
+/** Cuts a line, or restores it if it is broken. */
+const toggle = ({ pairs, isBroken }) => (isBroken ? link : cut)(pairs);
 
 export class Gestures {
-  /** `run` executes a list of commands. `select` is called with the id of a node, or with null. */
+  /** `run` takes a builder (see commands.js). `select` is called with the id of a node, or with null. */
   constructor(picture, run, select) {
     Object.assign(this, { picture, run, select });
     picture.svg.addEventListener("pointerdown", (event) => this.onPress(event));
@@ -49,8 +49,8 @@ export class Gestures {
     on("pointerup", (event) => {
       const commands = drag ? drag.commands(this.point(event)) : line && toggle(line);
       end();
-      if (!commands) this.select(id);
-      else if (commands.length) this.run(commands);
+      if (commands) this.run(commands);
+      else if (!drag) this.select(id);
     });
   }
 
@@ -64,7 +64,10 @@ export class Gestures {
         stroke.setAttribute("d", pathThrough([start, point]));
         for (const line of picture.lines) line.node.classList.toggle("crossed", crosses(line, point));
       },
-      commands: (point) => picture.lines.filter((line) => crosses(line, point)).flatMap(toggle),
+      commands: (point) => {
+        const pairs = picture.lines.filter((line) => crosses(line, point)).flatMap((line) => line.pairs);
+        return pairs.length > 0 && cut(pairs);
+      },
       end() {
         stroke.remove();
         for (const { node } of picture.lines) node.classList.remove("crossed");
@@ -77,7 +80,9 @@ export class Gestures {
     const { picture } = this;
     const reach = (SERVER_RADIUS + 16) * picture.scale;
     const serverAt = (point) =>
-      picture.view.state.running.find((id) => distance(picture.positions.get(id), point) < reach);
+      picture.view.playback.target.running.find(
+        (id) => picture.positions.has(id) && distance(picture.positions.get(id), point) < reach,
+      );
     const highlight = (server) => {
       for (const [id, node] of picture.nodes) node.classList.toggle("drop-target", id === server);
     };
@@ -89,12 +94,8 @@ export class Gestures {
         highlight(serverAt(point));
       },
       commands(point) {
-        const { state } = picture.view;
         const server = serverAt(point);
-        if (!server) return [];
-        const connections = state.clients.get(client) ?? [];
-        const cuts = connections.filter((id) => id !== server).map((id) => `breakConnection ${client} ${id}`);
-        return connections.includes(server) ? cuts : [state.connectCommand(client, server), ...cuts];
+        return server && moveClient(client, server);
       },
       end() {
         highlight(null);

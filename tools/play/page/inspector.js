@@ -1,6 +1,8 @@
-// The controls of the selected server or client, docked at the top of the panel.
+// The controls of the selected server or client, docked at the top of the panel. Its values and clocks are those of the
+// picture, but its links and buttons are those of the cluster on which the buttons act.
 
 import { swatch } from "./colours.js";
+import { cut, isolate, kill, link, restart } from "./commands.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 
 const DEFAULT_KEY = "colour";
@@ -17,7 +19,7 @@ export class Inspector {
   key = field("key");
   value = field("value");
 
-  /** `run` executes a list of commands. `onClose` is called when the user dismisses the inspector. */
+  /** `run` is that of sender.js. `onClose` is called when the user dismisses the inspector. */
   constructor(run, onClose) {
     this.run = run;
     Object.assign(this.key, { pattern: "\\s*\\S+\\s*", title: "A key is one word" });
@@ -65,8 +67,9 @@ export class Inspector {
 
   render(view) {
     this.view = view;
-    const isServer = view.state.servers.has(this.id);
-    const peers = (isServer ? view.state.servers : view.state.clients).get(this.id);
+    const { servers, clients } = view.playback.target;
+    const isServer = servers.has(this.id);
+    const peers = (isServer ? servers : clients).get(this.id);
     if (peers === undefined) this.id = null;
     this.box.hidden = this.id === null;
     if (this.box.hidden) return;
@@ -80,11 +83,10 @@ export class Inspector {
 
   server(links) {
     const { id } = this;
-    const { state, key } = this.view;
-    if (!links) return this.action("Restart", [`joinServer ${id}`]);
-    const others = state.running.filter((other) => other !== id);
-    const cuts = links.map((other) => `breakConnection ${id} ${other}`);
-    const actions = [this.action("Kill", [`killServer ${id}`]), links.length > 0 && this.action("Cut all links", cuts)];
+    const { state, key, playback } = this.view;
+    if (!links) return this.action("Restart", restart(id));
+    const others = playback.target.running.filter((other) => other !== id);
+    const actions = [this.action("Kill", kill(id)), links.length > 0 && this.action("Cut all links", isolate(id))];
     return [
       element("div", { class: "row" }, actions),
       this.clocks("Holds", state.held(id, key)),
@@ -100,7 +102,8 @@ export class Inspector {
 
   client(connections) {
     const { state, key } = this.view;
-    const servers = [...state.servers.keys()].filter((id) => state.servers.get(id) || connections.includes(id));
+    const { target } = this.view.playback;
+    const servers = [...target.servers.keys()].filter((id) => target.servers.get(id) || connections.includes(id));
     const seen = state.seen(this.id, key);
     return [
       state.clients.get(this.id) && this.clocks(`Last ${seen?.verb}`, seen?.version),
@@ -127,12 +130,15 @@ export class Inspector {
   linkButtons(servers, linked) {
     const toggle = (server) =>
       linked.includes(server)
-        ? this.action(`Cut ${server}`, [`breakConnection ${this.id} ${server}`], "outlined")
-        : this.action(`Link ${server}`, [this.view.state.connectCommand(this.id, server)]);
+        ? this.action(`Cut ${server}`, cut([[this.id, server]]), "outlined")
+        : this.action(`Link ${server}`, link([[this.id, server]]));
     return element("div", { class: "chips" }, servers.map(toggle));
   }
 
-  action(label, commands, kind = null) {
-    return button(label, () => this.run(commands), { title: commands.join("\n"), class: kind });
+  action(label, builder, kind = null) {
+    return button(label, () => this.run(builder), {
+      title: builder(this.view.playback.target).join("\n"),
+      class: kind,
+    });
   }
 }

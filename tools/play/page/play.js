@@ -15,8 +15,9 @@ import { Messages } from "./messages.js";
 import { Picture } from "./picture.js";
 import { Playback } from "./playback.js";
 import { bindPresenterKeys } from "./presenter-keys.js";
-import { RefusedError, request, subscribe } from "./requests.js";
+import { RefusedError, subscribe } from "./requests.js";
 import { ScriptList } from "./script.js";
+import { Sender, showFailure } from "./sender.js";
 import { renderKeys, renderStores } from "./stores.js";
 import { RUNNING, START, Timeline, WAITING } from "./timeline.js";
 import { VERSIONS, Versions } from "./versions.js";
@@ -32,7 +33,6 @@ let flash = null; // a temporary notice
 let isSlow = false;
 let slowTimer;
 let isRenderDue = false;
-let pending = Promise.resolve(); // requests are sent one at a time, to keep their order
 
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
@@ -42,6 +42,8 @@ const playback = new Playback(timeline, {
   render: scheduleRender,
   tick: () => picture.renderTimers(),
 });
+const sender = new Sender(timeline, playback);
+const send = sender.send.bind(sender);
 const script = new ScriptList((line) => playback.rewind(line));
 const dialogs = new Dialogs({
   text: () => timeline.text,
@@ -68,30 +70,9 @@ const caption = new Caption({
 
 // -- actions --------------------------------------------------------------------------------------------------
 
-/** Sends a request and returns whether it succeeded. A failure is shown next to the command field. */
-async function send(path, body) {
-  pending = pending
-    .then(() => request(path, body))
-    .then(
-      () => "",
-      (error) => error.message,
-    );
-  const failure = await pending;
-  return showFailure(failure);
-}
-
-/** Shows a failure next to the command field, and returns whether there is none. */
-function showFailure(failure) {
-  Object.assign(byId("refusal"), { textContent: failure, hidden: !failure });
-  return !failure;
-}
-
-/** Executes commands at the end of the script, or after the earlier line that is selected. */
-async function run(lines) {
-  const after = playback.rewound === null ? null : playback.frame.line + 1;
+function run(commands) {
   flash = null;
-  if (after === null && !playback.isPaused) playback.skip();
-  return send("do", { lines, after });
+  return sender.run(commands);
 }
 
 /** Runs the next step of a lesson. A double click must not run two. */
@@ -115,9 +96,9 @@ function showMessage() {
   requestAnimationFrame(() => byId("message").scrollIntoView({ block: "nearest" }));
 }
 
-function step() {
-  playback.step();
-  if (playback.isAtEnd && timeline.entries[timeline.done]?.state === WAITING) advance();
+/** Escape returns to the present, unless it is meant for a dialog. */
+function onKey({ key }) {
+  if (key === "Escape" && !byId("dialog").open) playback.skip();
 }
 
 async function save() {
@@ -264,10 +245,9 @@ function currentNotice() {
     return { text: `The cluster has stopped: ${status.trouble}.`, label: "Restart", action };
   }
   if (playback.replayed !== null) return { text: "Replaying the script in a new cluster…" };
-  if (playback.rewound !== null) {
-    return { text: `After line ${playback.frame.line + 1}.`, label: "Back to now", action: () => playback.skip() };
-  }
-  if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play." };
+  const backToNow = { label: "Back to now", action: () => playback.skip() };
+  if (playback.rewound !== null) return { text: `After line ${playback.frame.line + 1}.`, ...backToNow };
+  if (playback.isPaused && !playback.isAtEnd) return { text: "Paused. Press Step or Play.", ...backToNow };
   if (isSlow && playback.isAtEnd) {
     const { text, by_gossip: isGossip } = timeline.entries[timeline.done];
     return { text: isGossip ? "Waiting for gossip…" : `Running ${shorten(text, 40)}…` };
@@ -310,6 +290,7 @@ function onUpdate(latest) {
     if (isSlow) scheduleRender();
   }, SLOW_MS);
   playback.follow(latest);
+  sender.follow(latest);
 }
 
 function onConnection(isConnected) {
@@ -317,9 +298,9 @@ function onConnection(isConnected) {
 }
 
 new Gestures(picture, run, select);
-bindControls(timeline, playback, dialogs, { run, save, showVersions, step, toggleGossip, toggleClocks });
+bindControls(playback, dialogs, { run, save, showVersions, toggleGossip, toggleClocks });
 bindPresenterKeys(moveInLesson);
-addEventListener("keydown", ({ key }) => key === "Escape" && playback.rewound !== null && playback.skip());
+addEventListener("keydown", onKey);
 addEventListener("resize", scheduleRender);
 addEventListener("hashchange", () => location.reload()); // a new secret means a new cluster
 

@@ -45,6 +45,11 @@ export class Playback {
     return this.midway ?? this.frame.state;
   }
 
+  /** The cluster in which the next command will run. The animation may be behind it. */
+  get target() {
+    return this.rewound === null ? this.timeline.state : this.frame.state;
+  }
+
   /** The cluster's time, as far as the gossip timers on the screen have run. */
   get time() {
     return this.#countdown.since === this.state.time ? this.#countdown.time : this.state.time;

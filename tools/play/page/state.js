@@ -157,9 +157,4 @@ export class ClusterState {
     }
     return partitions;
   }
-
-  /** Returns the command that connects a node to a server. A dead client has to join again. */
-  connectCommand(id, server) {
-    return `${this.clients.get(id) === null ? "joinClient" : "createConnection"} ${id} ${server}`;
-  }
 }

@@ -55,6 +55,11 @@ export class Timeline {
     return (this.frames.at(-1) ?? START).line + 1;
   }
 
+  /** The cluster after the executed lines. */
+  get state() {
+    return (this.frames.at(-1) ?? START).state;
+  }
+
   get text() {
     return this.entries.map(({ text }) => `${text}\n`).join("");
   }
@@ -114,7 +119,7 @@ export class Timeline {
     for (const [version, clock] of Object.entries(change.clocks ?? {})) this.clocks.set(Number(version), clock);
     for (const [version, others] of Object.entries(change.relations ?? {})) this.relations.set(Number(version), others);
     const entry = this.entries[line];
-    const before = (this.frames.at(-1) ?? START).state;
+    const before = this.state;
     const messages = (change.messages ?? []).map((one) => ({ ...one, from: String(one.from), to: String(one.to) }));
     const isClients = ({ from, to }) => before.clients.has(from) || before.clients.has(to);
     const clocks = change.node_clocks ?? {};
