@@ -105,6 +105,17 @@ def enter(page: Any, *lines: str) -> None:
         page.press("#command", "Enter")
 
 
+def paste(page: Any, selector: str, text: str) -> None:
+    """Paste a text into a field from the clipboard."""
+    copy = """text => addEventListener("copy", (event) => {
+        event.clipboardData.setData("text/plain", text);
+        event.preventDefault();
+    }, {once: true})"""
+    page.evaluate(copy, text)
+    page.press(selector, "ControlOrMeta+c")
+    page.press(selector, "ControlOrMeta+v")
+
+
 def drag(page: Any, start: tuple[float, float], end: tuple[float, float]) -> None:
     """Drag the mouse from one position to another."""
     page.mouse.move(*start)

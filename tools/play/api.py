@@ -7,8 +7,8 @@ from typing import Any
 
 from control import grammar
 from control.advice import suggest_fix
-from formats.commands import is_command_name
-from formats.text import NotTextError, clean, is_blank_or_comment
+from formats.commands import UnsupportedCommandError, is_command_name
+from formats.text import NotTextError, clean, is_blank_or_comment, printable
 from tools.play import goals, lessons
 from tools.play.live_cluster import Json
 from tools.play.live_script import LiveScript
@@ -82,7 +82,7 @@ class PlayApi:
                 updates = self.script.updates(int(request["seen"]), LONG_POLL_SECONDS if request.get("wait") else 0.0)
                 return updates | self._describe()
             case "/do":
-                lines = [_validate(line) for line in request["lines"]]
+                lines = _validate_all(request["lines"])
                 self.script.insert(lines, _line_count(request.get("after")))
             case "/write":
                 self.script.edit(_script_lines(str(request["text"])), _line_count(request.get("place")))
@@ -157,6 +157,18 @@ def _script_lines(text: str) -> list[str]:
         with suppress(grammar.CommandError):
             if (command := grammar.parse(line.encode())) is not None:
                 command.check_known(f"line {number}")
+    return lines
+
+
+def _validate_all(texts: list[str]) -> list[str]:
+    """Validate typed or pasted lines. Raises InputError, which names the line if there are several."""
+    lines = []
+    for number, text in enumerate(texts, 1):
+        try:
+            lines.append(_validate(text))
+        except (InputError, UnsupportedCommandError) as error:
+            where = f"nothing was run: line {number} of {len(texts)} ({printable(text, 40)}): "
+            raise InputError(f"{where if len(texts) > 1 else ''}{error}") from error
     return lines
 
 

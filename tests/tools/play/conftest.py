@@ -19,8 +19,9 @@ def play(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PlayProcess]:
 
 
 @pytest.fixture
-def page(chromium: Any, play: PlayProcess) -> Iterator[Any]:
-    """Open the page with reduced motion, which needs less CPU."""
-    with visited(chromium, play.address, reduced_motion="reduce") as tab:
+def page(playwright: Any, play: PlayProcess, request: pytest.FixtureRequest) -> Iterator[Any]:
+    """Open the page with reduced motion, which needs less CPU, in Chromium unless the test names another browser."""
+    browser = request.getfixturevalue(getattr(request, "param", "chromium"))
+    with visited(browser, play.address, reduced_motion="reduce") as tab:
         shown(tab, INITIAL_LINES)
         yield tab

@@ -2,6 +2,7 @@
 
 import { addClient, addServer } from "./commands.js";
 import { byId, element, shorten, update } from "./elements.js";
+import { interceptLines } from "./paste.js";
 import { labelOf } from "./script.js";
 
 export function download(text) {
@@ -30,18 +31,24 @@ export function bindControls(playback, dialogs, actions) {
   byId("speed").onchange = ({ target }) => {
     playback.speed = Number(target.value);
   };
-  byId("type").onsubmit = async (event) => {
-    event.preventDefault();
-    const field = byId("command");
-    const line = field.value.trim();
-    const [name, ...words] = line.split(/\s+/);
+  const field = byId("command");
+  const submit = async (execute) => {
+    const typed = field.value;
     field.value = ""; // at once, because the user may already be typing the next command
-    if (name.toLowerCase() === "help") dialogs.showHelp(words[0]);
-    else if (line) {
-      const isAccepted = name.toLowerCase() === "versions" ? actions.showVersions(words) : await run([line]);
-      if (!isAccepted && !field.value) field.value = line;
-    }
+    if (!(await execute()) && !field.value) field.value = typed;
   };
+  const executeLine = (line) => {
+    const [name, ...words] = line.split(/\s+/);
+    if (name.toLowerCase() === "help") dialogs.showHelp(words[0]);
+    else if (line) return name.toLowerCase() === "versions" ? actions.showVersions(words) : run([line]);
+    return true;
+  };
+  byId("type").onsubmit = (event) => {
+    event.preventDefault();
+    const line = field.value.trim();
+    submit(() => executeLine(line));
+  };
+  interceptLines(field, (lines) => submit(() => run(lines)));
 }
 
 export function renderControls({ timeline, playback, status, format, showsClocks, showsNodeClocks, command }) {

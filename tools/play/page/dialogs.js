@@ -54,6 +54,7 @@ export class Dialogs {
       this.close();
       if (path !== "write") byId("narration").focus(); // on the dialog's button, Space would open it again
     } catch (error) {
+      if (body instanceof File) this.showOpen(); // the old picker would ignore the same file
       if (!this.dialog.open) this.show("The script could not be opened", "", [], "Close");
       this.error.textContent = error.message;
     }

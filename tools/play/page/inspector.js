@@ -4,12 +4,29 @@
 import { swatch } from "./colours.js";
 import { cut, isolate, kill, link, restart } from "./commands.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
+import { interceptLines } from "./paste.js";
+import { showFailure } from "./sender.js";
 
 const DEFAULT_KEY = "colour";
 const SUGGESTED_VALUES = ["gold", "skyblue", "tomato", "lightgreen", "orchid", "orange"];
 
-const field = (name) =>
-  element("input", { name, required: "", autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+function field(name) {
+  const input = element("input", {
+    name,
+    required: "",
+    autocomplete: "off",
+    autocapitalize: "off",
+    spellcheck: "false",
+  });
+  interceptLines(input, ({ length }) => {
+    const message = `a ${name} must be one line, but this text has ${length}`;
+    showFailure(message);
+    input.setCustomValidity(message); // or the Enter after a paste would use the old text
+    input.reportValidity();
+  });
+  input.oninput = input.onblur = () => input.setCustomValidity("");
+  return input;
+}
 
 export class Inspector {
   id = null;
@@ -23,11 +40,12 @@ export class Inspector {
   constructor(run, onClose) {
     this.run = run;
     Object.assign(this.key, { pattern: "\\s*\\S+\\s*", title: "A key is one word" });
+    this.key.addEventListener("keydown", (event) => event.key === "Enter" && !event.isComposing && this.get(event));
     this.form = element(
       "form",
       { onsubmit: (event) => this.put(event) },
       element("label", {}, "Key", this.key),
-      button("Get", () => this.key.reportValidity() && run([`get ${this.id} ${this.key.value.trim()}`])),
+      button("Get", (event) => this.get(event)),
       element("label", {}, "Value", this.value),
       element("button", { type: "submit", class: "main" }, "Put"),
     );
@@ -56,6 +74,11 @@ export class Inspector {
     this.value.value = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${this.view.timeline.entries.length}`;
     this.value.focus();
     this.value.select();
+  }
+
+  get(event) {
+    event.preventDefault();
+    if (this.key.reportValidity()) this.run([`get ${this.id} ${this.key.value.trim()}`]);
   }
 
   put(event) {

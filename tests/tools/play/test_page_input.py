@@ -1,0 +1,49 @@
+"""The page does what was typed, pasted or chosen."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.play_page import centre, choose_file, expect, paste, shown
+from support.playing import INITIAL_LINES, PlayProcess
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_pasted_commands(page: Any, play: PlayProcess) -> None:
+    paste(page, "#command", "put 10 tea black\nputt 10 tea\n")
+    expect(page, "#refusal", "line 2 of 2 (putt 10 tea)")
+    page.keyboard.type("put 10 ")
+    paste(page, "#command", "tea green\r\n# copy it\r\nstabilize\r\n")
+    paste(page, "#command", "get 11 te\n")
+    page.keyboard.type("a\n")
+    expect(page, "#lines .answer", "tea:green")
+    assert play.lines()[INITIAL_LINES:] == ["put 10 tea green", "# copy it", "stabilize", "get 11 tea"]
+
+
+def test_key_and_value(page: Any, play: PlayProcess) -> None:
+    page.mouse.click(*centre(page, 10))
+    for name in ("key", "value"):
+        page.locator(f"[name={name}]").select_text()
+        paste(page, f"[name={name}]", "milk\neggs")
+        expect(page, "#refusal", f"a {name} must be one line")
+        page.keyboard.press("Enter")
+        paste(page, f"[name={name}]", f"{name}\n")
+        page.keyboard.press("Enter")
+    shown(page, INITIAL_LINES + 2)
+    assert play.lines()[INITIAL_LINES:] == ["get 10 key", "put 10 key value"]
+
+
+def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path: Path) -> None:
+    def choose(encoding: str) -> None:
+        (tmp_path / "file.txt").write_text("put 1 drink café\n", encoding)
+        choose_file(page, tmp_path / "file.txt")
+        page.click("dialog :text('Discard')")
+
+    shown(page, len(play.do("put 10 k unsaved")))
+    page.click("#open")
+    choose("cp1252")
+    expect(page, "dialog .error", "UTF-8")
+    choose("utf-8")
+    expect(page, "#lines", "café")
