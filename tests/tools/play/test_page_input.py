@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, expect, paste, shown
+from support.play_page import centre, choose_file, expect, open_lesson, paste, press, shown
 from support.playing import INITIAL_LINES, PlayProcess
 
 
@@ -47,3 +47,25 @@ def test_refused_file_can_be_chosen_again(page: Any, play: PlayProcess, tmp_path
     expect(page, "dialog .error", "UTF-8")
     choose("utf-8")
     expect(page, "#lines", "café")
+
+
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    lines = play.lines()
+    for clicked in (
+        '[data-id="1"]',
+        "#inspector [aria-label=Close]",
+        '[data-id="10"]',
+        "#lines [aria-current]",
+        "#edit",
+    ):
+        page.click(clicked)
+        if page.is_visible("dialog"):
+            page.keyboard.press("Escape")
+        for key, label in (("Space", "Run"), ("PageUp", "Next"), ("ArrowRight", "Run"), ("ArrowLeft", "Next")):
+            press(page, key, label)
+    assert play.lines() == lines
+    page.mouse.click(*centre(page, 10))
+    page.keyboard.type("iced tea\n")
+    expect(page, "#lines", " iced tea")

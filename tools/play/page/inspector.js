@@ -1,6 +1,7 @@
 // The controls of the selected server or client, docked at the top of the panel. Its values and clocks are those of the
 // picture, but its links and buttons are those of the cluster on which the buttons act.
 
+import { isFocusChosen, moveFocus } from "../../report/page/focus.js";
 import { swatch } from "./colours.js";
 import { cut, isolate, kill, link, restart } from "./commands.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
@@ -52,6 +53,7 @@ export class Inspector {
     const close = button("×", onClose, { "aria-label": "Close" });
     this.box.append(element("h2", {}, this.title, close), this.form, this.details);
     this.box.addEventListener("keydown", (event) => {
+      if (event.target === this.box && !this.form.hidden && /^\S$/u.test(event.key)) this.focusValue();
       if (event.key !== "Escape") return;
       event.stopPropagation();
       onClose();
@@ -64,15 +66,22 @@ export class Inspector {
     this.render(view);
     if (this.id === null) return;
     this.key.value = view.key ?? DEFAULT_KEY;
-    if (this.form.hidden) this.details.querySelector("button").focus();
+    if (this.form.hidden) moveFocus(isFocusChosen() ? this.details.querySelector("button") : this.box);
     else this.suggestValue();
   }
 
-  /** Fills in an unused value and selects it, so that Put works at once and typing replaces it. */
+  /** Fills in an unused value, so that Put works at once and typing replaces it. After a click in a lesson, the field
+   *  gets the focus only when the user types, because it would take the presenter's keys. */
   suggestValue(previous) {
     const used = new Set([previous, ...this.view.timeline.entries.map(({ value }) => value)]);
     this.value.value = SUGGESTED_VALUES.find((value) => !used.has(value)) ?? `v${this.view.timeline.entries.length}`;
-    this.value.focus();
+    this.value.setCustomValidity("");
+    if (this.view.step && !isFocusChosen()) moveFocus(this.box);
+    else this.focusValue();
+  }
+
+  focusValue() {
+    moveFocus(this.value);
     this.value.select();
   }
 
@@ -101,7 +110,7 @@ export class Inspector {
     const buttons = () => [...this.details.querySelectorAll("button")];
     const focused = buttons().indexOf(document.activeElement);
     update(this.details, isServer ? this.server(peers) : this.client(peers ?? []));
-    if (focused >= 0) (buttons()[focused] ?? buttons()[0])?.focus();
+    if (focused >= 0) moveFocus(buttons()[focused] ?? buttons()[0]);
   }
 
   server(links) {

@@ -1,5 +1,6 @@
 // The entry point of the page: connects its parts, sends the user's commands, and redraws after every change.
 
+import { isFocusChosen } from "../../report/page/focus.js";
 import { Caption } from "./caption.js";
 import { forgetFolding } from "./cards.js";
 import { ClockFormat } from "./clocks.js";
@@ -53,7 +54,7 @@ const dialogs = new Dialogs({
   save,
 });
 const inspector = new Inspector(run, () => {
-  picture.focus(inspector.id);
+  if (isFocusChosen()) picture.focus(inspector.id);
   select(null);
 });
 const versions = new Versions(scheduleRender);

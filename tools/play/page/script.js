@@ -1,5 +1,6 @@
 // The list of the script's lines, each with its output.
 
+import { moveFocus } from "../../report/page/focus.js";
 import { moreOf, withLength } from "../../report/page/omissions.js";
 import { button, byId, element, nameServers, shorten, update } from "./elements.js";
 
@@ -84,7 +85,7 @@ export class ScriptList {
       this.rows[index] = { signature, node };
     }
     for (const { node } of this.rows.splice(ranges.length)) node.remove();
-    if (focused) this.list.querySelector(`[data-index="${focused}"]`)?.focus({ preventScroll: true });
+    if (focused) moveFocus(this.list.querySelector(`[data-index="${focused}"]`), { preventScroll: true });
     const progress = `${finished} ${command} ${lastLine}`;
     if (progress !== this.progress && playback.rewound === null) this.scrollDown();
     this.progress = progress;

@@ -1,5 +1,6 @@
 // The table of what each server holds, and the buttons that select a key.
 
+import { moveFocus } from "../../report/page/focus.js";
 import { swatch } from "./colours.js";
 import { button, byId, element, shorten, update } from "./elements.js";
 
@@ -46,5 +47,5 @@ export function renderKeys({ keys, key: selected }, onSelect) {
   const checked = byId("keys").querySelector('[aria-checked="true"]');
   if (!checked || byId("keys").firstChild === before) return;
   byId("keys").scrollLeft = checked.offsetLeft + checked.offsetWidth - byId("keys").clientWidth;
-  if (hadFocus) checked.focus();
+  if (hadFocus) moveFocus(checked);
 }

@@ -1,6 +1,7 @@
 // The "predict first" quiz: hides the output of each get until the reader has predicted it, and keeps the score.
 
 import { byId, count, element, paragraph, shorten } from "./elements.js";
+import { moveFocus } from "./focus.js";
 import { setAddress } from "./permalink.js";
 
 const MAX_QUESTIONS = 10;
@@ -130,7 +131,7 @@ class Quiz {
       ),
       element("p", {}, next),
     );
-    next.focus();
+    moveFocus(next);
   }
 
   end() {
@@ -150,7 +151,7 @@ class Quiz {
         paragraph(`The quiz leaves out ${count(later, "later get")}.`),
       element("p", {}, again),
     );
-    again.focus();
+    moveFocus(again);
   }
 
   show(...parts) {

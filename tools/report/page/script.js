@@ -1,6 +1,7 @@
 // The script panel, with each line's output. It is a virtual list: only lines near the viewport are in the DOM.
 
 import { count, element, PLAIN, pixels } from "./elements.js";
+import { moveFocus } from "./focus.js";
 import { abridged } from "./omissions.js";
 
 const ROW = 20; // pixels
@@ -152,7 +153,7 @@ export class Script {
       }
     }
     this.draw();
-    if (focused) this.list.querySelector("[aria-current]")?.focus({ preventScroll: true });
+    if (focused) moveFocus(this.list.querySelector("[aria-current]"), { preventScroll: true });
   }
 
   /** Hides the output of the lines that match a predicate. */

@@ -2,6 +2,7 @@
 
 import { areConcurrent } from "./clocks.js";
 import { count, element, paragraph, shorten } from "./elements.js";
+import { moveFocus } from "./focus.js";
 import { abridged } from "./omissions.js";
 
 const MAX_KEYS = 100; // in the table
@@ -56,7 +57,7 @@ export class Stores {
     const toggle = () => {
       this.isOpen = !this.isOpen;
       this.show(number);
-      this.container.querySelector(".fold").focus();
+      moveFocus(this.container.querySelector(".fold"));
     };
     const left = isFolded ? `${count(all.length - shown.length, "other key")}` : "fewer keys";
     const more = [

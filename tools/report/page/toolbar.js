@@ -1,6 +1,7 @@
 // The toolbar's buttons and filters.
 
 import { byId, count, element } from "./elements.js";
+import { moveFocus } from "./focus.js";
 import { ZOOM_STEP, ZOOM_WHEEL } from "./layout.js";
 import { abridged } from "./omissions.js";
 import { KINDS } from "./run.js";
@@ -109,7 +110,7 @@ export function fillFilters(run, view, charts) {
 export function closeMenus() {
   const open = [...document.querySelectorAll("nav details[open]")];
   for (const menu of open) {
-    if (menu.contains(document.activeElement)) menu.firstElementChild.focus();
+    if (menu.contains(document.activeElement)) moveFocus(menu.firstElementChild);
     menu.open = false;
   }
   return open.length > 0;

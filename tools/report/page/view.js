@@ -2,6 +2,7 @@
 
 import { Diagram } from "./diagram.js";
 import { byId, duration, element } from "./elements.js";
+import { isFocusChosen } from "./focus.js";
 import { Minimap } from "./minimap.js";
 import { Stores } from "./stores.js";
 
@@ -212,7 +213,7 @@ export function listenToKeys(view, onescape) {
     const { target, key } = press;
     if (key === "Escape") onescape();
     if (target.closest("input:not([type=range]):not([type=checkbox])")) return;
-    if (key === " " && target.closest("button, summary, input")) return;
+    if (key === " " && target.closest("button, summary, input") && isFocusChosen()) return;
     if (key in STEPS) view.step(STEPS[key]);
     else if (key === "n" || key === "p") view.stepLine(key === "n" ? 1 : -1);
     else if (key === "Home" || key === "End") view.stepToEnd(key === "End");

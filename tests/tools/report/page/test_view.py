@@ -139,3 +139,26 @@ def test_empty_run(chromium: Any, tmp_path: Path) -> None:
     with opened(chromium, reported("", tmp_path)) as page:
         assert "What this shows" in page.locator("#details").inner_text()
         assert page.locator("#next-dependency").is_disabled()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("page", ["chromium", "firefox"], indirect=True)
+def test_space_plays_after_a_click(page: Any) -> None:
+    for clicked in (
+        "#lines :text('mellon')",
+        "#back",
+        "#slider",
+        "#menu summary",
+        "#processes label",
+        "#processes input",
+    ):
+        page.locator(clicked).first.click()
+        checked = page.locator("#menu[open] :checked").count()
+        page.keyboard.press("Home")
+        for label in ("❚❚", "▶"):
+            page.keyboard.press("Space")
+            assert page.inner_text("#play") == label, clicked
+            assert page.locator("#menu[open] :checked").count() == checked
+    page.focus("#menu summary")
+    page.keyboard.press("Space")
+    assert (page.inner_text("#play"), page.is_visible("#search")) == ("▶", False)
