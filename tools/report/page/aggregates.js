@@ -94,7 +94,6 @@ function cellsOf(diagram, from, to) {
   const cells = new Map();
   for (const number of layout.marksBetween(from, to)) {
     const event = run.events[number];
-    if (!diagram.isRevealed(event)) continue;
     const x = layout.x.get(event.process);
     const markStyle = run.styleOf(event);
     if (x === undefined || !PARTS.some(([part]) => part === markStyle)) continue;
@@ -132,7 +131,7 @@ function drawBundles(diagram, layer, top, bottom) {
   const bundles = new Map();
   for (const message of layout.arrows) {
     const y = layout.y[message.received];
-    if (y < top || y > bottom || message.received > diagram.limit) continue;
+    if (y < top || y > bottom) continue;
     const [from, to] = run.endsOf(message);
     if (!layout.x.has(from) || !layout.x.has(to)) continue;
     const bucket = Math.floor(y / BUCKET);

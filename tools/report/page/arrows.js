@@ -11,7 +11,7 @@ export function drawArrows(diagram, layer, top, bottom) {
   const { run, layout } = diagram;
   const { y } = layout;
   const drawn = new Set();
-  const crossing = layout.arrows.filter((one) => layout.crosses(one, top, bottom) && one.received <= diagram.limit);
+  const crossing = layout.arrows.filter((one) => layout.crosses(one, top, bottom));
   const dense = !diagram.isOffscreen && crossing.length > DENSE;
   const wanted = dense ? crossing.filter((one) => one.writes.length || isFollowed(diagram, one)) : crossing;
   const visible = wanted.filter((message) => {
@@ -62,11 +62,11 @@ export function drawArrows(diagram, layer, top, bottom) {
 /** Draws each lost message as a line that stops short, at a cross. */
 export function drawLosses(diagram, layer, top, bottom) {
   const { run, layout } = diagram;
-  const isRevealed = ({ event, sender, receiver }) => {
+  const isVisible = ({ event, sender, receiver }) => {
     const y = layout.y[event];
-    return y >= top - ROW && y <= bottom && event <= diagram.limit && layout.x.has(sender) && layout.x.has(receiver);
+    return y >= top - ROW && y <= bottom && layout.x.has(sender) && layout.x.has(receiver);
   };
-  const lost = layout.losses.filter(isRevealed);
+  const lost = layout.losses.filter(isVisible);
   const end = ({ event, sender, receiver }) => [
     0.4 * layout.x.get(sender) + 0.6 * layout.x.get(receiver),
     layout.y[event] + 9,
@@ -91,7 +91,7 @@ export function drawFollowed(diagram, layer) {
   const { run, layout } = diagram;
   const paths = [...diagram.followed]
     .flatMap((write) => run.writes[write].arrivals)
-    .filter(({ message, event }) => message !== null && event <= diagram.limit)
+    .filter(({ message, event }) => message !== null && run.isRevealed(event))
     .map(({ message }) => run.messages[message])
     .filter((message) => run.endsOf(message).every((process) => layout.x.has(process)));
   layer
@@ -106,8 +106,7 @@ export function drawFollowed(diagram, layer) {
 export function drawMissing(diagram, layer) {
   const { run, layout, selected } = diagram;
   const get = run.operations[run.events[selected]?.operation];
-  const isWanted =
-    get?.outcome === "ERR_DEP" && get.seen !== null && diagram.isRevealed(run.events[get.event ?? selected]);
+  const isWanted = get?.outcome === "ERR_DEP" && get.seen !== null && run.isResultRevealed(get.event ?? selected);
   const paths = (isWanted ? get.asked : []).flatMap(({ server, event, verdict }) => {
     const holders = run.writes[get.seen].arrivals.filter((one) => one.event < event && one.server !== server);
     const candidates = holders.filter((one) => layout.x.has(one.server));

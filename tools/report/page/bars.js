@@ -59,7 +59,7 @@ function barsIn(diagram, top, bottom) {
     if (
       number === null ||
       operation.command === null ||
-      !diagram.isRevealed(run.events[number]) ||
+      !run.isResultRevealed(number) ||
       !layout.x.has(operation.client)
     )
       continue;

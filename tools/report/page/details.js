@@ -15,6 +15,7 @@ export class Details {
     this.run = run;
     this.container = container;
     this.select = select;
+    this.pinned = []; // elements that stay at the top
   }
 
   /** Returns a link to an event. */
@@ -51,6 +52,7 @@ export class Details {
         )
       : null;
     this.container.replaceChildren(
+      ...this.pinned,
       ...[element("h2", {}, "What this shows"), ...paragraphs.map((text) => element("p", {}, text)), first].filter(
         Boolean,
       ),
@@ -84,7 +86,7 @@ export class Details {
     for (const write of this.writesOf(event)) parts.push(...this.write(write));
     if (run.steps.length) parts.push(this.clocks(number));
     parts.push(this.raw(number, operation));
-    this.container.replaceChildren(...parts);
+    this.container.replaceChildren(...this.pinned, ...parts);
     this.container.scrollTop = 0;
   }
 

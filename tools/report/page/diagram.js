@@ -48,8 +48,6 @@ export class Diagram {
     this.layout = new Layout(run);
     this.selected = null; // an event
     this.followed = new Set(); // writes
-    this.limit = Infinity; // the last event that the quiz reveals
-    this.hiddenFrom = Infinity; // the first operation whose answer the quiz hides
     this.onselect = () => {};
     this.onhover = () => {};
     this.ondraw = () => {};
@@ -83,11 +81,6 @@ export class Diagram {
 
   size() {
     return `${this.scroller.clientWidth} ${this.scroller.clientHeight}`;
-  }
-
-  /** Returns false for an event that the quiz still hides. */
-  isRevealed({ number, operation, kind }) {
-    return number <= this.limit && (kind === "command" || (operation ?? -1) < this.hiddenFrom);
   }
 
   /** The height of the viewport below the headings. */
@@ -284,8 +277,8 @@ export class Diagram {
     const { half } = layout;
     run.partitions.forEach(([event, partitions], index) => {
       const next = run.partitions[index + 1];
-      const [begin, end] = [layout.y[event], next && next[0] <= this.limit ? layout.y[next[0]] : layout.height];
-      if (partitions.length < 2 || end < top || begin > bottom || event > this.limit) return;
+      const [begin, end] = [layout.y[event], next && next[0] <= run.limit ? layout.y[next[0]] : layout.height];
+      if (partitions.length < 2 || end < top || begin > bottom || event > run.limit) return;
       partitions.forEach((partition, number) => {
         const names = partition.map((one) => run.processes[one]).join(", ");
         const caption = `partition ${number + 1} of ${partitions.length}: ${names}`;
@@ -318,9 +311,9 @@ export class Diagram {
       const uptimes = run.uptimes.filter(({ process }) => process === lane);
       if (!uptimes.length) segments.push({ x, begin: 0, end: layout.height, dead: false });
       let end = null;
-      for (const uptime of uptimes) {
+      for (const uptime of uptimes.filter(({ began }) => began <= run.limit)) {
         if (end !== null) segments.push({ x, begin: end, end: layout.y[uptime.began], dead: true });
-        end = uptime.ended === null ? layout.height : layout.y[uptime.ended];
+        end = uptime.ended === null || uptime.ended > run.limit ? layout.height : layout.y[uptime.ended];
         segments.push({ x, begin: layout.y[uptime.began], end, dead: false });
       }
     }
@@ -335,7 +328,7 @@ export class Diagram {
       .attr("y2", ({ end }) => Math.min(end, bottom));
     const isRevealed = ({ process, ended }) =>
       ended !== null &&
-      ended <= this.limit &&
+      ended <= run.limit &&
       layout.x.has(process) &&
       layout.y[ended] >= top &&
       layout.y[ended] <= bottom;
@@ -356,7 +349,7 @@ export class Diagram {
     let last = -Infinity;
     for (let number = from; number < to; number++) {
       const y = layout.y[number];
-      if (y - last < TIME_LABEL_GAP || y < top + LINE || y > bottom - LINE || number > this.limit) continue;
+      if (y - last < TIME_LABEL_GAP || y < top + LINE || y > bottom - LINE || number > run.limit) continue;
       last = y;
       times.push(number);
     }
@@ -368,7 +361,7 @@ export class Diagram {
       .attr("x", 8)
       .attr("y", (number) => layout.y[number] + 4)
       .text((number) => duration(run.events[number].time));
-    const isStable = (number) => run.events[number].kind === "stable" && this.isRevealed(run.events[number]);
+    const isStable = (number) => run.events[number].kind === "stable" && run.isRevealed(number);
     const stable = this.crowded ? [] : d3.range(from, to).filter(isStable);
     const [left, right] = d3.extent([...layout.x.values()]);
     layer
@@ -396,7 +389,7 @@ export class Diagram {
     const marks = [];
     for (const number of layout.marksBetween(from, to)) {
       const event = run.events[number];
-      if (!this.isRevealed(event) || !layout.x.has(event.process) || !isWanted(event)) continue;
+      if (!layout.x.has(event.process) || !isWanted(event)) continue;
       const markStyle = event.conflict_mark || run.styleOf(event);
       const y = layout.y[number];
       const isSelected = number === this.selected;
@@ -473,9 +466,9 @@ function drawNames(diagram, layer, pin, top, bottom) {
   const { run, layout } = diagram;
   const names = run.partitions.flatMap(([event, partitions], index) => {
     const next = run.partitions[index + 1];
-    const end = next && next[0] <= diagram.limit ? layout.y[next[0]] : layout.height;
+    const end = next && next[0] <= run.limit ? layout.y[next[0]] : layout.height;
     const begin = layout.y[event];
-    if (partitions.length < 2 || event > diagram.limit || begin > bottom + 4 * NAME || end < pin + 3 * NAME) return [];
+    if (partitions.length < 2 || event > run.limit || begin > bottom + 4 * NAME || end < pin + 3 * NAME) return [];
     const isPinned = begin < pin + 2 * NAME;
     if (Math.max(begin, pin + 4 * NAME) < top) return []; // its names are in an earlier strip of a printed diagram
     const rows = []; // where the last name of each row ends

@@ -38,9 +38,9 @@ export class Layout {
     this.alone = false; // whether there is no script panel, so that labels must show whole commands
   }
 
-  /** Returns whether an event gets a mark under the current filters. */
+  /** Returns whether an event gets a mark under the current filters, and in the quiz. */
   isShown(event) {
-    if (this.hidden.has(event.process)) return false;
+    if (this.hidden.has(event.process) || !this.run.isRevealed(event.number)) return false;
     if (this.key && !ALWAYS.includes(event.kind)) {
       const keys = this.run.keysOf(event);
       if (keys.length ? !keys.includes(this.key) : ["put", "get"].includes(event.command_name)) return false;
@@ -69,13 +69,15 @@ export class Layout {
   }
 
   isMessageShown(message) {
+    if (!this.run.isRevealed(message.received)) return false;
     const kind = this.run.kindOfMessage(message);
     if (!this.shown[kind] || this.run.endsOf(message).some((process) => this.hidden.has(process))) return false;
     return !this.key || !["operations", "exchanges"].includes(kind) || this.run.keysOf(message).includes(this.key);
   }
 
   isLossShown(loss) {
-    const { sender, receiver } = loss;
+    const { event, sender, receiver } = loss;
+    if (!this.run.isRevealed(event)) return false;
     return this.shown[this.run.kindOfLoss(loss)] && !this.hidden.has(sender) && !this.hidden.has(receiver);
   }
 

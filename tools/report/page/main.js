@@ -59,7 +59,7 @@ function showRun(run) {
   listenToPrinter([view], script);
   offerNextDependency(run, view);
   byId("save").onclick = () => save(toSvg(diagram));
-  const begin = () => startQuiz(run, view, script);
+  const begin = () => startQuiz(run, view, script, details);
   byId("predict").onclick = begin;
   byId("predict").disabled = !run.operations.some(isQuestion);
   const saved = readPermalink(location.href);

@@ -13,7 +13,7 @@ const PART = 12_000; // pixels: the height of that part
  * its *bottom*, and meanwhile collects the events that have no space for a label.
  */
 export function offscreen(diagram, width, overrides) {
-  const { run, scroller, limit, hiddenFrom } = diagram;
+  const { run, scroller } = diagram;
   const { shown, key, hidden, view, axis, zoom, fitting, height } = diagram.layout;
   const layout = Object.assign(new Layout(run), { shown, key, hidden, view, axis, zoom, fitting, ...overrides });
   // Rows that are closer than usual would lose their labels, and wider ones are not worth losing events.
@@ -22,7 +22,7 @@ export function offscreen(diagram, width, overrides) {
   const [top, bottom] = layout.height > MAX_HEIGHT ? partAtScreen(diagram, layout) : [0, layout.height];
   layout.arrows = layout.arrows.filter((arrow) => layout.crosses(arrow, top, bottom));
   const idle = { selected: null, followed: new Set(), onselect() {}, onhover() {} };
-  const own = { run, limit, hiddenFrom, layout, top, bottom, isOffscreen: true, unlabelled: new Set() };
+  const own = { run, layout, top, bottom, isOffscreen: true, unlabelled: new Set() };
   return Object.assign(Object.create(Diagram.prototype), own, idle);
 }
 
@@ -36,12 +36,12 @@ function partAtScreen({ layout: onScreen, scroller }, { marks, y, height }) {
 
 /** Returns a sentence for each kind of thing that a copy has left out. Call this after drawing it. */
 export function omissionsOf(copy) {
-  const { layout, limit, unlabelled } = copy;
+  const { run, layout, unlabelled } = copy;
   const filters = filtersOf(copy);
   return [
     layout.height > MAX_HEIGHT && describePart(copy),
     filters.length && `Filtered: ${filters.join("; ")}.`,
-    limit < Infinity && "The quiz hides the rest of the run.",
+    run.limit < Infinity && "The quiz hides the rest of the run.",
     unlabelled.size && `${count(unlabelled.size, "label is", "labels are")} left out for lack of space.`,
   ].filter(Boolean);
 }

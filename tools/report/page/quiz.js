@@ -1,11 +1,11 @@
 // The "predict first" quiz: hides the output of each get until the reader has predicted it, and keeps the score.
 
-import { byId, count, element, paragraph, shorten } from "./elements.js";
+import { byId, count, element, joined, paragraph, shorten } from "./elements.js";
 import { moveFocus } from "./focus.js";
 import { setAddress } from "./permalink.js";
 
 const MAX_QUESTIONS = 10;
-const MAX_VALUES = 5; // values offered as answers
+const MAX_VALUES = 5; // the latest values are offered, besides those that the servers hold
 const MAX_LENGTH = 60; // characters of such a value, if they tell it from the others
 
 /** Returns whether an operation is a get that printed an answer. */
@@ -51,11 +51,21 @@ function valuesOf(run, number) {
   return distinct(isMissing ? [...written, read] : written);
 }
 
+/** Returns a choice for each value of a get's key that a server holds, or will after the earlier puts of its batch. */
+function heldBefore(run, number) {
+  const { key, command } = run.operations[number];
+  const puts = run.operations.slice(0, number).filter((one) => one.is_write && one.key === key);
+  const batched = new Map(puts.filter(({ event }) => event > command).map((put) => [put.asked[0]?.server, put.write]));
+  const held = [...run.storesAt(command).values()].map((store) => store.get(key));
+  return [...held, ...batched.values()].flatMap((write) => (run.writes[write] ? choiceOf(run, run.writes[write]) : []));
+}
+
 /** Returns the {choices} that a question offers, each with a *name* and a shorter *label*, and how many are {omitted}. */
 function choicesOf(run, number) {
   const values = valuesOf(run, number);
-  const { id: correct } = printedBy(run, run.operations[number]);
-  const offered = values.filter(({ id }, index) => index >= values.length - MAX_VALUES || id === correct);
+  // An old value would give itself away if it were offered only when it is correct.
+  const likely = new Set([...heldBefore(run, number), printedBy(run, run.operations[number])].map(({ id }) => id));
+  const offered = values.filter(({ id }, index) => index >= values.length - MAX_VALUES || likely.has(id));
   const errors = ["ERR_KEY", "ERR_DEP"].map((value) => choiceOf(run, { value }));
   const choices = distinct([...d3.sort(offered, ({ id }) => id), ...errors]);
   const look = ({ value }) => shorten(value.replace(/\s+/g, " "), MAX_LENGTH);
@@ -74,12 +84,16 @@ export function answerOf({ outcome, value }) {
 }
 
 class Quiz {
-  /** *page*: {showUpTo(operation, answered), leave()}. */
+  /** *page*: {showUpTo(operation, answered), finish(score), link(event, text), showOpening()}. */
   constructor(run, container, page) {
     Object.assign(this, { run, container, page });
     this.questions = questionsOf(run);
     this.asked = 0;
-    this.correct = 0;
+    this.missed = []; // operations
+  }
+
+  get correct() {
+    return this.asked - this.missed.length;
   }
 
   /** Asks the next question. */
@@ -110,7 +124,7 @@ class Quiz {
     const printed = printedBy(this.run, operation);
     const answer = choices.find(({ id }) => id === printed.id);
     const isCorrect = choice === answer;
-    if (isCorrect) this.correct++;
+    if (!isCorrect) this.missed.push(operation);
     this.page.showUpTo(this.questions[this.asked], true);
     this.asked++;
     const hasMore = this.asked < this.questions.length;
@@ -135,16 +149,21 @@ class Quiz {
   }
 
   end() {
-    const again = element("button", { onclick: () => this.page.leave() }, "show the whole run");
+    const score = `You got ${this.correct} of ${this.questions.length} correct.`;
+    const link = (get) => this.page.link(get.event, this.run.placeOf(get) || `get ${get.key}`);
+    const missed = () => (this.missed.length ? [" Missed: ", joined(this.missed.map(link), ", "), "."] : []);
+    this.page.finish(element("p", { id: "score" }, score, missed()));
+    const again = element("button", { onclick: this.page.showOpening }, "show the whole run");
     const later = this.run.operations.slice(this.questions.at(-1) + 1).filter(isQuestion).length;
     this.show(
-      element("p", { class: "big" }, `You got ${this.correct} of ${this.questions.length} correct.`),
+      element("p", { class: "big" }, score),
       element(
         "p",
         {},
         this.correct === this.questions.length
           ? "A perfect score."
           : "Select the lines that you missed to see their explanations again.",
+        missed(),
       ),
       this.questions.length === MAX_QUESTIONS &&
         later &&
@@ -167,25 +186,30 @@ class Quiz {
 
 export const isQuiz = () => document.body.classList.contains("quiz");
 
-/** Hides the answers in the diagram and the script, and asks the first question. */
-export function startQuiz(run, view, script) {
-  const { diagram } = view;
-  document.body.classList.add("quiz");
-  const hide = (limit, from) => {
-    diagram.limit = limit;
-    diagram.hiddenFrom = from;
-    script.hide((line) => line.event > limit || (run.events[line.event].operation ?? -1) >= from);
+/** Hides the answers, and asks the first question. After the last, the score stays above the explanations. */
+export function startQuiz(run, view, script, details) {
+  const setQuiz = (isOn) => {
+    document.body.classList.toggle("quiz", isOn);
+    setAddress(location.pathname + (isOn ? "?quiz" : "") + location.hash); // or a reload would show the answer
   };
-  const leave = () => {
-    hide(Infinity, Infinity);
-    document.body.classList.remove("quiz");
-    setAddress(location.pathname + location.hash);
-    view.select(run.opening ?? 0);
+  const reveal = (limit, hiddenFrom) => {
+    view.pause();
+    run.reveal(limit, hiddenFrom);
+    view.diagram.layOut();
+    script.hide(({ event }) => !run.isResultRevealed(event));
   };
   const showUpTo = (number, answered) => {
     const { command, event } = run.operations[number];
-    hide(answered ? event : command, answered ? number + 1 : number);
-    view.select(answered ? event : command);
+    reveal(answered ? event : command, answered ? number + 1 : number);
+    view.select(run.limit);
   };
-  new Quiz(run, byId("details"), { showUpTo, leave }).ask();
+  const finish = (score) => {
+    setQuiz(false);
+    reveal();
+    view.setCurrent(view.moment);
+    details.pinned = [score];
+  };
+  const showOpening = () => view.select(run.opening ?? 0);
+  setQuiz(true);
+  new Quiz(run, byId("details"), { showUpTo, finish, showOpening, link: details.link.bind(details) }).ask();
 }

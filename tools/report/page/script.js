@@ -37,10 +37,9 @@ export class Script {
   measure() {
     let y = 0;
     let command = null; // the most recent command line
-    const last = this.run.lines.findLast((line) => !isComment(line)); // any comment after it may reveal an answer
     this.tops = this.run.lines.map((line) => {
       const top = y;
-      line.isSpoiler = (isAnswer(line) || command === last) && command !== null && this.isHidden(command);
+      line.isSpoiler = isComment(line) && command !== null && this.isHidden(command); // it may tell the answer
       if (!isComment(line)) command = line;
       const placeholder = isAnswer(line) ? "Answer: …" : "…";
       line.rows = isComment(line)

@@ -17,6 +17,7 @@ export class Stores {
     this.hidden = new Set();
     this.key = "";
     this.about = new Set(); // the writes that the selected event concerns
+    this.askedKey = undefined; // the key of its put or get
     this.isOpen = false; // whether all keys are shown
   }
 
@@ -38,7 +39,7 @@ export class Stores {
       return element("th", { scope: "col", class: down ? "dead" : null }, `${run.processes[server]}${down}`);
     });
     // The selected event's keys come first, so that they are visible in a long table.
-    const about = new Set([...this.about].map((write) => run.writes[write].key));
+    const about = new Set([...this.about].map((write) => run.writes[write].key)).add(this.askedKey);
     const first = all.filter((key) => about.has(key));
     const others = all.filter((key) => !about.has(key));
     const isFolded = all.length > FEW_KEYS && !this.isOpen;

@@ -43,7 +43,7 @@ export function describeEvent(run, number) {
   const lines = [text || kind, `${run.processes[process]}, at ${duration(time)}${place}`];
   if (clock) lines.push(`its vector clock is now ${clock}`);
   if (conflicts.length === 1) lines.push(shorten(conflicts[0].sentence, 240));
-  return printed ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
+  return printed && run.isResultRevealed(number) ? [...lines, `printed: ${shorten(printed, 120)}`] : lines;
 }
 
 /** Describes a message as lines of text, the first of which is the heading. */

@@ -86,10 +86,11 @@ export class View {
 
   /**
    * Selects an event in every panel. *follow* highlights the path of its write. *near* zooms in until the event is
-   * drawn individually.
+   * drawn individually. For an event that the quiz hides, it selects the nearest one that may be shown.
    */
-  select(number, { follow = true, near = true } = {}) {
+  select(wanted, { follow = true, near = true } = {}) {
     const { run, diagram } = this;
+    const number = run.nearestRevealed(wanted);
     const { operation: asked, writes } = run.events[number];
     const operation = run.operations[asked] ?? null;
     const seen = operation?.outcome === "ERR_DEP" ? operation.seen : null;
@@ -98,7 +99,8 @@ export class View {
         ? writes.slice(0, MAX_FOLLOWED)
         : [operation.is_write ? operation.write : (seen ?? operation.write)];
     diagram.selected = number;
-    this.stores.about = new Set(about.filter((write) => write !== null));
+    this.stores.about = new Set(about.filter((write) => write !== null && run.isResultRevealed(number)));
+    this.stores.askedKey = operation?.key;
     diagram.followed = follow ? this.stores.about : new Set();
     this.setCurrent(number); // before scrolling: the stores and the narration take their height from the diagram
     diagram.goTo(number);
@@ -116,6 +118,7 @@ export class View {
     this.diagram.selected = null;
     this.diagram.followed = new Set();
     this.stores.about = new Set();
+    this.stores.askedKey = undefined;
     this.diagram.draw();
     this.onselect(null);
     this.followScroll();
@@ -134,7 +137,7 @@ export class View {
     const { run, diagram, slider } = this;
     if (number === undefined || !run.events.length) return;
     this.moment = number;
-    slider.max = diagram.layout.positionOf(diagram.limit);
+    slider.max = diagram.layout.positionOf(Infinity);
     slider.value = diagram.layout.positionOf(number);
     slider.setAttribute("aria-valuetext", run.events[number].narration || run.events[number].text);
     this.stores.show(number);
@@ -157,7 +160,7 @@ export class View {
   step(by) {
     const { marks } = this.diagram.layout;
     const next = by > 0 ? marks[d3.bisectRight(marks, this.moment)] : marks[d3.bisectLeft(marks, this.moment) - 1];
-    if (next === undefined || next > this.diagram.limit) return false;
+    if (next === undefined) return false;
     this.select(next);
     return true;
   }
@@ -166,13 +169,12 @@ export class View {
   stepLine(by) {
     const { run } = this;
     const line = run.ran[run.ran.indexOf(run.lineAt(this.moment)) + by];
-    if (line && line.event <= this.diagram.limit) this.select(Math.min(run.eventOf(line), this.diagram.limit));
+    if (line) this.select(run.eventOf(line));
   }
 
   /** Selects the first or last drawn event. */
   stepToEnd(last) {
-    const marks = this.diagram.layout.marks;
-    this.selectMark(last ? marks[d3.bisectRight(marks, this.diagram.limit) - 1] : marks[0]);
+    this.selectMark(this.diagram.layout.marks.at(last ? -1 : 0));
   }
 
   // -- playing --------------------------------------------------------------------------------------------

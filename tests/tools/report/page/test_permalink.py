@@ -57,6 +57,6 @@ def test_link_in_an_open_report(page: Any) -> None:
 @pytest.mark.long
 def test_link_does_not_skip_ahead_in_the_quiz(page: Any) -> None:
     page.click("#predict")
-    question, last = page.evaluate("[diagram.selected, layout.marks.at(-1)]")
+    question, last = page.evaluate("[diagram.selected, run.operations.at(-1).event]")
     page.evaluate(f"new Promise((done) => {{ addEventListener('hashchange', done); location.hash = 'at={last}'; }})")
     assert page.evaluate("diagram.selected") == question

@@ -75,7 +75,7 @@ def test_export_hides_answers(tmp_path: Path, chromium: Any) -> None:
     with opened(chromium, make_report(tmp_path, trace), "?quiz") as page:
         page.locator("#details .choices button", has_text="ERR_KEY").click()
         # The server answered both gets in one batch, but the quiz has revealed only the first.
-        assert page.evaluate("run.operations[2].asked[0].event < diagram.limit")
+        assert page.evaluate("run.operations[2].asked[0].event < run.limit")
         drawn = page.evaluate("toSvg(diagram)")
         assert "a: ERR_KEY" in drawn and "b: ERR_KEY" not in drawn
 
@@ -105,3 +105,46 @@ def test_conclusion_is_hidden_until_the_last_answer(tmp_path: Path, chromium: An
         assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: …", "…"]
         page.click("#details .choices button")
         assert page.locator("#lines .comment").all_inner_texts() == ["Which?", "Answer: none.", "Nobody wrote."]
+
+
+@pytest.mark.long
+def test_open_question_is_not_given_away(page: Any) -> None:
+    page.click("#predict")
+    page.reload()
+    page.locator(".choices").wait_for()
+    assert page.locator("#table .about, #canvas .followed").count() == 0
+    for line in page.locator("#lines button", has_text="password").all()[:4]:
+        line.click()
+        page.keyboard.press("ArrowDown")
+        assert page.inner_text("body").count("ERR_DEP") == 1  # the choice
+    page.locator("#canvas .mark").last.hover()
+    assert "get 10 password" in page.inner_text("#tip")
+    assert "ERR_DEP" not in page.inner_text("#tip")
+    assert "Bob" not in page.inner_text("#lines")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("padding", ["", PADDING], ids=["one by one", "batch"])
+def test_choices_do_not_depend_on_the_answer(padding: str, tmp_path: Path, chromium: Any) -> None:
+    script = padding + "joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 6 k old\n"
+    script += "".join(f"put 5 k {number}\n" for number in range(6)) + "get 5 k\nget 6 k\n"
+    with opened(chromium, make_report(tmp_path, record(script, tmp_path / "trace")), "?quiz") as page:
+        for _ in range(2):
+            assert page.locator(".choices button").all_inner_texts() == [*"12345", "old", "ERR_KEY", "ERR_DEP"]
+            page.click(".choices button")
+            page.keyboard.press("Enter")
+
+
+@pytest.mark.long
+def test_missed_line_is_explained_below_the_score(page: Any) -> None:
+    page.click("#predict")
+    while page.is_visible(".choices"):
+        page.click(".choices :text('ERR_KEY')")
+        reason = page.inner_text("#details .why")
+        page.keyboard.press("Enter")
+    score = page.inner_text("#details .big")
+    page.click("#lines [aria-current]")
+    assert page.locator("#details .why").all_inner_texts() == [reason]
+    page.click("#score :text('line 21')")
+    assert "ERR_DEP" in page.inner_text("#details .big")
+    assert page.inner_text("#details").startswith(score)
