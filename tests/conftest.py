@@ -22,7 +22,7 @@ from console import environment
 if missing := [name for name in environment.PACKAGES if name not in environment.OPTIONAL and not find_spec(name)]:
     sys.exit(f"error: the tests need {', '.join(missing)}; run `make test`, or `pip install -r requirements.txt`")
 
-pytest.register_assert_rewrite("support.command_pairs")
+pytest.register_assert_rewrite("support.command_pairs", "support.play_walk")
 
 from support import forking, missing_packages
 from support.browser import chromium, downloads, firefox, playwright
@@ -163,6 +163,12 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     if config.option.all or not collection_path.match("test_*.py"):
         return None
     return bool(re.search(r"^pytestmark = \[?pytest\.mark\.long", collection_path.read_text(), re.MULTILINE)) or None
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run a random walk through a page with half as many seeds as a random script, since it takes longer."""
+    if "walk_seed" in metafunc.fixturenames:
+        metafunc.parametrize("walk_seed", range(max(1, metafunc.config.getoption("seeds") // 2)))
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

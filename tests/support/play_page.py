@@ -16,6 +16,7 @@ LECTURE = {"width": 1280, "height": 800}
 LAPTOP = {"width": 1366, "height": 768}
 PHONE = {"width": 390, "height": 780}
 
+UNDO = "#notice button:text('Undo')"
 
 OVERLAPS = """() => {
     const all = (selector) => [...document.querySelectorAll(selector)];

@@ -83,5 +83,5 @@ def opened(browser: Any, path: Path, query: str = "", **options: Any) -> Iterato
     page.goto(path.as_uri() + query)
     page.wait_for_function("!document.getElementById('paper') || 'ready' in document.documentElement.dataset")
     yield page
-    assert not problems
+    assert not problems, problems
     context.close()

@@ -5,12 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from support.play_page import choose_file, edit, enter, expect, open_lesson, press, run_step, shown, texts
+from support.play_page import UNDO, choose_file, edit, enter, expect, open_lesson, press, run_step, shown, texts
 from support.playing import PlayProcess
 
 from tools.play.lessons import catalogue
 
-UNDO = "#notice button:text('Undo')"
 NEW_STEP = "# Anything else?\nget 10 else\n# Answer: no.\n\n"
 
 

@@ -362,7 +362,7 @@ export class Diagram {
       .attr("y", (number) => layout.y[number] + 4)
       .text((number) => duration(run.events[number].time));
     const isStable = (number) => run.events[number].kind === "stable" && run.isRevealed(number);
-    const stable = this.crowded ? [] : d3.range(from, to).filter(isStable);
+    const stable = this.crowded || !layout.x.size ? [] : d3.range(from, to).filter(isStable);
     const [left, right] = d3.extent([...layout.x.values()]);
     layer
       .selectAll("line")

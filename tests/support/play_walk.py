@@ -1,0 +1,286 @@
+"""A random user of the page of `daadkvs play`, who checks after each action that it did no more than it should.
+
+The script and the place come from the server, and the links from a model of the commands, so nothing here relies on the
+page's own state. Most actions don't wait for the animation of earlier ones.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from support.pages import wait_for_frame
+from support.play_page import UNDO, centre, choose_file, drag, edit, enter, paste, shown, texts
+from support.playing import PlayProcess
+from tools.dev.driver import wait_until
+from tools.play.live_script import HEADER
+
+WATCH_REQUESTS = """{
+    const { fetch } = window;
+    window.traffic = { pending: 0, seen: 0 };
+    window.fetch = async (path, options) => {
+        const { wait, seen } = path === "/news" ? JSON.parse(options.body) : {};
+        if (wait) {
+            traffic.seen = seen;
+            return fetch(path, options);
+        }
+        traffic.pending++;
+        const response = await fetch(path, options);
+        const text = await response.text();
+        setTimeout(() => traffic.pending--);
+        return Object.assign(response, { text: async () => text });
+    };
+}"""
+
+
+class Script(NamedTuple):
+    """The lines that have run, and those that wait."""
+
+    done: list[str]
+    waiting: list[str]
+
+
+def topology(lines: Sequence[str]) -> tuple[set[str], set[frozenset[str]]]:
+    """Return the running servers and all links after some commands."""
+    running, clients, links = set(), set(), set()
+    for line in lines:
+        match line.split():
+            case ["joinServer", server] if server not in running:
+                links |= {frozenset((server, other)) for other in running}
+                running.add(server)
+            case ["killServer", server]:
+                running.discard(server)
+                links = {link for link in links if server not in link or link & clients}
+            case ["joinClient", client, server] if server in running:
+                clients.add(client)
+                links.add(frozenset((client, server)))
+            case ["createConnection", *ends] if {*ends} <= running | clients:
+                links.add(frozenset(ends))
+            case ["breakConnection", *ends]:
+                links.discard(frozenset(ends))
+    return running, links
+
+
+class PlayWalk:
+    """An action that may change the script sets `script` to what it expects. All others must leave it alone."""
+
+    def __init__(self, page: Any, play: PlayProcess, seed: int, folder: Path) -> None:
+        self.page, self.play, self.rng, self.folder = page, play, random.Random(seed), folder
+        page.add_init_script(WATCH_REQUESTS)
+        self.reload()
+        self.script = self.settle()
+        self.is_lesson = bool(self.script.waiting)
+        self.before_branch: Script | None = None
+
+    def walk(self, count: int) -> None:
+        actions = [self.reload, self.reopen, self.other_tab, self.leave_editor, self.escape, self.paste_a_typo]
+        actions += [self.type_or_paste, self.edit, self.undo, self.use_fields, self.move_client, self.click_link] * 2
+        actions += [self.use_control, self.animate, self.select_line, self.use_button] * 3
+        actions += [self.press_keys] * (8 if self.is_lesson else 2)
+        for action in self.rng.choices(actions, k=count):
+            print(action.__name__)  # pytest shows the walk if it fails
+            action()
+            assert self.settle() == self.script, "the script or the place has changed"
+            assert self.page.is_visible(UNDO) == bool(self.before_branch), "Undo lasts until the script changes"
+
+    # -- observing and pointing ------------------------------------------------------------------------------
+
+    def settle(self) -> Script:
+        """Wait until the page has sent its requests and drawn their results, and return the script."""
+
+        def is_quiet() -> bool:
+            revision = self.play.post("news", seen=0)["revision"]
+            self.play.until_done()
+            self.page.wait_for_function("revision => !traffic.pending && traffic.seen >= revision", arg=revision)
+            return self.play.post("news", seen=revision)["revision"] == revision
+
+        wait_until(is_quiet, "the end of the page's requests")
+        wait_for_frame(self.page)
+        lines = [HEADER if line.startswith(HEADER) else line for line in self.play.lines()]
+        count = len(self.play.until_done())
+        return Script(lines[:count], lines[count:])
+
+    def pick(self, selector: str, attribute: str) -> str | None:
+        """Let the picture come to rest, unless it is paused, and return an attribute of a random element."""
+        self.page.locator("html:is([data-shown], :has(#pause.main)) #stage[data-still=true]").wait_for()
+        script = "(nodes, name) => nodes.map(node => node.getAttribute(name))"
+        return self.rng.choice(self.page.locator(selector).evaluate_all(script, attribute) or [None])
+
+    def use(self, selector: str) -> None:
+        """Press a control with the mouse or the keyboard."""
+        key = self.rng.choice([None, None, "Space", "Enter"])
+        print(" ", key or "click", selector)
+        if key:
+            self.page.focus("#command")
+            self.page.press(selector, key)
+        elif selector.startswith("[data-id"):
+            self.click_node(selector)
+        else:
+            self.page.click(selector)
+
+    def click_node(self, selector: str) -> None:
+        if self.page.locator(".message").count():  # it may cover the node
+            self.page.click("#step")
+            shown(self.page)
+        self.page.locator(f"{selector} .body").click()
+
+    def add_lines(self, act: Callable[[], object], expected: list[str] | None = None) -> list[str]:
+        """Check that an action only adds lines, at the selected one. Without *expected*, each must have an effect."""
+        selected = self.page.text_content("#notice").partition("After line ")[2].partition(".")[0]
+        before = self.script
+        act()
+        after = self.script = self.settle()
+        if not expected and after == before:
+            return []
+        kept = int(selected) if selected else len(before.done)
+        assert after.done[:kept] == before.done[:kept], "earlier lines were lost"
+        assert after.waiting == ([] if selected else before.waiting), "the lesson has moved"
+        self.before_branch = before if selected else None
+        if expected:
+            assert after.done[kept:] == expected, "the page did not do what was typed"
+        for end in () if expected else range(kept, len(after.done)):
+            assert topology(after.done[: end + 1]) != topology(after.done[:end]), "a command is out of date"
+        return after.done[kept:]
+
+    # -- actions that must not change the script ---------------------------------------------------------------
+
+    def reload(self) -> None:
+        self.page.reload()
+        self.page.select_option("#speed", "4")
+
+    def use_control(self) -> None:
+        self.use(self.rng.choice(["#clocks", "#save", "#gossip", "#lessons", "#open", "#edit", "#legend summary"]))
+        if self.page.is_visible("dialog"):
+            self.page.keyboard.press("Escape")
+            assert self.page.is_hidden("dialog"), "there was nothing to ask"
+
+    def animate(self) -> None:
+        if self.rng.random() < 0.5:
+            self.use("#pause")
+        else:
+            self.use("#step")
+            shown(self.page)
+
+    def select_line(self) -> None:
+        if line := self.pick("#lines li:nth-last-child(-n+8) [data-index]", "data-index"):
+            self.use(f'[data-index="{line}"]')
+
+    def escape(self) -> None:
+        for _ in range(2):  # the first may close a node's controls
+            self.page.keyboard.press("Escape")
+        if not self.page.is_checked("#gossip"):
+            shown(self.page, len(self.script.done))
+
+    def leave_editor(self) -> None:
+        self.use("#edit")
+        assert "# draft" not in self.page.input_value("textarea"), "Cancel discards a draft"
+        self.page.keyboard.type("# draft")
+        self.page.keyboard.press("Escape")
+        assert self.page.is_visible("textarea"), "Escape keeps a draft"
+        self.page.click("dialog button:text('Cancel')")
+
+    def paste_a_typo(self) -> None:
+        paste(self.page, "#command", "stabilize\nstabilise\n")
+        self.settle()
+        assert "stabilise" in self.page.text_content("#refusal"), "an invalid line is named"
+
+    # -- actions that add lines ------------------------------------------------------------------------------
+
+    def type_or_paste(self) -> None:
+        lines = self.rng.sample(["put 10 tea green", "get 10 tea", "stabilize", "printStore 0"], 2)
+        if self.rng.random() < 0.5:
+            self.add_lines(lambda: enter(self.page, lines[0]), lines[:1])
+        else:
+            lines.insert(1, "# pasted")
+            self.add_lines(lambda: paste(self.page, "#command", "\n".join(lines)), lines)
+
+    def use_fields(self) -> None:
+        if client := self.pick(".picture .client", "data-id"):
+            self.use(f'[data-id="{client}"]')
+            self.page.fill("[name=key]", "jam")
+            self.page.fill("[name=value]", "wild plum")
+            name, line = self.rng.choice([("key", f"get {client} jam"), ("value", f"put {client} jam wild plum")])
+            self.add_lines(lambda: self.page.press(f"[name={name}]", "Enter"), [line])
+
+    def use_button(self) -> None:
+        if node := self.pick(".picture [data-id]", "data-id"):
+            self.use(f'[data-id="{node}"]')
+        for _ in range(2):
+            label = self.rng.choice(texts(self.page, "#inspector [title]:is(button):visible, [id^=add-]:enabled"))
+            assert self.add_lines(lambda label=label: self.use(f"button:text-is('{label}')")), "a button did nothing"
+
+    def move_client(self) -> None:
+        client, server = (self.pick(f".picture .{kind}", "data-id") for kind in ("client", "server"))
+        if not client or self.page.locator(".message").count():
+            return
+        if self.add_lines(lambda: drag(self.page, centre(self.page, client), centre(self.page, server))):
+            assert sum(client in link for link in topology(self.script.done)[1]) == 1, "a dragged client has one server"
+
+    def click_link(self) -> None:
+        ends = [self.pick(".picture .server", "data-id") for _ in range(2)]
+        if all(ends):
+            (x1, y1), (x2, y2) = (centre(self.page, end) for end in ends)
+            self.add_lines(lambda: self.page.mouse.click((x1 + x2) / 2, (y1 + y2) / 2))
+
+    def other_tab(self) -> None:
+        self.play.do("printStore 1")
+        self.script, self.before_branch = self.script._replace(done=[*self.script.done, "printStore 1"]), None
+
+    # -- actions that replace lines, or move in them -----------------------------------------------------------
+
+    def undo(self) -> None:
+        if self.before_branch:
+            self.use(UNDO)
+            self.script, self.before_branch = self.before_branch, None
+
+    def edit(self) -> None:
+        """Add or remove a line in the setup, and another at the end if that has yet to run."""
+        done, waiting = map(list, self.script)
+        for lines, index in ((done, done.index("joinServer 0")), (waiting, len(waiting))):
+            if "killServer 99" in lines[1:]:
+                del lines[lines.index("killServer 99", 1)]
+            elif lines:
+                lines.insert(index, "killServer 99")
+        edit(self.page, "\n".join(self.play.lines()), "\n".join(done + waiting))
+        self.script, self.before_branch = Script(done, waiting), None
+
+    def reopen(self) -> None:
+        with self.page.expect_download() as download:
+            self.use("#save")
+        download.value.save_as(self.folder / "saved.txt")
+        self.settle()
+        self.use("#open")
+        choose_file(self.page, self.folder / "saved.txt")
+        self.page.locator("dialog").wait_for(state="hidden")
+        self.before_branch = None
+        if self.is_lesson:
+            self.follow_lesson()
+            assert not self.page.is_checked("#gossip"), "a lesson switches gossip off"
+
+    def press_keys(self) -> None:
+        """Click something, and press the presenter's keys."""
+        page = self.page
+        node = self.pick(".picture [data-id]" if self.is_lesson else ".picture .server", "data-id")
+        if node and self.rng.random() < 0.5:
+            self.click_node(f'[data-id="{node}"]')
+        else:
+            others = ["#clocks", "#inspector [aria-label=Close]", "#lines [aria-current]", "#keys button", "#sentence"]
+            page.click(self.rng.choice([*filter(page.is_visible, others)]))
+        for key in self.rng.choices(["Space", "Space", "PageDown", "ArrowRight", "PageUp"], k=2):
+            print(" ", key)
+            self.pick("#go-on", "id")
+            before = texts(page, "#narration, #go-on")
+            is_forward = self.is_lesson and key != "PageUp"
+            if is_forward and before[-1] in ("Next lesson", "More"):
+                return
+            count = len(self.script.done)
+            page.keyboard.press(key)
+            self.follow_lesson()
+            assert len(self.script.done) <= count or (is_forward and before[-1] == "Run"), "only Run runs a step"
+            assert not is_forward or texts(page, "#narration, #go-on") != before, "a key did not reach the lesson"
+
+    def follow_lesson(self) -> None:
+        before, self.script = self.script, self.settle()
+        assert self.script.done + self.script.waiting == before.done + before.waiting, "the script has changed"
