@@ -53,7 +53,7 @@ _END_OF_INPUT = re.compile(
 _TRACE_START = re.compile(rf'(?={re.escape(_TRACEBACK)}|Exception in thread "|^panic: |^fatal error: )', re.MULTILINE)
 _JAVA_MAIN_THREAD = 'Exception in thread "main"'
 _JAVA_MAIN_CLASS = re.compile(r"^\tat (?:\S*[./])?(\w+)\.main\(", re.MULTILINE)
-_SCANNER_AT_END = re.compile(r".*\.NoSuchElementException\b.*\n\tat \S*java\.util\.Scanner\.")
+_SCANNER_FRAME = re.compile(r"\S*java\.util\.Scanner\.")
 _GO_PANIC = ("panic: ", "fatal error: ")
 _GO_MAIN_FRAME = re.compile(r"^(?:created by )?main\..*\n\t(.*\.go):\d+", re.MULTILINE)
 _PYTHON_FRAME = re.compile(r'^  File "(?!<frozen |.*/runpy\.py")([^"\n]*)", line \d+, in (.*)', re.MULTILINE)
@@ -250,6 +250,14 @@ def _entry_points(trace: str) -> list[str]:
 def _is_end_of_input(trace: str) -> bool:
     """Check a stack trace, which is followed by whatever was printed before the next one."""
     if not trace.startswith(_TRACEBACK):
-        return bool(_END_OF_INPUT.match(trace) or _SCANNER_AT_END.match(trace[:_MAX_SCANNED_LENGTH]))
+        return bool(_END_OF_INPUT.match(trace)) or _is_scanner_at_end(trace)
     error = _PYTHON_ERROR.search(trace)
     return bool(error and _END_OF_INPUT.match(error[0])) and not _PYTHON_CHAIN.search(trace)
+
+
+def _is_scanner_at_end(trace: str) -> bool:
+    """Java writes the thread, the exception and each frame separately, so a server's log may come between them."""
+    head, _, frames = trace.partition("\tat ")
+    return (
+        head.startswith(_JAVA_MAIN_THREAD) and "NoSuchElementException" in head and bool(_SCANNER_FRAME.match(frames))
+    )

@@ -151,3 +151,24 @@ def test_first_exception_of_an_unknown_main_class() -> None:
     assert is_excused(JAVA.replace('"main"', '"gossip"').encode() + end + JAVA.encode())
     assert not is_excused(JAVA.encode() + end)
     assert not is_excused(end.replace(b"NoSuchElement", b"InputMismatch"))
+
+
+@pytest.mark.parametrize(
+    ("exception", "frame", "is_free"),
+    [
+        ("NoSuchElementException", "Scanner.throwFor", True),
+        ("NoSuchElementException: No line found", "Scanner.nextLine", True),
+        ("InputMismatchException", "Scanner.throwFor", False),
+        ("NoSuchElementException", "ArrayList$Itr.next", False),
+    ],
+)
+def test_log_lines_within_a_java_trace(exception: str, frame: str, is_free: bool) -> None:
+    writes = [
+        'Exception in thread "main" ',
+        f"java.util.{exception}\n",
+        f"\tat java.base/java.util.{frame}(A.java:1)\n",
+    ]
+    writes.append("\tat Master.main(Master.java:7)\n")
+    for place in range(len(writes) + 1):
+        stderr = "".join([*writes[:place], "server 1: gossip round\n" * 100, *writes[place:]])
+        assert is_excused(stderr.encode()) == is_free, place
