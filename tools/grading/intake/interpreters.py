@@ -29,6 +29,9 @@ _CLASS_PATH = re.compile(r"(?<=\s)(-cp|-classpath|--class-path)\s+[^\s$`~|&;<>()
 
 _SHELL_SYNTAX = re.compile(r"[|&;<>()$`*?\n]|(^|\s)~|^\w+=|^(cd|source|\.|exec|export|time|ulimit)\s")
 
+_UNSPLIT_ENV = re.compile(r"\s*(?:\S*/)?env[ \t]+(?!-\w*S|--s)(\S+[ \t]+\S.*)")
+"""Linux passes the rest of a `#!` line as one argument, which env splits only with -S or --split-string."""
+
 _MACH_O = (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 
 
@@ -80,6 +83,8 @@ def execution_problem(program: Path) -> str:
         interpreter = interpreter_of(program)
         if line.endswith("\r"):
             return f"its #! line has a Windows line ending (CR LF), so the CR becomes part of {interpreter!r}"
+        if platform.system() == "Linux" and (unsplit := _UNSPLIT_ENV.match(line.rstrip())):
+            return f"its #! line passes {unsplit[1]!r} to env as one argument on Linux; use env -S"
         if shutil.which(interpreter) or ("/" in interpreter and os.path.exists(program.parent / interpreter)):
             return ""
         return f"its #! line names {interpreter!r}, which is not on this machine"

@@ -31,6 +31,7 @@ from tools.grading.intake.interpreters import (
 from tools.grading.intake.launchers import code_of
 from tools.grading.intake.locator import PROGRAMS, Locator, abbreviate, actual_name
 from tools.grading.intake.platforms import Account
+from tools.grading.intake.uploads import make_scripts_executable, remove_mac_metadata
 from tools.grading.judging.crashes import failure_lines
 from tools.grading.judging.settings import SubmissionSettings
 from tools.grading.running import cmake, folders
@@ -194,7 +195,7 @@ def prepare(
     ]
     for job, result in workers.run(builds):
         prepared[job.token] = _attempt(_record_build, prepared[job.token], result)
-    return check_access([_attempt(_choose_command, submission, python) for submission in prepared], workers)
+    return check_access([_attempt(_finish, submission, python) for submission in prepared], workers)
 
 
 def check_access(submissions: Sequence[Submission], workers: Workers) -> list[Submission]:
@@ -275,7 +276,20 @@ def _unpack(submission: Submission, scratch: Path) -> Submission:
             origin = origin.resolve()
             return _plan_cmake(_copy_with_neighbours(submission, origin, root, scratch), origin)
         _copy(origin, root, scratch)
-        return _locate(submission, root)
+        submission = _locate(submission, root)
+        remove_mac_metadata(root)
+        if submission.folder and submission.build:
+            make_scripts_executable(submission.folder, skipped=_python_masters(submission))
+        return submission
+
+
+def _python_masters(submission: Submission) -> list[Path]:
+    """List the files whose mode may decide which Python `_choose_command` takes."""
+    assert submission.folder
+    cwd, master = submission.folder / submission.cwd, submission.rules.master
+    wanted = _split(master)[:1] if master else _default_files(cwd, submission.programs)
+    names = filter(None, (actual_name(cwd, name) for name in wanted if not os.path.isabs(name)))
+    return [cwd / name for name in names if name.lower().endswith(".py")]
 
 
 def _copy(origin: Path, root: Path, scratch: Path) -> None:
@@ -388,6 +402,14 @@ def _record_build(submission: Submission, result: RunResult) -> Submission:
     problem = f"its build ({build}) {ending}{details and ': '}{details}"
     hint = _CMAKE_ADVICE if submission.relocated and result.ending == "time" else result.hint.removesuffix(".")
     return replace(submission, problem=f"{problem}. {hint}" if hint else problem)
+
+
+def _finish(submission: Submission, python: str | None) -> Submission:
+    """Choose the command, which depends on the master's mode, and only then change that mode."""
+    submission = _choose_command(submission, python)
+    if submission.folder and not submission.as_is:
+        make_scripts_executable(submission.folder)
+    return submission
 
 
 def _choose_command(submission: Submission, python: str | None) -> Submission:

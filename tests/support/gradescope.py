@@ -1,0 +1,56 @@
+"""Run the packed autograder in the folder layout that Gradescope documents."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import zipfile
+from pathlib import Path
+from typing import Any
+
+from support.grades import grade, like_docker
+from tools.dev.driver import LIMIT_SECONDS
+from tools.grading.intake.interpreters import base_python
+
+IS_ROOT = os.geteuid() == 0
+
+
+def start(
+    tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT, warning: str = ""
+) -> subprocess.Popen[bytes]:
+    """Pack the autograder, install it in Gradescope's folder layout, and start it."""
+    wrapper = like_docker(tests.parent) if in_docker else []
+    root, archive = tests.parent / "autograder", tests.parent / "autograder.zip"
+    done = grade(tests, "-o", archive, *options, script="autograder.py")
+    assert done.returncode == 0 and re.fullmatch(warning, done.stderr), done.stderr
+    (root / "source").mkdir(parents=True)
+    (root / "results").mkdir()
+    with zipfile.ZipFile(archive) as packed:
+        assert {"setup.sh", "run_autograder"} <= set(packed.namelist())
+        assert {packed.getinfo(name).external_attr >> 16 & 0o777 for name in ("setup.sh", "run_autograder")} == {0o755}
+        packed.extractall(root / "source")
+    stubs = tests.parent / "stubs"  # so that setup.sh installs nothing and adds no user
+    stubs.mkdir()
+    (stubs / "python3").symlink_to("/usr/bin/python3" if in_docker else base_python())  # within its user's reach
+    for name in ("apt-get", "useradd", "id"):
+        (stubs / name).write_text("#!/bin/sh\nexit 0\n")
+        (stubs / name).chmod(0o755)
+    shutil.copytree(submission, root / "submission", symlinks=True)
+    variables = {"PATH": f"{stubs}:/usr/bin:/bin", "AUTOGRADER_ROOT": str(root), "TMPDIR": str(tests.parent)}
+    subprocess.run(["sh", root / "source" / "setup.sh"], env=variables, timeout=3 * LIMIT_SECONDS, check=True)
+    return subprocess.Popen([*wrapper, "sh", root / "source" / "run_autograder"], env=variables)
+
+
+def read_results(tests: Path) -> dict[str, Any]:
+    path = tests.parent / "autograder" / "results" / "results.json"
+    return json.loads(path.read_text()) if path.exists() else {}
+
+
+def gradescope(tests: Path, submission: Path, *options: str | Path, in_docker: bool = IS_ROOT) -> dict[str, Any]:
+    """Run the autograder to its end, and return results.json."""
+    with start(tests, submission, *options, in_docker=in_docker) as autograder:
+        assert autograder.wait(LIMIT_SECONDS) == 0
+    return read_results(tests)
