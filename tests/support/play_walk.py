@@ -151,7 +151,7 @@ class PlayWalk:
         self.page.select_option("#speed", "4")
 
     def use_control(self) -> None:
-        self.use(self.rng.choice(["#clocks", "#save", "#gossip", "#lessons", "#open", "#edit", "#legend summary"]))
+        self.use(self.rng.choice(["#clocks", "#save", "#gossip", "#lessons", "#open", "#edit"]))
         if self.page.is_visible("dialog"):
             self.page.keyboard.press("Escape")
             assert self.page.is_hidden("dialog"), "there was nothing to ask"

@@ -4,16 +4,19 @@
 // :focus-visible can't tell them apart, because it also matches after any key press. Dialogs are ignored, so a control
 // gets its focus back as it had it.
 
-let clicked = null; // the latest click's target, or where the page has moved the focus since
+let clicked = null; // the latest click's target, until the user moves the focus in another way
+let moved = null; // where the page has last moved the focus. A slider does that before it gets the focus itself.
 
 const listen = (type, listener) =>
   addEventListener(type, (event) => !document.querySelector("dialog[open]") && listener(event), true);
 
 listen("pointerdown", ({ target }) => {
   clicked = target.closest("label")?.control ?? target;
+  moved = null;
 });
 listen("focusin", ({ target }) => {
-  clicked = target.contains(clicked) ? target : null;
+  if (target.contains(clicked)) clicked = target;
+  else if (target !== moved) clicked = null;
 });
 listen("keydown", ({ key }) => {
   if (key === "Tab") clicked = null;
@@ -23,7 +26,6 @@ export const isFocusChosen = () => clicked === null;
 
 /** Moves the focus on the page's behalf, as after a redraw. That doesn't make it a chosen one. */
 export function moveFocus(node, options) {
-  if (!node) return;
-  clicked &&= node;
-  node.focus(options);
+  moved = node;
+  node?.focus(options);
 }

@@ -146,8 +146,8 @@ def test_empty_run(chromium: Any, tmp_path: Path) -> None:
 def test_space_plays_after_a_click(page: Any) -> None:
     for clicked in (
         "#lines :text('mellon')",
-        "#back",
         "#slider",
+        "#back",
         "#menu summary",
         "#processes label",
         "#processes input",
