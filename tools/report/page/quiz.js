@@ -188,10 +188,7 @@ export const isQuiz = () => document.body.classList.contains("quiz");
 
 /** Hides the answers, and asks the first question. After the last, the score stays above the explanations. */
 export function startQuiz(run, view, script, details) {
-  const setQuiz = (isOn) => {
-    document.body.classList.toggle("quiz", isOn);
-    setAddress(location.pathname + (isOn ? "?quiz" : "") + location.hash); // or a reload would show the answer
-  };
+  document.body.classList.add("quiz");
   const reveal = (limit, hiddenFrom) => {
     view.pause();
     run.reveal(limit, hiddenFrom);
@@ -204,12 +201,12 @@ export function startQuiz(run, view, script, details) {
     view.select(run.limit);
   };
   const finish = (score) => {
-    setQuiz(false);
+    document.body.classList.remove("quiz");
+    setAddress(location.pathname + location.hash);
     reveal();
     view.setCurrent(view.moment);
     details.pinned = [score];
   };
   const showOpening = () => view.select(run.opening ?? 0);
-  setQuiz(true);
   new Quiz(run, byId("details"), { showUpTo, finish, showOpening, link: details.link.bind(details) }).ask();
 }

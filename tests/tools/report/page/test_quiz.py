@@ -110,8 +110,6 @@ def test_conclusion_is_hidden_until_the_last_answer(tmp_path: Path, chromium: An
 @pytest.mark.long
 def test_open_question_is_not_given_away(page: Any) -> None:
     page.click("#predict")
-    page.reload()
-    page.locator(".choices").wait_for()
     assert page.locator("#table .about, #canvas .followed").count() == 0
     for line in page.locator("#lines button", has_text="password").all()[:4]:
         line.click()
