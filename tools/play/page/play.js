@@ -6,7 +6,7 @@ import { forgetFolding } from "./cards.js";
 import { ClockFormat } from "./clocks.js";
 import { bindControls, download, renderControls } from "./controls.js";
 import { Dialogs } from "./dialogs.js";
-import { button, byId, element, paragraph, shorten, update } from "./elements.js";
+import { button, byId, element, shorten, update } from "./elements.js";
 import { renderExplanations } from "./explanations.js";
 import { planLayout } from "./fixed-layout.js";
 import { Gestures } from "./gestures.js";
@@ -201,7 +201,7 @@ function scheduleRender() {
 
 function render() {
   isRenderDue = false;
-  renderNotices([branchNotice(), currentNotice()].filter(Boolean));
+  renderNotices([branchNotice(), currentNotice()]);
   if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
   const view = currentView();
   const isLesson = Boolean(view.step);
@@ -225,13 +225,15 @@ function render() {
   if (!playback.isBusy) document.documentElement.dataset.shown = playback.finished + 1; // tests wait for this
 }
 
-/** Draws the notices below the picture, each given as {text, label, action}. */
+/** Draws the notices below the picture, each given as {text, label, action} or null. One that stays keeps its button. */
 function renderNotices(notices) {
-  byId("notice").hidden = !notices.length;
-  update(
-    byId("notice"),
-    notices.map(({ text, label, action }) => paragraph(text, action && button(label, action))),
-  );
+  byId("notice").hidden = !notices.some(Boolean);
+  for (const [index, notice] of notices.entries()) {
+    update(
+      byId("notice").children[index],
+      notice && [notice.text, notice.action && button(notice.label, notice.action)],
+    );
+  }
 }
 
 function branchNotice() {
