@@ -238,9 +238,9 @@ class PlayWalk:
     def edit(self) -> None:
         """Add or remove a line in the setup, and another at the end if that has yet to run."""
         done, waiting = map(list, self.script)
-        for lines, index in ((done, done.index("joinServer 0")), (waiting, len(waiting))):
-            if "killServer 99" in lines[1:]:
-                del lines[lines.index("killServer 99", 1)]
+        for lines, index in ((done, done.index("joinServer 0") + 1), (waiting, len(waiting))):
+            if "killServer 99" in lines:
+                lines.remove("killServer 99")
             elif lines:
                 lines.insert(index, "killServer 99")
         edit(self.page, "\n".join(self.play.lines()), "\n".join(done + waiting))

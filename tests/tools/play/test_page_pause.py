@@ -53,3 +53,14 @@ def test_step_runs_nothing_and_escape_returns(page: Any, play: PlayProcess) -> N
     page.keyboard.press("Escape")
     shown(page, count)
     assert len(play.until_done()) == count
+
+
+def test_closed_inspector_lets_escape_pass(page: Any) -> None:
+    """A hidden element keeps the focus until the browser's next frame."""
+    page.click("#lines :text('joinClient 10')")
+    shown(page, INITIAL_LINES - 1)
+    page.mouse.click(*centre(page, 0))
+    page.evaluate(
+        2 * "document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: 'Escape', bubbles: true}));"
+    )
+    shown(page, INITIAL_LINES)

@@ -54,7 +54,7 @@ export class Inspector {
     this.box.append(element("h2", {}, this.title, close), this.form, this.details);
     this.box.addEventListener("keydown", (event) => {
       if (event.target === this.box && !this.form.hidden && /^\S$/u.test(event.key)) this.focusValue();
-      if (event.key !== "Escape") return;
+      if (event.key !== "Escape" || this.box.hidden) return;
       event.stopPropagation();
       onClose();
     });
