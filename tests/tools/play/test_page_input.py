@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.play_page import centre, choose_file, expect, open_lesson, paste, press, shown
+from support.play_page import centre, choose_file, expect, open_lesson, paste, press, shown, texts
 from support.playing import INITIAL_LINES, PlayProcess
 
 
@@ -20,6 +20,17 @@ def test_pasted_commands(page: Any, play: PlayProcess) -> None:
     page.keyboard.type("a\n")
     expect(page, "#lines .answer", "tea:green")
     assert play.lines()[INITIAL_LINES:] == ["put 10 tea green", "# copy it", "stabilize", "get 11 tea"]
+
+
+def test_pasted_comment_leaves_the_question_with_its_commands(page: Any, play: PlayProcess) -> None:
+    open_lesson(page, play, "1-partition")
+    press(page, "PageDown", "Run")
+    topic, question = texts(page, "#topic, #sentence")
+    paste(page, "#command", "put 10 tea green\n# copy it\nstabilize\n")
+    expect(page, "#lines", "stabilize")
+    shown(page, len(play.until_done()))
+    assert page.inner_text("#topic").startswith(topic)
+    assert texts(page, "#sentence, #go-on") == [f"{question} copy it", "Run"]
 
 
 def test_key_and_value(page: Any, play: PlayProcess) -> None:

@@ -25,6 +25,13 @@ function parseDirection(text) {
 // What may make a run differ from the lesson, as in ../original_lesson.py.
 const CAUSES = { commands: "your commands", gossip: "gossip", failure: "a failure", disk: "the intact disk" };
 
+/** Returns whether a line lies among the user's commands between a step's question and the step's own commands. */
+function interrupts(step, entries, line) {
+  if (!step || step.answer || step.start !== undefined) return false;
+  const next = entries.slice(line).find(({ origin, plain }) => origin !== null && plain);
+  return Boolean(next) && !isComment(next.plain);
+}
+
 /** Splits a lesson into steps, {question, answer, first, start, last, end}. The commands of a step are the lines from
  *  `first` to `last`. Those before `start` are the user's. The step is over after line `end`. Directions add the
  *  `key` and the `puller` that it is about, and the `detail` to show, which also holds for later steps. */
@@ -41,8 +48,10 @@ function parseSteps(entries, title) {
     else if (inAnswer) {
       if (!step.answer) step.end = line;
       step.answer = withLine(step.answer, text);
-    } else if (isComment(text)) question = withLine(question, text);
-    else {
+    } else if (isComment(text)) {
+      if (interrupts(step, entries, line)) step.question = withLine(step.question, text);
+      else question = withLine(question, text);
+    } else {
       if (!step || question || step.answer) steps.push({ question, answer: "", first: line, detail: step?.detail });
       Object.assign(steps.at(-1), { last: line, end: line }, directions);
       if (origin !== null) steps.at(-1).start ??= line;
