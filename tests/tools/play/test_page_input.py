@@ -80,3 +80,18 @@ def test_clicks_leave_the_keys_to_the_lesson(page: Any, play: PlayProcess) -> No
     page.mouse.click(*centre(page, 10))
     page.keyboard.type("iced tea\n")
     expect(page, "#lines", " iced tea")
+
+
+@pytest.mark.parametrize("page", ["firefox"], indirect=True)
+def test_returning_from_another_tab_chooses_no_control(page: Any, play: PlayProcess) -> None:
+    """The browser focuses the control again. In Chromium, Playwright never lets a tab lose the focus."""
+    open_lesson(page, play, "1-partition")
+    page.click("#clocks")
+    page.click(".picture", position={"x": 5, "y": 5})  # this leaves the focus on the switch
+    page.context.new_page().bring_to_front()
+    page.wait_for_function("!document.hasFocus()", polling=20)
+    page.bring_to_front()
+    page.wait_for_function("document.hasFocus()")
+    page.keyboard.press("Space")
+    shown(page)
+    assert (page.inner_text("#go-on"), page.is_checked("#clocks")) == ("Run", True)

@@ -5,18 +5,18 @@
 // gets its focus back as it had it.
 
 let clicked = null; // the latest click's target, until the user moves the focus in another way
-let moved = null; // where the page has last moved the focus. A slider does that before it gets the focus itself.
+let holder = null; // where that click or the page has left the focus. It gets the focus again after a switch of tabs.
 
 const listen = (type, listener) =>
   addEventListener(type, (event) => !document.querySelector("dialog[open]") && listener(event), true);
 
 listen("pointerdown", ({ target }) => {
   clicked = target.closest("label")?.control ?? target;
-  moved = null;
+  holder = document.activeElement;
 });
 listen("focusin", ({ target }) => {
-  if (target.contains(clicked)) clicked = target;
-  else if (target !== moved) clicked = null;
+  if (target.contains(clicked)) clicked = holder = target;
+  else if (target !== holder) clicked = null;
 });
 listen("keydown", ({ key }) => {
   if (key === "Tab") clicked = null;
@@ -26,6 +26,6 @@ export const isFocusChosen = () => clicked === null;
 
 /** Moves the focus on the page's behalf, as after a redraw. That doesn't make it a chosen one. */
 export function moveFocus(node, options) {
-  moved = node;
+  holder = node;
   node?.focus(options);
 }
