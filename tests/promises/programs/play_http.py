@@ -108,6 +108,20 @@ try:
     print("solution", len(executed()) > count)
     post("/new")
     print("new", executed()[0]["f"], "refused" in post("/solution"))
+
+    lesson = "joinServer 0\n# Empty?\nprintStore 0\n# Answer: yes.\n"
+    for query in ("a.txt", "a.txt&gossip=auto"):
+        post("/gossip", on=True)
+        request(f"/open?{query}", lesson.encode(), **authorized)
+        print(query, post("/news", seen=0)["gossip"], len(executed()))
+    post("/write", text=f"joinServer 1\n{lesson}", place=2)
+    print("place", len(executed()))
+    post("/do", lines=["stabilize"], after=1)
+    print("branch", post("/news", seen=0)["branch"])
+    post("/undo")
+    print("undo", post("/news", seen=0)["branch"], [entry["text"] for entry in executed()])
+    post("/write", text=lesson)
+    print("no place", len(executed()))
 finally:
     play.send_signal(signal.SIGINT)
     print("status", play.wait())
