@@ -166,6 +166,11 @@ def test_tab_completion(tmp_path: Path) -> None:
         terminal.type("ge\t\tlo\t\r")
         terminal.until_prompt(6)
         assert terminal.lines[-3:-1] == [PROMPT + "get 345 long-key", "long-key:some value"]
+        (tmp_path / "script").write_text("put 345 marmalade bitter\n")
+        terminal.do("run ~/script")
+        terminal.type("get 345 marm\t\r")
+        terminal.until_prompt(8)
+        assert terminal.lines[-2] == "marmalade:bitter"
 
 
 @pytest.mark.long
