@@ -18,6 +18,7 @@ def example_names() -> list[str]:
 
 
 def script_path(name: str) -> str:
-    """Resolve a script name: an existing file, or else an example, given as `tour` or `examples/tour.txt`."""
+    """Resolve a script name: an existing path other than a folder, or else an example (`tour`, `examples/tour.txt`)."""
     example = os.path.join(EXAMPLES, name.removeprefix("examples/").removesuffix(SCRIPT_ENDING) + SCRIPT_ENDING)
-    return example if not os.path.lexists(name) and os.path.exists(example) else name
+    may_be_script = os.path.lexists(name) and not os.path.isdir(name)
+    return example if not may_be_script and os.path.isfile(example) else name

@@ -77,7 +77,7 @@ def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
 
 
 def _script(name: str) -> Path:
-    return Path(script_path(name))
+    return Path(name if os.path.isdir(name) else script_path(name))
 
 
 def _split(argv: Sequence[str]) -> tuple[list[str], list[str]]:

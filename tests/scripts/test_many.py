@@ -87,3 +87,10 @@ def test_wrong_options(arguments: list[str], why: str, tmp_path: Path, monkeypat
     assert (done.returncode, done.stdout) == (2, "")
     assert why in done.stderr
     assert "Traceback" not in done.stderr
+
+
+@pytest.mark.long
+def test_folder_with_the_name_of_an_example(folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder.rename(tmp_path / "tour")
+    monkeypatch.chdir(tmp_path)
+    assert many("tour").stdout.count("tour/") == len(SCRIPTS)
