@@ -85,7 +85,7 @@ class RunDirectory:
         except OSError:
             if path:
                 raise
-            self._claim(_make_directory(tempfile.gettempdir()))
+            self._claim(_make_directory(_temporary_folder()))
 
     def _claim(self, path: str) -> None:
         """Lock a directory and record its owner. Raises OSError, after removing it."""
@@ -103,7 +103,7 @@ class RunDirectory:
 
     def make_stores(self) -> Path:
         """Return the directory for temporary stores, creating it if it is separate. Raises OSError."""
-        base = tempfile.gettempdir()
+        base = _temporary_folder()
         if base == os.path.dirname(self.path):
             return Path(self.path, "stores")
         self._append(f"stores-in {json.dumps(base)}\n")  # first, so that cleanup.py can find the folder in any case
@@ -165,6 +165,11 @@ def stores_prefix(run: str) -> str:
     return f"{run}-stores-"
 
 
+def _temporary_folder() -> str:
+    """Return the temporary folder's absolute path. Raises OSError."""
+    return os.path.abspath(tempfile.gettempdir())  # it returns "." for TMPDIR=.
+
+
 def _make_directory(parent: str) -> str:
     return tempfile.mkdtemp(prefix=_name_prefix(), dir=parent)
 
@@ -172,7 +177,7 @@ def _make_directory(parent: str) -> str:
 def search_paths() -> list[str]:
     """Return the usual parents of this user's run directories."""
     try:
-        return sorted({"/tmp", tempfile.gettempdir()})
+        return sorted({"/tmp", _temporary_folder()})
     except OSError:  # nothing can be written anywhere
         return ["/tmp"]
 

@@ -49,7 +49,7 @@ def main() -> int:
         parser.error(f"{arguments.output}: the site would replace the files in this directory")
     need("mkdocs", "requirements-book.txt")
     with tempfile.TemporaryDirectory(prefix="daadkvs-book-") as name:
-        folder = Path(name)
+        folder = Path(name).absolute()  # MkDocs resolves a relative path from its configuration file
         pages = folder / "pages"
         gather(pages)
         config = folder / "mkdocs.yml"

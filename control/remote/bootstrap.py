@@ -61,7 +61,7 @@ def run_agent(payload: bytes, report: Callable[[str], object], is_needed: Callab
     agent, folder, has_reported = None, "", False
     try:
         modules, packages, config, checkout = pickle.loads(payload)
-        base = "/tmp" if os.access("/tmp", os.W_OK | os.X_OK) else tempfile.gettempdir()
+        base = "/tmp" if os.access("/tmp", os.W_OK | os.X_OK) else _temporary_folder()
         folder = tempfile.mkdtemp(prefix=f"daadkvs-{os.geteuid()}-{checkout}-", dir=base)
         agent = _start(modules, packages, config, folder)
         while is_needed():
@@ -80,6 +80,10 @@ def run_agent(payload: bytes, report: Callable[[str], object], is_needed: Callab
         _clean_up(agent, folder)
 
 
+def _temporary_folder() -> str:
+    return os.path.abspath(tempfile.gettempdir())  # it returns "." for TMPDIR=.
+
+
 def _start(modules: bytes, packages: bytes, config: bytes, folder: str) -> Any:
     archive, unpacked = os.path.join(folder, "modules.zip"), os.path.join(folder, "packages")
     with open(archive, "wb") as file:
@@ -87,6 +91,7 @@ def _start(modules: bytes, packages: bytes, config: bytes, folder: str) -> Any:
     with zipfile.ZipFile(io.BytesIO(packages)) as packed:
         packed.extractall(unpacked)
     environment = {"MALLOC_ARENA_MAX": "1", **os.environ}  # as in scripts/master.sh
+    environment["TMPDIR"] = _temporary_folder()  # the agent has another working directory
     environment.pop("MALLOC_TRIM_THRESHOLD_", None)  # set by Dask; it slows the servers down
     agent = subprocess.Popen(
         [sys.executable, "-I", "-S", "-c", AGENT_MAIN, folder],
@@ -116,7 +121,7 @@ def _clean_up(agent: Any, folder: str) -> None:
         agent.wait()
     if folder:
         shutil.rmtree(folder, ignore_errors=True)
-        for stores in glob.glob(f"{glob.escape(tempfile.gettempdir())}/{os.path.basename(folder)}-stores-*"):
+        for stores in glob.glob(f"{glob.escape(_temporary_folder())}/{os.path.basename(folder)}-stores-*"):
             shutil.rmtree(stores, ignore_errors=True)
 
 

@@ -1,7 +1,8 @@
-"""The run directory when /tmp is full, or is cleaned during a run."""
+"""The run directory when /tmp is full or is cleaned during a run, or TMPDIR is relative."""
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -40,3 +41,16 @@ def test_errors_name_a_deleted_run_directory(tmp_path: Path) -> None:
             assert errors
             assert all(f"the run directory {master.run_directory}, which holds" in error for error in errors)
         assert master.do("killServer 7").errors == ["killServer: " + not_running("server 7")]
+
+
+@pytest.mark.long
+def test_stores_in_the_current_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`tempfile` makes any TMPDIR absolute except ".". The servers and `cleanup` have other working directories."""
+    monkeypatch.chdir(tmp_path)
+    with MasterProcess(environment={"TMPDIR": "."}) as master:
+        assert master.do("joinServer 0\njoinClient 5 0\nput 5 k v\nkillServer 0\njoinServer 0").errors == []
+        master.pids()
+        assert master.run_directory is not None
+        assert f"stores-in {json.dumps(str(tmp_path))}" in Path(master.run_directory, "owner").read_text()
+        assert len([*tmp_path.glob("*-stores-*/server-0")]) == 1
+    assert os.listdir(tmp_path) == []

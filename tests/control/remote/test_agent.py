@@ -38,8 +38,9 @@ def doomed_agent(temporary: Path, data_directory: str = "") -> Iterator[subproce
     credentials = CertificateAuthority().issue("alpha")
     config = AgentConfig("alpha", "127.0.0.1", credentials, data_directory, LIMIT_SECONDS, False, 5.0)
     payload = pickle.dumps((*build_bundle(), config.to_bytes(), checkout_hash()))
-    pipe, environment = subprocess.PIPE, {**os.environ, "TMPDIR": str(temporary)}
-    with subprocess.Popen([sys.executable, "-I", "-c", PROGRAM], stdin=pipe, stdout=pipe, env=environment) as parent:
+    pipe, environment = subprocess.PIPE, {**os.environ, "TMPDIR": "."}
+    command = [sys.executable, "-I", "-c", PROGRAM]
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, cwd=temporary, env=environment) as parent:
         assert parent.stdin is not None
         parent.stdin.write(b"%d\n" % len(payload) + payload)
         parent.stdin.flush()
@@ -91,5 +92,6 @@ def test_parent_dies_during_start(tmp_path: Path) -> None:
 def test_sigterm(tmp_path: Path) -> None:
     with doomed_agent(tmp_path) as parent:
         await_greeting(parent)
+        assert len([*tmp_path.glob("*-stores-*")]) == 1
         send_signal(parent.pid, signal.SIGSTOP, "the parent")  # or it would clean up
         os.kill(only_child(parent.pid), signal.SIGTERM)
