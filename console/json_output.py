@@ -77,7 +77,7 @@ class JsonOutput(TrackedOutput):
             case NoValue(server):
                 fields |= {"answer": Missing.KEY.value, "server": server}
             case Unsatisfied():
-                fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command)}
+                fields |= {"answer": Missing.DEPENDENCY.value, "why": self.tracker.why(command, step.where)}
             case Store(server, entries):
                 fields |= {
                     "store": [[to_text(key), to_text(value)] for key, value, _ in entries],

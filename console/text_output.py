@@ -172,7 +172,7 @@ class PromptOutput(TrackedOutput):
 
     def answer(self, step: ScriptStep, command: Command, outcome: CommandOutcome) -> None:
         if isinstance(outcome, Value | NoValue):  # before the tracker adds this read to the session
-            self._unexplained = step.where, command, self.tracker.why_answered(command, outcome), outcome
+            self._unexplained = step.where, command, self.tracker.why_answered(command, outcome, step.where), outcome
         elif isinstance(outcome, Unsatisfied):
             self._unexplained = step.where, command, [], None
         super().answer(step, command, outcome)
@@ -195,7 +195,7 @@ class PromptOutput(TrackedOutput):
         if self._unexplained is not None:
             (where, command, reasons, outcome), self._unexplained = self._unexplained, None
             if outcome is None:
-                reasons = self.tracker.why(command)
+                reasons = self.tracker.why(command, where)
             elif isinstance(outcome, Value):
-                reasons += self.tracker.conflicts(command.key, outcome)
+                reasons += self.tracker.conflicts(command.key, outcome, where)
             self.explanations.add(where, command, reasons, outcome)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import termios
@@ -100,6 +101,20 @@ def test_why_with_unresponsive_server(tmp_path: Path) -> None:
         assert terminal.do("get 5 colour") == ["colour:ERR_DEP"]
         assert sentences(terminal.do("why"))[-1] == "Server 0 is unresponsive and may or may not have the write."
         assert terminal.do("killServer 0") == []
+
+
+def test_why_names_another_source(tmp_path: Path) -> None:
+    def cited() -> list[str]:
+        return re.findall(r"line \d+(?: of ~/\w+|, typed at the prompt)?", " ".join(sentences(terminal.do("why"))))
+
+    (tmp_path / "fill").write_text("joinServer 0\njoinServer 1\njoinClient 5 0\njoinClient 6 1\nput 5 tea green\n")
+    (tmp_path / "read").write_text("get 5 tea\n")
+    with Terminal(tmp_path, "--gossip-interval", "0") as terminal:
+        for line in ("run ~/fill", "put 6 tea black", "stabilize", "run ~/read"):
+            terminal.do(line)
+        assert cited() == ["line 5 of ~/fill", "line 2, typed at the prompt", "line 5 of ~/fill"]
+        terminal.do("get 5 tea")
+        assert cited() == ["line 1 of ~/read", "line 2", "line 5 of ~/fill"]
 
 
 @both_terminals

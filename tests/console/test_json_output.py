@@ -284,6 +284,15 @@ def test_why(case: str) -> None:
     assert (get["answer"], get["why"]) == ("ERR_DEP", why)
 
 
+@pytest.mark.long
+def test_why_names_another_source(tmp_path: Path) -> None:
+    (fill := tmp_path / "a: b").write_text("joinServer 0\njoinServer 1\njoinClient 5 0\nput 5 k v\n")
+    (read := tmp_path / "read").write_text("joinClient 5 1\nget 5 k\n")
+    *_, get = run_json("killServer 0\n", str(fill), "-", str(read))
+    assert f" in line 4 of {fill}. " in get["why"][0]
+    assert get["why"][-1].endswith(" (line 1 of standard input).")
+
+
 def test_why_after_lost_disk(tmp_path: Path) -> None:
     master = JsonMaster("--data-dir", str(tmp_path), "--gossip-interval", "0")
     for line in ("joinServer 0", "joinClient 5 0", "put 5 k v", "killServer 0"):

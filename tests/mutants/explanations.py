@@ -8,7 +8,7 @@ MUTANTS = [
         "control/explain.py",
         "if facts.unresponsive:",
         "if False:",
-        fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET)[1:] == ["),
+        fails("control/test_explain.py::test_unresponsive_server", "assert tracker.why(GET, HERE)[1:] == ["),
     ),
     Mutant(
         "a new pid is not marked as a change",
