@@ -11,7 +11,7 @@ import pytest
 from support.playing import INITIAL_LINES, PlayProcess, played
 
 from tools.dev.driver import ROOT
-from tools.play.api import PlayApi
+from tools.play.api import NEW_SCRIPT, PlayApi
 from tools.play.live_script import LiveScript
 from tools.play.web_server import WebServer
 
@@ -86,6 +86,13 @@ def test_typos_stay_out_of_the_script(play: PlayProcess) -> None:
     assert play.post("do", lines=["putt 10 k v"]) == {"refused": "unknown command: putt; did you mean put?"}
     assert play.post("do", lines=["status"])["refused"].startswith("unknown command: status")
     assert len(play.until_done()) == INITIAL_LINES
+
+
+@pytest.mark.long
+def test_query_of_open_is_a_file_name(play: PlayProcess) -> None:
+    for query in ("a&b=c+d%20e.txt", "a&b=c+d%20e.txt&gossip=auto"):
+        play.request("POST", f"/open?{query}", NEW_SCRIPT, Daadkvs_Secret=play.secret)
+        assert play.post("news", seen=0)["title"] == "a&b=c+d e.txt"
 
 
 def test_starts_without_dns_and_stops_when_idle(monkeypatch: pytest.MonkeyPatch) -> None:
