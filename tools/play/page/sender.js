@@ -4,6 +4,8 @@ import { byId } from "./elements.js";
 import { request } from "./requests.js";
 import { WAITING } from "./timeline.js";
 
+const OUTDATED = "nothing to do: the cluster has already changed";
+
 /** Shows a failure next to the command field, and returns whether there is none. */
 export function showFailure(failure) {
   Object.assign(byId("refusal"), { textContent: failure, hidden: !failure });
@@ -33,22 +35,32 @@ export class Sender {
   /** Executes commands at the end of the script, or after the earlier line that is selected, and returns whether they
    *  were accepted. `commands` is a list of lines or a builder (see commands.js), which waits for the earlier lines. */
   run(commands) {
-    const { timeline, playback } = this;
+    const { playback } = this;
     const { age, opened } = this.#status;
     const { frame, rewound } = playback;
     if (rewound === null && !playback.isPaused) playback.skip();
     return this.#enqueue(async () => {
-      const { revision } = await request("news", { seen: this.#status.revision });
-      await this.#until(() => this.#status.revision >= revision);
+      await this.#catchUp();
       // In a new cluster, an earlier command has already made the branch.
       const after = rewound !== null && age === this.#status.age ? frame.line + 1 : null;
-      if (Array.isArray(commands)) return request("do", { lines: commands, after });
-      if (after === null) await this.#until(() => this.#isIdle);
-      const lines =
-        opened === this.#status.opened ? commands(after === null ? timeline.state : frame.state, timeline) : [];
-      if (lines.length) return request("do", { lines, after });
-      if (commands(frame.state, timeline).length) throw new Error("nothing to do: the cluster has already changed");
+      const lines = Array.isArray(commands) ? commands : await this.#build(commands, frame.state, after, opened);
+      if (lines.length) await request("do", { lines, after });
     });
+  }
+
+  /** Waits until the timeline has the effects of all earlier requests. */
+  async #catchUp() {
+    const { revision } = await request("news", { seen: this.#status.revision });
+    await this.#until(() => this.#status.revision >= revision);
+  }
+
+  /** Returns a builder's lines. Throws if it has none left, although it had some in the state that the user saw. */
+  async #build(builder, seen, after, opened) {
+    const { timeline } = this;
+    if (after === null) await this.#until(() => this.#isIdle);
+    const lines = opened === this.#status.opened ? builder(after === null ? timeline.state : seen, timeline) : [];
+    if (!lines.length && builder(seen, timeline).length) throw new Error(OUTDATED);
+    return lines;
   }
 
   get #isIdle() {
