@@ -109,25 +109,31 @@ export class Lesson {
     this.actions = actions;
   }
 
-  /** Finds the step that is on the screen and returns it, unless the script has no commands. `isOpen` says that its
-   *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
-  locate({ status, timeline, playback, line }) {
-    const steps = parseSteps(timeline.entries, status.title);
-    const reached = steps.findLastIndex(({ last }) => timeline.entries[last].state !== WAITING);
+  /** Reads the steps again, after the script has changed or moved on. */
+  follow(entries, title) {
+    const steps = parseSteps(entries, title);
+    const reached = steps.findLastIndex(({ last }) => entries[last].state !== WAITING);
     if (this.steps.length && steps.length !== this.steps.length) this.renumber(reached - this.reached);
+    Object.assign(this, { steps, reached, entries });
+  }
+
+  /** Returns the step that is on the screen, with its `index`, unless the script has no commands. `isOpen` says that its
+   *  question awaits Run, and `taught` is the detail of the latest step that is not open. */
+  locate(playback, line) {
+    const { steps } = this;
     let index = Math.max(
       0,
       steps.findLastIndex(({ first }) => first <= line),
     );
     const isLeft = steps[index + 1] && playback.finished >= steps[index].end && this.dismissed >= index;
     if (isLeft && playback.rewound === null) index++;
-    Object.assign(this, { steps, index, reached, entries: timeline.entries });
     const step = steps[index];
     const isOpen = index > 0 && this.entries[step.start]?.state === WAITING;
-    return step && { ...step, isOpen, taught: steps[index - isOpen].detail };
+    return step && { ...step, index, isOpen, taught: steps[index - isOpen].detail };
   }
 
-  /** Moves what the user has read along with its steps, after others were added or removed before them. */
+  /** Moves what the user has read along with its steps, after an edit has added or removed some. An edit keeps the
+   *  place, so the step that was reached has moved by as many steps as were added before it: that is the `shift`. */
   renumber(shift) {
     const moved = (pages) => (shift < 0 ? pages.slice(-shift) : [...Array(shift), ...pages]);
     this.dismissed += shift;
@@ -135,20 +141,27 @@ export class Lesson {
     this.answerPages = moved(this.answerPages);
   }
 
-  /** The number of lines that the user has passed. The next question counts only once it has been asked. */
+  /** The number of lines that the user has passed, which an edit keeps. Usually these are all the lines that have run.
+   *  But a step runs together with the comments of the next question, which count only once it has been asked. */
   get place() {
     const [step, next] = [this.steps[this.reached], this.steps[this.reached + 1]];
-    if (!next) return this.entries.length;
-    if (step && this.dismissed < this.reached && !this.hasRun(next.first)) return Math.max(step.end, step.last + 1) + 1;
-    return next.last; // the server counts no line that is waiting
+    const isAtAnswer = step && next && this.dismissed < this.reached && !this.hasRun(next.first);
+    if (!isAtAnswer) return this.entries.length; // the server counts no line that is waiting
+    // Without an answer, the line after the commands is passed too, so that a command that is added to them runs.
+    const lastPassed = step.answer ? step.end : step.last + 1;
+    return lastPassed + 1;
   }
 
-  /** Returns the caption (see caption.js) for the step that `locate` has found, or null if there is none. */
+  /** Returns the caption (see caption.js) for the view's step, or null if there is none. */
   content(view) {
-    const { status, playback } = view;
-    const { steps, index } = this;
-    const step = steps[index];
+    const { status, playback, step } = view;
     if (!step) return null;
+    const { steps } = this;
+    const { index } = step;
+    const turnTo = (pages, page) => () => {
+      pages[index] = page;
+      this.actions.redraw();
+    };
     const isFinished = ({ end }) => playback.finished >= end;
     const total = steps.findLastIndex(({ question, answer }) => question || answer);
     const title = index > 0 && index <= total ? `${status.title} · step ${index} of ${total}` : status.title;
@@ -167,13 +180,13 @@ export class Lesson {
       ],
       back: index > 0 ? () => this.back(index) : null,
     };
-    if (isAsking && page > 0) content.back = () => this.turnTo(this.pages, page - 1);
+    if (isAsking && page > 0) content.back = turnTo(this.pages, page - 1);
     const answers = paragraphsOf(step.answer);
     const answerPage = isAnswered ? Math.min(this.answerPages[index] ?? 0, answers.length - 1) : 0;
     if (answerPage > 0) {
       Object.assign(content, {
         sentence: answers[answerPage],
-        back: () => this.turnTo(this.answerPages, answerPage - 1),
+        back: turnTo(this.answerPages, answerPage - 1),
       });
     } else if (isAnswered) {
       Object.assign(content, {
@@ -183,8 +196,7 @@ export class Lesson {
     }
 
     if (playback.rewound !== null) return { ...content, label: "Resume", forward: () => playback.skip() };
-    if (page < paragraphs.length - 1)
-      return { ...content, label: "Next", forward: () => this.turnTo(this.pages, page + 1) };
+    if (page < paragraphs.length - 1) return { ...content, label: "Next", forward: turnTo(this.pages, page + 1) };
     if (!isFinished(step)) {
       const waiting = this.commands(step).filter(({ state }) => state === WAITING);
       if (!waiting.length) return { ...content, label: "Skip", forward: () => playback.skip() };
@@ -193,7 +205,7 @@ export class Lesson {
       return { ...content, facts, label: "Run", forward: () => this.run(index) };
     }
     if (answerPage < answers.length - 1) {
-      return { ...content, label: "Next", forward: () => this.turnTo(this.answerPages, answerPage + 1) };
+      return { ...content, label: "Next", forward: turnTo(this.answerPages, answerPage + 1) };
     }
     if (steps[index + 1]) return { ...content, label: "Next", forward: () => this.ask(index + 1) };
     const { nextLesson, showLessons } = this.actions;
@@ -213,11 +225,6 @@ export class Lesson {
 
   hasRun(line) {
     return this.entries[line]?.state > WAITING;
-  }
-
-  turnTo(pages, page) {
-    pages[this.index] = page;
-    this.actions.redraw();
   }
 
   /** Shows the question of a step, and the key that it is about. */

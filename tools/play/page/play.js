@@ -35,6 +35,8 @@ let isSlow = false;
 let slowTimer;
 let isRenderDue = false;
 
+const isLesson = () => status.lesson && !status.exercise;
+
 const timeline = new Timeline();
 const picture = new Picture(byId("stage"));
 const messages = new Messages(picture, (isSelected) => (isSelected ? showMessage() : scheduleRender()));
@@ -155,13 +157,12 @@ function currentKey(entries, keys, step) {
 function currentView() {
   const { state } = playback;
   const { line } = playback.active ?? playback.frame;
-  const isLesson = status.lesson && !status.exercise;
-  const step = isLesson ? caption.lesson.locate({ status, timeline, playback, line }) : null;
+  const step = isLesson() ? caption.lesson.locate(playback, line) : null;
   if (step?.detail && step.detail !== directedDetail) playback.showsClocks = step.detail !== TIMESTAMPS;
   directedDetail = step?.detail;
   const { showsClocks } = playback;
   const showsSiblings = step?.detail === TIMESTAMPS ? showsClocks : step?.taught !== TIMESTAMPS;
-  const plan = isLesson ? planLayout(timeline.entries, state) : null;
+  const plan = isLesson() ? planLayout(timeline.entries, state) : null;
   const entries = timeline.entries.slice(0, line + 1);
   const keys = [...new Set([...timeline.keys(line), step?.key ?? step?.firstKey ?? []].flat())];
   const key = currentKey(entries, keys, step);
@@ -204,9 +205,9 @@ function render() {
   renderNotices([branchNotice(), currentNotice()]);
   if (playback.replayed !== null) return; // keep the old picture until the new cluster has caught up
   const view = currentView();
-  const isLesson = Boolean(view.step);
-  if (document.body.classList.contains("lesson") !== isLesson) byId("legend").open = !isLesson;
-  document.body.classList.toggle("lesson", isLesson);
+  const hasStep = Boolean(view.step);
+  if (document.body.classList.contains("lesson") !== hasStep) byId("legend").open = !hasStep;
+  document.body.classList.toggle("lesson", hasStep);
   caption.render(view);
   const isRewound = playback.rewound !== null;
   byId("stage").classList.toggle("rewound", isRewound);
@@ -286,6 +287,7 @@ function onUpdate(latest) {
   status = latest;
   document.title = `${latest.title} – Daadkvs`;
   timeline.apply(latest);
+  if (isLesson()) caption.lesson.follow(timeline.entries, latest.title);
   clearTimeout(slowTimer);
   isSlow = false;
   slowTimer = setTimeout(() => {
