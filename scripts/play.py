@@ -17,10 +17,12 @@ from console import environment
 environment.enter(__name__)
 
 import argparse
+import signal
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
+from console import signals
 from console.command_line import seconds
 from console.help import SUMMARIES
 from control.examples import script_path
@@ -33,15 +35,20 @@ from tools.play.web_server import MAX_REQUEST_BYTES, WebServer
 
 
 def main(argv: Sequence[str] | None = None, program: str | None = None) -> int:
-    """Serve the page until Ctrl-C or until it is no longer used, and return the exit status."""
+    """Serve the page until a signal arrives or it is no longer used, and return the exit status."""
     options = _parse_options(argv, program)
     try:
+        signals.install(signal.getsignal(signal.SIGINT))
         master = "./master" if Path(ROOT, "master").exists() else called()
         with closing(LiveScript(options.gossip_interval, master)) as script:
             return _serve(PlayApi(script, SUMMARIES), options)
     except KeyboardInterrupt:
         print(file=sys.stderr)  # end the line with the terminal's ^C
         return 0
+    except signals.Stop as stop:  # the cluster is gone, so the signal may have its usual effect
+        signal.signal(stop.signum, signal.SIG_DFL)
+        signal.raise_signal(stop.signum)
+        return 128 + stop.signum  # a container's first process survives it
 
 
 def _serve(api: PlayApi, options: argparse.Namespace) -> int:

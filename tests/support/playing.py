@@ -17,12 +17,15 @@ from urllib.parse import urlsplit
 
 from support import forking
 from tools.dev.driver import LIMIT_SECONDS, ROOT, run_directory, wait_until
-from tools.play.live_script import DONE, WAITING
+from tools.play.live_script import DONE, RUNNING, WAITING
 
 PLAY = (sys.executable, str(ROOT / "scripts" / "play.py"))
 
 INITIAL_LINES = 8
 """The length of a new script, with its header."""
+
+SLOW_PUT = ("shapeConnection 10 0 60s", "put 10 k slow")
+"""The put takes two minutes."""
 
 
 class HttpReply(NamedTuple):
@@ -67,6 +70,20 @@ class PlayProcess:
         """Execute lines, and return all executed entries."""
         assert self.post("do", lines=lines, after=after) == {}
         return self.until_done()
+
+    def start(self, *lines: str) -> None:
+        """Execute lines, and wait only until the last of them is running."""
+        assert self.post("do", lines=lines) == {}
+        self.until_running(lines[-1])
+
+    def until_running(self, line: str) -> None:
+        """Wait until a line with this text is running."""
+
+        def is_running() -> bool:
+            entries = self.post("news", seen=0)["entries"].values()
+            return any((entry["text"], entry["state"]) == (line, RUNNING) for entry in entries)
+
+        wait_until(is_running, line)
 
     def lines(self) -> list[str]:
         """Return the script, including the lines that are waiting."""

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from support.playing import INITIAL_LINES, PLAY, PlayProcess, played
+from support.playing import INITIAL_LINES, PLAY, SLOW_PUT, PlayProcess, played
 
 from tools.dev.driver import processes, wait_until
 
@@ -41,6 +41,25 @@ def test_signal_stops_the_cluster(signum: signal.Signals, play: PlayProcess) -> 
     play.process.send_signal(signum)
     play.process.wait()
     wait_until(lambda: not processes(cluster) and not cluster.exists(), "the end of the cluster")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("signum", "status"), [(signal.SIGINT, 0), (signal.SIGTERM, -signal.SIGTERM), (signal.SIGHUP, -signal.SIGHUP)]
+)
+def test_signal_aborts_a_slow_command(signum: signal.Signals, status: int, play: PlayProcess) -> None:
+    cluster = play.cluster()
+    play.start(*SLOW_PUT)
+    play.process.send_signal(signum)
+    assert play.process.wait() == status
+    assert not cluster.exists()
+
+
+@pytest.mark.long
+def test_nohup(tmp_path: Path) -> None:
+    with played(tmp_path, command=("sh", "-c", 'trap "" HUP; exec "$@"', "sh", *PLAY, "--no-browser")) as play:
+        play.process.send_signal(signal.SIGHUP)
+        assert play.do("get 10 k")[-1]["answer"] == "ERR_KEY"
 
 
 @pytest.mark.long
